@@ -86,9 +86,11 @@ impl Dictionaries {
         unreachable!("the last one is the one that was looked for")
     }
 
-    fn seen(&self, dictionary: &Arc<Dictionary>) -> Arc<Dictionary> {
+    /// `dictionary` with the names and the clustering that the program declares.
+    pub(crate) fn seen(&self, dictionary: &Arc<Dictionary>) -> Arc<Dictionary> {
         let seen = dictionary.as_stored().seen_by(&self.first.dictionary);
-        if seen == **dictionary { Arc::clone(dictionary) } else { Arc::new(seen) }
+        let is_same = seen == **dictionary && seen.is_clustered_like(dictionary);
+        if is_same { Arc::clone(dictionary) } else { Arc::new(seen) }
     }
 
     pub(crate) fn apply(&self, id: DictionaryId) {

@@ -11,6 +11,7 @@
 //! * every reference by number (type of a field, field of an index) exists;
 //! * a replicated class refers to no local one.
 
+use crate::clustering::Clustering;
 use crate::past::Past;
 use crate::{Layout, Value};
 
@@ -48,6 +49,7 @@ pub struct Dictionary {
     layouts: Vec<Layout>,
     /// Former names.
     pub(crate) past: Past,
+    pub(crate) clustering: Clustering,
 }
 
 /// One class: what its records hold and how they are found.
@@ -222,8 +224,8 @@ impl Dictionary {
             }
         }
         let layouts = classes.iter().map(|class| Layout::new(class, &structs)).collect();
-        let past = Past::default();
-        Dictionary { name, classes, enums, structs, indexes, layouts, past }
+        let (past, clustering) = (Past::default(), Clustering::none(classes.len()));
+        Dictionary { name, classes, enums, structs, indexes, layouts, past, clustering }
     }
 
     /// The name in `declare database`.

@@ -40,6 +40,8 @@ impl Dictionary {
         let lines = lines.lines().map_while(|line| line.strip_prefix("// "));
         let named = lines.collect::<Vec<_>>().join("\n");
         let named = Dictionary::parse_declarations(&named).ok();
-        named.filter(|named| *named.as_stored() == self).unwrap_or(self)
+        let Some(mut named) = named.filter(|named| *named.as_stored() == self) else { return self };
+        named.clustering = self.clustering;
+        named
     }
 }

@@ -17,6 +17,7 @@ mod arranged;
 mod branch;
 pub mod bytes;
 mod changed;
+mod clustering;
 mod convert;
 mod ddl;
 mod dictionary;

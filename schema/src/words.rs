@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Dictionary;
+use crate::clustering::Clustering;
 use crate::indexes::IndexPairs;
 use crate::past::{Kind, Place, Scope};
 
@@ -58,7 +59,8 @@ impl Dictionary {
     }
 
     /// This dictionary, of data and in its own words, with the names that `program` has for things.
-    /// Things that the program does not know keep their names, or get ones that are free.
+    /// Things that the program does not know keep their names, or get ones that are free. Classes
+    /// are clustered as the program declares ([`Dictionary::clustered_by`]).
     ///
     /// ```
     /// use quorate_schema::Dictionary;
@@ -74,12 +76,19 @@ impl Dictionary {
     pub fn seen_by(&self, program: &Dictionary) -> Dictionary {
         let words = program.in_words_of(self);
         let mut names: BTreeMap<Place, &str> = BTreeMap::new();
+        let mut seen = self.clone();
+        seen.clustering = Clustering::none(self.classes.len());
         for (place, found) in self.twins(&words) {
             names.insert(found, program.name_of(place));
+            if let (Scope::Class(class), Kind::Index, index) = place
+                && let (Scope::Class(own_class), _, own_index) = found
+                && program.clustering.0[class] == Some(index)
+            {
+                seen.cluster(own_class, own_index);
+            }
         }
         let mut taken: BTreeSet<(Scope, String)> =
             names.iter().map(|((scope, ..), name)| (*scope, (*name).to_owned())).collect();
-        let mut seen = self.clone();
         for (place, own) in self.places() {
             let name = match names.get(&place) {
                 Some(name) => (*name).to_owned(),

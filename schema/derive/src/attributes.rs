@@ -30,6 +30,7 @@ pub(crate) struct TypeAttributes {
 pub(crate) struct Index {
     pub(crate) name: Option<String>,
     pub(crate) unique: bool,
+    pub(crate) clustered: bool,
     /// `tree` or `hash`.
     pub(crate) kind: &'static str,
     pub(crate) parts: Vec<Part>,
@@ -90,7 +91,11 @@ impl TypeAttributes {
                 } else if is_class && meta.path.is_ident("list") {
                     read.list = true;
                 } else if is_class && meta.path.is_ident("index") {
-                    read.indexes.push(index(&meta)?);
+                    let index = index(&meta)?;
+                    if index.clustered && read.indexes.iter().any(|other| other.clustered) {
+                        return Err(meta.error("a class is clustered by one index at most"));
+                    }
+                    read.indexes.push(index);
                 } else if is_class {
                     let known =
                         "expected `name`, `was`, `drop`, `local`, `list`, `index` or `crate`";
@@ -153,13 +158,15 @@ fn kind(meta: &ParseNestedMeta<'_>) -> Option<Result<TokenStream>> {
 
 fn index(meta: &ParseNestedMeta<'_>) -> Result<Index> {
     let mut name: Option<LitStr> = None;
-    let mut unique = false;
+    let (mut unique, mut clustered) = (false, false);
     let mut key: Option<(&'static str, Vec<Part>)> = None;
     meta.parse_nested_meta(|meta| {
         if meta.path.is_ident("name") {
             name = Some(meta.value()?.parse()?);
         } else if meta.path.is_ident("unique") {
             unique = true;
+        } else if meta.path.is_ident("clustered") {
+            clustered = true;
         } else if meta.path.is_ident("tree") || meta.path.is_ident("hash") {
             let kind = if meta.path.is_ident("tree") { "tree" } else { "hash" };
             let content;
@@ -172,14 +179,18 @@ fn index(meta: &ParseNestedMeta<'_>) -> Result<Index> {
                 return Err(meta.error("an index is one `tree(..)` or `hash(..)`"));
             }
         } else {
-            return Err(meta.error("expected `name`, `unique`, `tree(..)` or `hash(..)`"));
+            let known = "expected `name`, `unique`, `clustered`, `tree(..)` or `hash(..)`";
+            return Err(meta.error(known));
         }
         Ok(())
     })?;
     let Some((kind, parts)) = key else {
         return Err(meta.error("an index needs `tree(..)` or `hash(..)`"));
     };
-    Ok(Index { name: name.map(|name| name.value()), unique, kind, parts })
+    if clustered && kind == "hash" {
+        return Err(meta.error("only a `tree(..)` can be `clustered`: a hash index has no order"));
+    }
+    Ok(Index { name: name.map(|name| name.value()), unique, clustered, kind, parts })
 }
 
 impl Parse for Part {

@@ -296,6 +296,7 @@ fn index_text(index: &Index, fields: &[Field<'_>]) -> Result<String> {
         parts.push(format!("{}{order}", names.join(".")));
     }
     let unique = if index.unique { "unique " } else { "" };
+    let clustered = if index.clustered { "clustered " } else { "" };
     let name = index.name.as_ref().unwrap_or(&default_name);
-    Ok(format!("{unique}{}<{}> {name};", index.kind, parts.join(", ")))
+    Ok(format!("{unique}{clustered}{}<{}> {name};", index.kind, parts.join(", ")))
 }

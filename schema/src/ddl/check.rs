@@ -11,6 +11,7 @@ use super::past::past;
 use super::shape::check_shapes;
 use super::syntax::*;
 use super::types::{Names, Types, is_broken};
+use crate::clustering::Clustering;
 use crate::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
     IndexDef, IndexId, IndexKind, IndexPart, StructDef, StructId, Type,
@@ -67,11 +68,14 @@ pub(crate) fn dictionary(
     }
     check_shapes(declarations, &structs, &classes, errors);
     let past = past(declarations, errors);
+    let clustered = declarations.classes.iter().map(|class| clustered_index(class, errors));
+    let clustering = Clustering(clustered.collect());
     if !errors.is_empty() {
         return None;
     }
     let mut dictionary = Dictionary::assemble(name?, enums, structs, classes);
     dictionary.past = past;
+    dictionary.clustering = clustering;
     Some(dictionary)
 }
 
@@ -229,6 +233,28 @@ fn check_index_names(syntax: &ClassSyntax, errors: &mut Errors<'_>) {
             errors.add(&index.name.span, format!("index `{name}` is declared twice"));
         }
     }
+}
+
+/// The position of the index by which the class is clustered. `inclusive` never causes an error,
+/// because the first release accepted it on any index.
+fn clustered_index(class: &ClassSyntax, errors: &mut Errors<'_>) -> Option<usize> {
+    let mut first: Option<usize> = None;
+    for (position, index) in class.indexes.iter().enumerate() {
+        let Some(span) = &index.clustered else { continue };
+        if !index.tree {
+            let message = "a hash index has no order in which records could be kept";
+            let hint = "write `tree` for `hash`, or leave `clustered` out";
+            errors.add_with_hint(span, message, Some(hint.to_owned()));
+        } else if let Some(first) = first {
+            let (class, first) = (&class.name.text, &class.indexes[first].name.text);
+            let message = format!("class `{class}` is clustered by `{first}` already");
+            let hint = "records have one order: keep `clustered` on the index that is scanned most";
+            errors.add_with_hint(span, message, Some(hint.to_owned()));
+        } else {
+            first = Some(position);
+        }
+    }
+    first.or_else(|| class.indexes.iter().position(|index| index.tree && index.inclusive))
 }
 
 /// An index; none if a part of it could not be made out, which was reported where it had to be.

@@ -35,7 +35,7 @@ impl Dictionary {
     /// else, also in `was` or `drop`.
     pub fn including(&self, classes: &str) -> Result<Dictionary, SchemaErrors> {
         let (written, included) = self.parse_included(classes)?;
-        let (own, included) = (self.to_ddl(), included.to_ddl());
+        let (own, added) = (self.to_ddl(), included.to_ddl());
         let known: HashSet<&str> = paragraphs(&own).collect();
         let taken = self.top_names();
         let names = (written.enums.iter().map(|one| &one.name))
@@ -43,7 +43,7 @@ impl Dictionary {
             .chain(written.classes.iter().map(|one| &one.name))
             .chain(&written.dropped);
         let (mut joined, mut errors) = (own.clone(), Errors::new(classes));
-        for (name, text) in names.zip(paragraphs(&included)) {
+        for (name, text) in names.zip(paragraphs(&added)) {
             if known.contains(text) {
                 continue;
             }
@@ -58,7 +58,10 @@ impl Dictionary {
             joined.extend(["\n", text, "\n"]);
         }
         errors.finish()?;
-        Dictionary::parse_declarations(&joined)
+        let mut both = Dictionary::parse_declarations(&joined)?;
+        both.cluster_by_names_in(&included);
+        both.cluster_by_names_in(self);
+        Ok(both)
     }
 
     /// Reads the text by itself, so that errors name its own lines.

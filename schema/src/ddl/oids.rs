@@ -74,7 +74,8 @@ fn add(class: &mut ClassSyntax, ty: &str, parts: Vec<PartSyntax>, span: &Range<u
     });
     if !parts.is_empty() {
         let name = named("by_oid", span);
-        class.indexes.push(IndexSyntax { name, tree: false, unique: true, parts });
+        let (tree, unique, clustered, inclusive) = (false, true, None, false);
+        class.indexes.push(IndexSyntax { name, tree, unique, clustered, inclusive, parts });
     }
 }
 

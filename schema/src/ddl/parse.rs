@@ -19,7 +19,8 @@ const TOP_WORDS: &[&str] =
     &["declare", "enum", "struct", "class", "local", "persistent", "transient", "compact", "drop"];
 
 /// Words that may stand before the kind of an index.
-const INDEX_WORDS: &[&str] = &["unique", "nonunique", "voluntary", "inclusive", "userdef"];
+const INDEX_WORDS: &[&str] =
+    &["unique", "nonunique", "clustered", "voluntary", "inclusive", "userdef"];
 
 /// The declaration could not be read; the error is reported already.
 struct Lost;
@@ -253,6 +254,8 @@ impl Parser<'_, '_> {
             name: named("by_autoid"),
             tree: false,
             unique: true,
+            clustered: None,
+            inclusive: false,
             parts: vec![PartSyntax { path: vec![named("autoid")], descending: None }],
         });
         Ok(())
@@ -330,11 +333,12 @@ impl Parser<'_, '_> {
     }
 
     fn index(&mut self) -> Parsed<IndexSyntax> {
-        let mut unique = false;
+        let (mut unique, mut clustered, mut inclusive) = (false, None, false);
         while let Some(word) = self.peek_word().filter(|word| INDEX_WORDS.contains(word)) {
-            // An index is there from the beginning, and its records are at hand: so `voluntary` and
-            // `inclusive` change nothing.
+            // An index is there from the beginning, so `voluntary` changes nothing.
             unique |= word == "unique";
+            inclusive |= word == "inclusive";
+            clustered = clustered.or((word == "clustered").then(|| self.span()));
             self.no_missing(Place::OfIndex)?;
             self.advance();
         }
@@ -361,7 +365,7 @@ impl Parser<'_, '_> {
         self.size_hint()?;
         name.was = self.former_names()?;
         self.end_of_statement(&["`;`"])?;
-        Ok(IndexSyntax { name, tree, unique, parts })
+        Ok(IndexSyntax { name, tree, unique, clustered, inclusive, parts })
     }
 
     fn part(&mut self) -> Parsed<PartSyntax> {

@@ -15,7 +15,8 @@ pub(crate) const GONE: &str = "__gone";
 
 impl Dictionary {
     /// The dictionary as DDL. Equal dictionaries give equal text, and parsing the text gives the
-    /// dictionary again.
+    /// dictionary again. The text describes the data, so it leaves out `clustered`
+    /// ([`Dictionary::clustered_by`]).
     pub fn to_ddl(&self) -> String {
         self.declarations(self, true)
     }
@@ -29,7 +30,8 @@ impl Dictionary {
     /// the text is too long.
     pub fn numbered_like(&self, older: &Dictionary) -> Option<Dictionary> {
         let gone = older.classes().iter().filter(|old| self.class_by_name(&old.name).is_none());
-        let mut text = self.as_stored().to_ddl();
+        let stored = self.as_stored();
+        let mut text = stored.to_ddl();
         for class in gone {
             put(&mut text, format_args!("\nlocal class {} {{ unsigned<1> gone; }};\n", class.name));
         }
@@ -40,6 +42,7 @@ impl Dictionary {
             let scope = numbered.same_scope(self, *scope)?;
             numbered.past.dropped.insert(scope, dropped.clone());
         }
+        numbered.cluster_by_names_in(&stored);
         Some(numbered)
     }
 

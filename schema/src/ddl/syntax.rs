@@ -113,6 +113,9 @@ pub(crate) struct IndexSyntax {
     pub(crate) name: Name,
     pub(crate) tree: bool,
     pub(crate) unique: bool,
+    /// The place of `clustered`.
+    pub(crate) clustered: Option<Range<usize>>,
+    pub(crate) inclusive: bool,
     pub(crate) parts: Vec<PartSyntax>,
 }
 

@@ -37,4 +37,16 @@ enum WithData {
     A(i32),
 }
 
+#[derive(Class)]
+#[class(crate = "quorate_schema", index(clustered, hash(a)))]
+struct ClusteredHash {
+    a: u32,
+}
+
+#[derive(Class)]
+#[class(crate = "quorate_schema", index(clustered, tree(a)), index(clustered, tree(a desc)))]
+struct ClusteredTwice {
+    a: u32,
+}
+
 fn main() {}

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod branches;
+mod clustering;
 mod codec;
 mod ddl;
 mod ddl_random;
