@@ -284,6 +284,10 @@ impl CommitPath for Path {
         let low_water = ids.in_doubt.first().map_or(open, |first| open.min(*first));
         (TransactionId { origin: self.origin, sequence }, low_water)
     }
+
+    fn may_send_patches(&self) -> bool {
+        true
+    }
 }
 
 impl CommitTicket for Ticket {

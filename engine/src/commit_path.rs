@@ -37,6 +37,12 @@ pub trait CommitPath: Send + Sync + 'static {
     fn is_alone(&self) -> bool {
         false
     }
+
+    /// True if every reader of the next write set is known to read patches: the changed bytes of a
+    /// large record in place of its image. The first release does not read them.
+    fn may_send_patches(&self) -> bool {
+        false
+    }
 }
 
 /// Where the outcome of one submission will be. It is asked for by one thread at a time, and not

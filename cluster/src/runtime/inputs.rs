@@ -23,6 +23,7 @@ impl Runtime {
                     self.checkups.link_came(peer.node, now);
                     self.ask(now);
                     self.compare_memory();
+                    self.decide_on_patches();
                     let provenance = self.transport().provenance(peer.node);
                     Input::PeerUp { peer, provenance }
                 }
@@ -30,6 +31,7 @@ impl Runtime {
                     self.connected.remove(&peer.node);
                     self.checkups.link_went(peer.node, now);
                     self.ask(now);
+                    self.decide_on_patches();
                     Input::PeerDown { peer }
                 }
                 LinkEvent::Admin { token, request } => {

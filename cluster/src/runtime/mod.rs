@@ -34,6 +34,7 @@ mod keeper;
 mod memory;
 mod news;
 mod outputs;
+mod patches;
 mod settings;
 mod shared;
 mod slot;

@@ -103,6 +103,7 @@ impl Runtime {
         self.shared.set_nodes(self.nodes.iter().flatten().cloned().collect());
         self.compare_own_address();
         self.compare_memory();
+        self.decide_on_patches();
     }
 
     /// Warns if the cluster's list has this node elsewhere than the list that it was opened with.

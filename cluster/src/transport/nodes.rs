@@ -149,6 +149,13 @@ impl Transport {
         self.links.get(node.0 as usize)?.segment_bytes
     }
 
+    /// What a node can read, as its handshake said; nothing while it is not connected.
+    pub(crate) fn reads(&self, node: NodeId) -> u8 {
+        let link = self.links.get(node.0 as usize).filter(|link| link.up);
+        let token = link.and_then(|link| link.tokens[0]);
+        token.map_or(0, |token| self.connections[&token].reads)
+    }
+
     /// Closes all links: they are made anew. Callers who were told who this node is, and did not
     /// answer yet, have to ask again.
     pub(crate) fn relink(&mut self) {

@@ -549,3 +549,12 @@ fn what_an_ending_connection_brings_is_thrown_away_turn_by_turn() {
     let mut turn = || connection.discard(&mut [0; 1_000], 4_000, 0).unwrap();
     assert_eq!([turn(), turn(), turn()], [Heard::Part, Heard::Part, Heard::All]);
 }
+
+impl Transport {
+    /// As if a connected node had said this in its handshake.
+    pub(crate) fn pretend_reads(&mut self, node: NodeId, reads: u8) {
+        for token in self.links[node.0 as usize].tokens.iter().flatten() {
+            self.connections.get_mut(token).unwrap().reads = reads;
+        }
+    }
+}

@@ -38,6 +38,10 @@ pub const READS_CALL_LIMITS: u8 = 16;
 /// Among what a program can read: the health of nodes. Other programs are neither asked nor told.
 pub const READS_HEALTH: u8 = 32;
 
+/// Among what a program can read: write sets with the changed bytes of a large record in place of
+/// its image. No node writes them unless all others are connected and read them.
+pub const READS_PATCHES: u8 = 64;
+
 /// In an admin hello: the caller is a guest. Behind the welcome: the node serves it as one. Nodes
 /// of the first release welcome it as an operator, without this.
 pub const READS_GUESTS: u8 = 128;
@@ -48,7 +52,8 @@ pub const READS: u8 = READS_COMPRESSED
     | READS_SECRETS
     | READS_DISKS
     | READS_CALL_LIMITS
-    | READS_HEALTH;
+    | READS_HEALTH
+    | READS_PATCHES;
 
 /// What a node says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 //! inbox, and makes room for others when it is answered.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::MutexGuard;
@@ -145,5 +146,9 @@ impl CommitPath for Shared {
 
     fn next_id(&self) -> (TransactionId, u64) {
         self.ids.lock().give_out()
+    }
+
+    fn may_send_patches(&self) -> bool {
+        self.all_read_patches.load(Ordering::Relaxed)
     }
 }

@@ -19,6 +19,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -101,6 +102,8 @@ pub(crate) struct Shared {
     /// Where the runtime is while the listener sleeps.
     pub(super) berth: Berth,
     pub(super) limits: Limits,
+    /// All nodes are known to read patches; see [`patches`](super::patches).
+    pub(super) all_read_patches: AtomicBool,
 }
 
 /// The limits that clients are held to.
@@ -148,6 +151,7 @@ impl Shared {
             waker,
             berth: Berth::default(),
             limits,
+            all_read_patches: AtomicBool::new(false),
         })
     }
 

@@ -1,0 +1,72 @@
+//! Whether this node's write sets may carry patches: the changed bytes of a large record in place
+//! of its image.
+//!
+//! The first release cannot read patches, and every node applies every write set. So this node
+//! writes them only while each other node of the list is connected and has said in its handshake
+//! that it reads them. A node that is away may come back as an older release, so it counts as one.
+//!
+//! An older node can still meet a patch that was written before it came. It then stops with
+//! `CorruptWindow` before it applies anything of that write set. Without its old folder it gets
+//! the state as an image, which holds whole records.
+
+use std::sync::atomic::Ordering;
+
+use super::Runtime;
+use crate::wire::READS_PATCHES;
+
+impl Runtime {
+    /// The list of nodes changed, or a link came or went.
+    pub(super) fn decide_on_patches(&self) {
+        let Some(transport) = &self.transport else { return };
+        let mut others = self.nodes.iter().flatten().filter(|info| info.node_id != self.own);
+        let all_read = others.all(|info| transport.reads(info.node_id) & READS_PATCHES != 0);
+        self.shared.all_read_patches.store(all_read, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::thread;
+
+    use quorate_consensus::NodeId;
+    use quorate_engine::CommitPath;
+    use quorate_schema::Dictionary;
+
+    use super::*;
+    use crate::{ClusterNodeParams, ClusterParams, Database};
+
+    #[test]
+    fn patches_are_sent_only_while_all_nodes_are_connected_and_read_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let address = |node: u32| format!("unix:{}/{node}", folder.path().display());
+        let open = |node| {
+            let nodes = (0..2).map(|node| ClusterNodeParams::new(address(node))).collect();
+            let ddl = "declare database p; class A { unsigned<4> x; list; };";
+            let params = ClusterParams::new(node, nodes).with_connect(60_000, 20);
+            Database::open("p", Dictionary::parse(ddl).unwrap(), params).unwrap()
+        };
+        let (own, (other, listener)) = thread::scope(|scope| {
+            let other = scope.spawn(|| {
+                let other = open(1);
+                let listener = other.spawn_listener().unwrap();
+                (other, listener)
+            });
+            (open(0), other.join().unwrap())
+        });
+        let mut runtime = own.node().unwrap().take_runtime().unwrap();
+        assert!(runtime.shared.may_send_patches());
+
+        for (reads, may) in [(!READS_PATCHES, false), (READS_PATCHES, true)] {
+            runtime.transport().pretend_reads(NodeId(1), reads);
+            runtime.decide_on_patches();
+            assert_eq!(runtime.shared.may_send_patches(), may);
+        }
+
+        drop((other, listener));
+        while !runtime.connected.is_empty() {
+            runtime.turn(runtime.now() + 10).unwrap();
+        }
+        assert!(!runtime.shared.may_send_patches(), "it may come back as an older release");
+    }
+}
