@@ -6,6 +6,7 @@
 //! crate; this program only calls them, so that each can also be run without it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
+mod engine;
 mod parts;
 mod process;
 mod python;
@@ -190,7 +191,7 @@ fn bench(args: &[String]) -> Result<(), String> {
             tools::iproute2()?;
             forward(&["run", "--release", "--package", "quorate-faults", "--", "gaps"], rest)
         }
-        Some((first, rest)) if first == "engine" => engine(rest),
+        Some((first, rest)) if first == "engine" => engine::run(rest),
         Some((first, rest)) if first == "disk" => disk(rest),
         Some((first, rest)) if first == "cluster" => cluster(rest),
         Some((first, rest)) if first == "zookeeper" => zookeeper::bench(rest),
@@ -231,22 +232,6 @@ fn disk(args: &[String]) -> Result<(), String> {
         command.env("PATH", tools::etcd()?);
     }
     process::run(command.args(args))
-}
-
-/// The comparison with other engines is a workspace of its own: only this builds them. Counting
-/// instructions needs none of them.
-fn engine(args: &[String]) -> Result<(), String> {
-    let mut command = process::cargo(&["run", "--release", "--locked"]);
-    command.current_dir(process::root().join("benches/engine"));
-    if args.first().is_some_and(|first| first == "instructions") {
-        if !tools::valgrind() {
-            return Err("apt-get could not install valgrind".to_string());
-        }
-        command.arg("--no-default-features");
-    } else {
-        tools::rocksdb()?;
-    }
-    process::run(command.arg("--").args(args))
 }
 
 fn test(args: &[String]) -> Result<(), String> {

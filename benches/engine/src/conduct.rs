@@ -3,8 +3,8 @@
 //! Contenders take turns within every round, in an order that changes from round to round, so that
 //! whatever else the machine does meets all of them alike. First come the rounds of loading, each
 //! in new processes. What a held snapshot costs shows once in a process, and leaves some contenders
-//! slower than before: so it is measured on those of all rounds but the last, and the other
-//! workloads run on those of the last.
+//! slower than before: so it is the last workload of the first round's processes, and the other
+//! workloads run on those of the last round.
 
 use std::fs;
 use std::path::Path;
@@ -22,12 +22,29 @@ use crate::workloads::{Job, Order, Workload};
 #[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) records: u64,
-    /// Of loading, at least 2.
+    /// Of loading, at least 1.
     pub(crate) loads: u64,
     /// Of each other workload.
     pub(crate) rounds: u64,
     pub(crate) slice: Duration,
     pub(crate) contenders: Vec<&'static Entry>,
+    pub(crate) workloads: Vec<Workload>,
+}
+
+impl Plan {
+    /// The workloads, with their numbers of threads, that follow one round of loading.
+    fn after_load(&self, round: u64) -> Vec<(Workload, usize)> {
+        let mut jobs = if round + 1 == self.loads { ON_LOADED.to_vec() } else { Vec::new() };
+        if round == 0 {
+            jobs.push((Workload::W8, 1));
+        }
+        jobs.retain(|(workload, _)| self.workloads.contains(workload));
+        jobs
+    }
+
+    fn measures_loading(&self, entry: &Entry) -> bool {
+        self.workloads.contains(&Workload::W6) && entry.does(Workload::W6)
+    }
 }
 
 /// Workloads on loaded contenders with their numbers of threads: readers first, since writers
@@ -51,19 +68,23 @@ const ON_LOADED: &[(Workload, usize)] = &[
 pub(crate) fn run(plan: &Plan, folder: &Path, say: &dyn Fn(&str)) -> Result<Samples, Failure> {
     let mut samples = Samples::default();
     for round in 0..plan.loads {
-        say(&format!("W6, loading: round {} of {}", round + 1, plan.loads));
+        say(&format!("loading: round {} of {}", round + 1, plan.loads));
+        let jobs = plan.after_load(round);
         let mut loaded = Vec::new();
         for entry in in_turn(&plan.contenders, round) {
-            drop(start(plan, entry, Order::Sorted, folder, &mut samples)?);
-            let served = start(plan, entry, Order::Random, folder, &mut samples)?;
-            loaded.push(served);
+            let is_measured = plan.measures_loading(entry);
+            if is_measured {
+                drop(start(plan, entry, Order::Sorted, folder, &mut samples)?);
+            }
+            if jobs.iter().any(|(workload, _)| entry.does(*workload)) {
+                loaded.push(start(plan, entry, Order::Random, folder, &mut samples)?);
+            } else if is_measured {
+                drop(start(plan, entry, Order::Random, folder, &mut samples)?);
+            }
         }
-        if round + 1 < plan.loads {
-            workload(plan, &mut loaded, (Workload::W8, 1), 1, &mut samples, say)?;
-            continue;
-        }
-        for which in ON_LOADED {
-            workload(plan, &mut loaded, *which, plan.rounds, &mut samples, say)?;
+        for which in jobs {
+            let rounds = if which.0 == Workload::W8 { 1 } else { plan.rounds };
+            workload(plan, &mut loaded, which, rounds, &mut samples, say)?;
         }
     }
     Ok(samples)
@@ -83,7 +104,7 @@ fn start(
     }
     fs::create_dir(&own)?;
     let (served, measures) = Served::start(entry, plan.records, order, &own)?;
-    if entry.does(Workload::W6) {
+    if plan.measures_loading(entry) {
         samples.add(Workload::W6, entry.name, 1, measures);
     }
     Ok(served)

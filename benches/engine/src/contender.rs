@@ -28,13 +28,18 @@ pub(crate) trait Session {
     /// Inserts new records in one transaction.
     fn insert(&mut self, records: &[(u64, Value)]);
 
+    /// As [`Session::insert`], for ascending keys that are greater than all keys so far.
+    fn append(&mut self, records: &[(u64, Value)]) {
+        self.insert(records);
+    }
+
     /// Reads one record by an ordered index, in a transaction of its own.
     fn read(&mut self, key: u64) -> u64;
 
     /// As [`Session::read`], by an index for single keys alone.
     fn read_hashed(&mut self, key: u64) -> u64;
 
-    /// Reads many records by an ordered index in one transaction, or by one call if there is one
+    /// Reads many records by the fastest index in one transaction, or by one call if there is one
     /// for that. Gives the sum.
     fn read_many(&mut self, keys: &[u64]) -> u64;
 

@@ -2,8 +2,8 @@
 //!
 //! What lives here: the workloads ([`workloads`]), the contenders ([`contenders`]), each in a
 //! process of its own ([`child`]), whose turn it is ([`conduct`]), and what becomes of the figures
-//! ([`results`], [`table`], [`plot`]). What must never live here: a setting that helps one
-//! contender and is not in its documentation, or a workload that one of them is spared.
+//! ([`results`], [`table`], [`targets`], [`plot`]). What must never live here: a setting that helps
+//! one contender and is not in its documentation, or a workload that one of them is spared.
 #![allow(clippy::print_stdout, reason = "a command talks to its user")]
 
 mod arguments;
@@ -12,13 +12,14 @@ mod conduct;
 mod contender;
 mod contenders;
 mod data;
-#[cfg(feature = "peers")]
+#[cfg(all(feature = "rocksdb", feature = "sqlite"))]
 mod durable;
 mod instructions;
 mod place;
 mod plot;
 mod results;
 mod table;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod workloads;
@@ -36,13 +37,11 @@ fn main() -> ExitCode {
     let done = match words.split_first() {
         Some((first, rest)) if first == child::SERVE => child::serve(rest),
         Some((first, [])) if first == instructions::COUNTED => instructions::counted(),
-        Some((first, rest)) if first == "instructions" => {
-            Arguments::parse(rest).and_then(|arguments| instructions::count(&arguments.results))
-        }
-        #[cfg(feature = "peers")]
-        Some((first, rest)) if first == "durable" => {
-            Arguments::parse(rest).and_then(|arguments| durable::compare(&arguments.results))
-        }
+        Some((first, rest)) if first == "instructions" => Arguments::parse(rest)
+            .and_then(|arguments| instructions::count(arguments.folder_of_command())),
+        #[cfg(all(feature = "rocksdb", feature = "sqlite"))]
+        Some((first, rest)) if first == "durable" => Arguments::parse(rest)
+            .and_then(|arguments| durable::compare(arguments.folder_of_command())),
         Some((first, _)) if ["help", "--help", "-h"].contains(&first.as_str()) => {
             print!("{HELP}");
             Ok(())
@@ -58,17 +57,21 @@ fn main() -> ExitCode {
     }
 }
 
-fn compare(Arguments { plan, results }: &Arguments) -> Result<(), Failure> {
+fn compare(arguments: &Arguments) -> Result<(), Failure> {
+    let (plan, folder, stem) = (&arguments.plan, arguments.folder(), arguments.stem());
     let start = Instant::now();
     let say = |what: &str| println!("{:>5} s  {what}", start.elapsed().as_secs());
     let place = place::Place::take()?;
     let rows = conduct::run(plan, place.folder(), &say)?.rows();
-    let text = table::markdown(plan, &rows);
-    fs::create_dir_all(results)?;
-    fs::write(results.join("engine.json"), json_lines(&rows)?)?;
-    fs::write(results.join("engine.md"), format!("# Engines compared\n\n{text}"))?;
-    fs::write(results.join("engine.svg"), plot::svg(&rows))?;
-    println!("\n{text}\nwritten: engine.json, engine.md, engine.svg in {}", results.display());
+    say("done");
+    let text = table::markdown(plan, &rows) + &targets::markdown(plan.records, &rows);
+    println!("\n{text}");
+    fs::create_dir_all(folder)?;
+    let file = |ending| folder.join(stem).with_extension(ending);
+    fs::write(file("json"), json_lines(&rows)?)?;
+    fs::write(file("md"), format!("# Engines compared\n\n{text}"))?;
+    fs::write(file("svg"), plot::svg(&rows))?;
+    println!("written: {stem}.json, {stem}.md, {stem}.svg in {}", folder.display());
     Ok(())
 }
 

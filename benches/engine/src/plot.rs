@@ -22,11 +22,11 @@ const PANELS: &[(Workload, usize)] = &[
 
 const COLUMNS: usize = 3;
 const PANEL_WIDTH: usize = 400;
-const PANEL_HEIGHT: usize = 276;
+const PANEL_HEIGHT: usize = 320;
 const MARGIN: usize = 24;
-const NAMES_WIDTH: usize = 92;
+const NAMES_WIDTH: usize = 120;
 const BAR_STEP: usize = 22;
-const BAR_WIDTH_MAX: f64 = 210.0;
+const BAR_WIDTH_MAX: f64 = 190.0;
 
 const OURS: &str = "#0b6e4f";
 const THEIRS: &str = "#a9b4bd";
@@ -71,8 +71,8 @@ fn panel(
     };
     let mut bars: Vec<Bar> = of(workload).map(|row| bar(row, row.contender)).collect();
     if workload == Workload::W1 {
-        let ours = bars.iter().take_while(|bar| bar.is_ours).count();
-        bars.splice(ours..ours, of(Workload::W1Hash).map(|row| bar(row, "by hash")));
+        let second = bars.len().min(1);
+        bars.splice(second..second, of(Workload::W1Hash).map(|row| bar(row, "by hash")));
     }
     let with = if threads == 1 { String::new() } else { format!(", {threads} threads") };
     writeln!(
@@ -103,6 +103,6 @@ fn panel(
 }
 
 fn bar(row: &Row, name: &str) -> Bar {
-    let is_ours = row.contender == contenders::ALL[0].name;
+    let is_ours = contenders::is_ours(row.contender);
     Bar { name: name.to_owned(), value: row.median, is_ours }
 }

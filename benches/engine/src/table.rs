@@ -40,13 +40,21 @@ pub(crate) fn title(workload: Workload) -> &'static str {
     }
 }
 
+/// The title of a row's workload, with the number of threads if there are several.
+pub(crate) fn title_of(row: &Row) -> String {
+    match row.threads {
+        1 => title(row.workload).to_owned(),
+        threads => format!("{}, {threads} threads", title(row.workload)),
+    }
+}
+
 /// Markdown: what was measured, the table, and who the contenders are.
 pub(crate) fn markdown(plan: &Plan, rows: &[Row]) -> String {
-    let Plan { records, loads, rounds, slice, contenders } = plan;
+    let Plan { records, loads, rounds, slice, contenders, .. } = plan;
     let mut text = format!(
-        "Medians of {rounds} rounds of {} ms ({loads} of loading), contenders taking turns; \
-         {records} records with keys of 8 and values of 100 bytes. In brackets: as a multiple of \
-         Quorate's.\n\n",
+        "Medians of {rounds} rounds of {} ms ({loads} of loading, 1 of W8), contenders taking \
+         turns; {records} records with keys of 8 and values of 100 bytes. In brackets: as a \
+         multiple of the column `quorate`.\n\n",
         slice.as_millis()
     );
     let mut lines = measured(rows);
@@ -62,9 +70,7 @@ pub(crate) fn markdown(plan: &Plan, rows: &[Row]) -> String {
 fn measured(rows: &[Row]) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     for row in rows {
-        let threads =
-            if row.threads == 1 { String::new() } else { format!(", {} threads", row.threads) };
-        let title = format!("{}{threads}", title(row.workload));
+        let title = title_of(row);
         let cell = Cell { contender: row.contender, value: row.median };
         match lines.last_mut() {
             Some(line) if line.title == title && line.unit == row.unit => line.cells.push(cell),
@@ -87,12 +93,11 @@ fn scaling(rows: &[Row], workload: Workload) -> Option<Line> {
     (!cells.is_empty()).then(|| Line { title, unit: "times".to_owned(), cells })
 }
 
-/// Columns as wide as their widest cell, so that the text is a table without being rendered too.
 fn table(contenders: &[&'static Entry], lines: &[Line]) -> String {
     let mut grid = vec![vec![String::new(), "unit".to_owned()]];
     grid[0].extend(contenders.iter().map(|entry| entry.name.to_owned()));
     for line in lines {
-        let ours = line.cells.iter().find(|cell| cell.contender == contenders::ALL[0].name);
+        let ours = line.cells.iter().find(|cell| cell.contender == contenders::QUORATE);
         let mut texts = vec![line.title.clone(), line.unit.clone()];
         for entry in contenders {
             let cell = line.cells.iter().find(|cell| cell.contender == entry.name);
@@ -100,6 +105,11 @@ fn table(contenders: &[&'static Entry], lines: &[Line]) -> String {
         }
         grid.push(texts);
     }
+    aligned(&grid)
+}
+
+/// Columns as wide as their widest cell, so that the text is a table without being rendered too.
+pub(crate) fn aligned(grid: &[Vec<String>]) -> String {
     let width = |column: usize| grid.iter().map(|texts| texts[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..grid[0].len()).map(width).collect();
     let mut text = String::new();

@@ -6,7 +6,7 @@ use heed::byteorder::NativeEndian;
 use heed::types::{Bytes, U64};
 use heed::{
     CommitOrAbort, Database, DatabaseOpener, Env, EnvFlags, EnvOpenOptions, IntegerComparator,
-    RoTxn, RwTxn, WithTls,
+    PutFlags, RoTxn, RwTxn, WithTls,
 };
 
 use crate::contender::{Contender, Session, SnapshotRead};
@@ -97,6 +97,15 @@ impl Contender for Lmdb {
 impl Session for &Lmdb {
     fn insert(&mut self, records: &[(u64, Value)]) {
         self.update(records);
+    }
+
+    fn append(&mut self, records: &[(u64, Value)]) {
+        self.write(|transaction| {
+            for (key, value) in records {
+                let put = self.records.put_with_flags(transaction, PutFlags::APPEND, key, value);
+                put.expect("the keys ascend, and there is room");
+            }
+        });
     }
 
     fn read(&mut self, key: u64) -> u64 {

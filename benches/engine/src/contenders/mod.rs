@@ -1,70 +1,83 @@
-//! Who takes part, what each can do, and how it is opened.
+//! The contenders: their workloads, and how each is opened.
 
 mod control;
 mod cow_map;
-#[cfg(feature = "peers")]
+#[cfg(feature = "fjall")]
 mod fjall;
-#[cfg(feature = "peers")]
+#[cfg(feature = "lmdb")]
 mod lmdb;
 mod quorate;
-#[cfg(feature = "peers")]
+#[cfg(feature = "redb")]
 mod redb;
-#[cfg(feature = "peers")]
+#[cfg(feature = "rocksdb")]
 mod rocksdb;
-#[cfg(feature = "peers")]
+#[cfg(feature = "sqlite")]
 mod sqlite;
-#[cfg(feature = "peers")]
+#[cfg(feature = "surrealmx")]
 mod surrealmx;
 
 use std::path::Path;
 
+use self::quorate::{Indexes, Quorate};
 use crate::contender::Contender;
 use crate::workloads::Workload;
 
-/// One row for each contender; ours is the first.
+/// One row for each contender; ours come first.
 pub(crate) const ALL: &[Entry] = &[
     Entry {
-        name: "quorate",
+        name: QUORATE,
         about: "this tree; a hash and a tree index, where the others have one index; in memory",
         uses_files: false,
-        open: |records, _| Box::new(quorate::Quorate::open(records)),
+        open: |records, _| Box::new(Quorate::open(records, Indexes::HashAndTree)),
     },
-    #[cfg(feature = "peers")]
     Entry {
-        name: "lmdb",
-        about: "0.9 by heed; WRITEMAP, never synced, on tmpfs",
+        name: ONE_INDEX,
+        about: "this tree; one tree index, as the others have",
+        uses_files: false,
+        open: |records, _| Box::new(Quorate::open(records, Indexes::Tree)),
+    },
+    Entry {
+        name: CLUSTERED,
+        about: "this tree; one tree index, by which the class is clustered",
+        uses_files: false,
+        open: |records, _| Box::new(Quorate::open(records, Indexes::ClusteredTree)),
+    },
+    #[cfg(feature = "lmdb")]
+    Entry {
+        name: LMDB,
+        about: "0.9 by heed; WRITEMAP, never synced, on tmpfs; APPEND when loading in key order",
         uses_files: true,
         open: |_, folder| Box::new(lmdb::Lmdb::open(folder)),
     },
-    #[cfg(feature = "peers")]
+    #[cfg(feature = "redb")]
     Entry {
         name: "redb",
-        about: "5.0; memory backend, durability none",
+        about: "5.0; memory backend, durability none; a cursor when loading in key order",
         uses_files: false,
         open: |_, _| Box::new(redb::Redb::open()),
     },
-    #[cfg(feature = "peers")]
+    #[cfg(feature = "sqlite")]
     Entry {
         name: "sqlite",
         about: "3 by rusqlite; `:memory:`, for two threads `memdb`; prepared statements",
         uses_files: false,
         open: |_, _| Box::new(sqlite::Sqlite::open()),
     },
-    #[cfg(feature = "peers")]
+    #[cfg(feature = "rocksdb")]
     Entry {
         name: "rocksdb",
         about: "the system's; optimistic transactions, no log, no compression, on tmpfs",
         uses_files: true,
         open: |_, folder| Box::new(rocksdb::Rocks::open(folder)),
     },
-    #[cfg(feature = "peers")]
+    #[cfg(feature = "fjall")]
     Entry {
         name: "fjall",
         about: "3; one writer at a time, log buffered and never synced, on tmpfs",
         uses_files: true,
         open: |_, folder| Box::new(fjall::Fjall::open(folder)),
     },
-    #[cfg(feature = "peers")]
+    #[cfg(feature = "surrealmx")]
     Entry {
         name: "surrealmx",
         about: "1; no persistence, direct calls for single keys",
@@ -72,7 +85,7 @@ pub(crate) const ALL: &[Entry] = &[
         open: |_, _| Box::new(surrealmx::Surreal::open()),
     },
     Entry {
-        name: "cow-map",
+        name: MAP,
         about: "imbl::OrdMap behind arc-swap: no schema, no certification; in memory",
         uses_files: false,
         open: |_, _| Box::<cow_map::CowMap>::default(),
@@ -85,7 +98,17 @@ pub(crate) const ALL: &[Entry] = &[
     },
 ];
 
-const CONTROL: &str = "control";
+pub(crate) const QUORATE: &str = "quorate";
+pub(crate) const ONE_INDEX: &str = "quorate-one";
+pub(crate) const CLUSTERED: &str = "quorate-clustered";
+pub(crate) const LMDB: &str = "lmdb";
+pub(crate) const MAP: &str = "cow-map";
+pub(crate) const CONTROL: &str = "control";
+
+/// True for the contenders that are Quorate.
+pub(crate) fn is_ours(name: &str) -> bool {
+    [QUORATE, ONE_INDEX, CLUSTERED].contains(&name)
+}
 
 /// One contender.
 pub(crate) struct Entry {
@@ -107,7 +130,7 @@ impl Entry {
     /// only where threads are compared.
     pub(crate) fn does(&self, workload: Workload) -> bool {
         match workload {
-            Workload::W1Hash => self.name == "quorate",
+            Workload::W1Hash => self.name == QUORATE,
             Workload::W8 => !["sqlite", CONTROL].contains(&self.name),
             Workload::W1 | Workload::W7 => true,
             _ => self.name != CONTROL,

@@ -1,4 +1,5 @@
-//! Quorate, alone on one node: a class with a unique hash index and a unique tree index on its key.
+//! Quorate, alone on one node: a class with a unique tree index on its key, with or without a
+//! hash index beside it.
 
 use std::hint::black_box;
 
@@ -19,24 +20,37 @@ const VALUE: FieldId = FieldId(1);
 /// More than any run needs: nothing is taken before it is used.
 const SEGMENT_BYTES: u64 = 16 << 30;
 
-pub(crate) struct Quorate(Database);
+/// The indexes of the class.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Indexes {
+    HashAndTree,
+    Tree,
+    ClusteredTree,
+}
+
+pub(crate) struct Quorate(Database, Indexes);
 
 /// A connection, with the indexes it looks into.
 struct Client {
     connection: Connection,
     by_key: Lookup,
-    by_hash: Lookup,
+    /// The fastest index for whole keys: the hash index if there is one, else the tree.
+    exact: Lookup,
 }
 
 impl Quorate {
-    pub(crate) fn open(records: u64) -> Quorate {
+    pub(crate) fn open(records: u64, indexes: Indexes) -> Quorate {
+        let before_tree = match indexes {
+            Indexes::HashAndTree => format!("unique hash<key> {BY_HASH}[{records}];"),
+            Indexes::Tree => String::new(),
+            Indexes::ClusteredTree => "clustered".to_owned(),
+        };
         let schema = format!(
             "declare database bench;
              class {CLASS} {{
                  unsigned<8> key;
                  binary<{}> value;
-                 unique hash<key> {BY_HASH}[{records}];
-                 unique tree<key> {BY_KEY};
+                 {before_tree} unique tree<key> {BY_KEY};
              }};",
             data::VALUE_BYTES
         );
@@ -44,13 +58,15 @@ impl Quorate {
         let mut params = DatabaseParams::default();
         params.segment_size_bytes = SEGMENT_BYTES;
         let options = Options::default().database(params);
-        Quorate(Database::open("bench", dictionary, options).expect("memory can be reserved"))
+        let database = Database::open("bench", dictionary, options);
+        Quorate(database.expect("memory can be reserved"), indexes)
     }
 
     fn connect(&self) -> Client {
         let lookup = |index| self.0.lookup(CLASS, index).expect("the names are right");
         let connection = self.0.connect().expect("there are few connections");
-        Client { connection, by_key: lookup(BY_KEY), by_hash: lookup(BY_HASH) }
+        let exact = lookup(if self.1 == Indexes::HashAndTree { BY_HASH } else { BY_KEY });
+        Client { connection, by_key: lookup(BY_KEY), exact }
     }
 }
 
@@ -82,13 +98,13 @@ impl Session for Client {
     }
 
     fn read_hashed(&mut self, key: u64) -> u64 {
-        read(&begin(&mut self.connection), &self.by_hash, key)
+        read(&begin(&mut self.connection), &self.exact, key)
     }
 
     fn read_many(&mut self, keys: &[u64]) -> u64 {
         let transaction = begin(&mut self.connection);
         let fields: Vec<[Field; 1]> = keys.iter().map(|key| [Field::Unsigned(*key)]).collect();
-        let found = transaction.look_up_many(&self.by_hash, &fields).expect("the keys are numbers");
+        let found = transaction.look_up_many(&self.exact, &fields).expect("the keys are numbers");
         let touch = |(key, found): (&u64, Option<(_, Record<'_>)>)| {
             let (_, record) = found.expect("the record exists");
             black_box(data::touch(*key, value_of(&record.view())))
@@ -115,14 +131,14 @@ impl Session for Client {
     }
 
     fn update(&mut self, records: &[(u64, Value)]) {
-        let by_hash = self.by_hash;
+        let exact = self.exact;
         let update = |transaction: &Transaction<'_>| {
             if let [(key, value)] = records {
-                return put(transaction, &by_hash, *key, value);
+                return put(transaction, &exact, *key, value);
             }
             let keys: Vec<[Field; 1]> =
                 records.iter().map(|(key, _)| [Field::Unsigned(*key)]).collect();
-            let found = transaction.look_up_many(&by_hash, &keys)?;
+            let found = transaction.look_up_many(&exact, &keys)?;
             for (found, (_, value)) in found.into_iter().zip(records) {
                 let (handle, _) = found.expect("the record exists");
                 transaction.update_fields(handle, &[("value", Field::Bytes(value.to_vec()))])?;
@@ -133,16 +149,16 @@ impl Session for Client {
     }
 
     fn transfer(&mut self, from: u64, to: u64, amount: u64) {
-        let by_hash = self.by_hash;
+        let exact = self.exact;
         let transfer = |transaction: &Transaction<'_>| {
             let balance = |key| -> Result<u64, quorate::Error> {
-                let found = transaction.look_up(&by_hash, &[Field::Unsigned(key)])?;
+                let found = transaction.look_up(&exact, &[Field::Unsigned(key)])?;
                 Ok(data::balance(value_of(&found.expect("the record exists").1.view())))
             };
             let (source, target) = (balance(from)?, balance(to)?);
             if source >= amount {
-                put(transaction, &by_hash, from, &data::value(from, source - amount, amount))?;
-                put(transaction, &by_hash, to, &data::value(to, target + amount, amount))?;
+                put(transaction, &exact, from, &data::value(from, source - amount, amount))?;
+                put(transaction, &exact, to, &data::value(to, target + amount, amount))?;
             }
             Ok(())
         };
@@ -167,11 +183,11 @@ fn value_of<'r>(record: &RecordRef<'r>) -> &'r [u8] {
 
 fn put(
     transaction: &Transaction<'_>,
-    by_hash: &Lookup,
+    exact: &Lookup,
     key: u64,
     value: &Value,
 ) -> Result<(), quorate::Error> {
-    let found = transaction.look_up(by_hash, &[Field::Unsigned(key)])?;
+    let found = transaction.look_up(exact, &[Field::Unsigned(key)])?;
     let (handle, _) = found.expect("the record exists");
     transaction.update_fields(handle, &[("value", Field::Bytes(value.to_vec()))])
 }

@@ -1,5 +1,7 @@
 //! redb in its own memory backend, with the durability of none.
 
+use std::ops::Bound;
+
 use redb::backends::InMemoryBackend;
 use redb::{Database, Durability, ReadableDatabase as _, ReadableTable, Table, TableDefinition};
 
@@ -51,6 +53,17 @@ impl Contender for Redb {
 impl Session for &Redb {
     fn insert(&mut self, records: &[(u64, Value)]) {
         self.update(records);
+    }
+
+    fn append(&mut self, records: &[(u64, Value)]) {
+        self.write(|table| {
+            let end = table.upper_bound_mut(Bound::<u64>::Unbounded);
+            let mut end = end.expect("the table is whole");
+            for (key, value) in records {
+                end.insert_before(key, value).expect("the keys ascend, and there is memory");
+            }
+            end.close().expect("there is memory");
+        });
     }
 
     fn read(&mut self, key: u64) -> u64 {

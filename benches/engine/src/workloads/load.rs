@@ -39,7 +39,10 @@ pub(crate) fn load(
         records.clear();
         records.extend(keys.iter().map(|key| (*key, value(*key, BALANCE, 0))));
         let start = Stopwatch::start();
-        session.insert(&records);
+        match order {
+            Order::Random => session.insert(&records),
+            Order::Sorted => session.append(&records),
+        }
         time += start.elapsed();
     }
     drop(session);

@@ -66,6 +66,22 @@ pub(crate) enum Workload {
     W8,
 }
 
+impl Workload {
+    /// All, with the names that they have on the command line and in the results.
+    pub(crate) const NAMED: [(&str, Workload); 10] = [
+        ("W1", Workload::W1),
+        ("W1-hash", Workload::W1Hash),
+        ("W1-many", Workload::W1Many),
+        ("W2", Workload::W2),
+        ("W3", Workload::W3),
+        ("W4", Workload::W4),
+        ("W5", Workload::W5),
+        ("W6", Workload::W6),
+        ("W7", Workload::W7),
+        ("W8", Workload::W8),
+    ];
+}
+
 /// One slice of a workload.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Job {

@@ -1,0 +1,54 @@
+//! `cargo xtask bench engine`: builds the peers that a run needs, and starts it.
+//!
+//! The comparison is a workspace of its own, so no other command compiles a peer.
+
+use crate::{process, tools};
+
+/// The contenders that have a cargo feature of their name in `benches/engine`.
+const PEERS: [&str; 6] = ["fjall", "lmdb", "redb", "rocksdb", "sqlite", "surrealmx"];
+
+pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    let mut command = process::cargo(&["run", "--release", "--locked"]);
+    command.current_dir(process::root().join("benches/engine"));
+    if args.first().is_some_and(|first| first == "instructions") && !tools::valgrind() {
+        return Err("apt-get could not install valgrind".to_string());
+    }
+    let peers = peers_for(args);
+    if peers.contains(&"rocksdb") {
+        tools::rocksdb()?;
+    }
+    if peers != PEERS {
+        command.args(["--no-default-features", "--features", &peers.join(",")]);
+    }
+    process::run(command.arg("--").args(args))
+}
+
+fn peers_for(args: &[String]) -> Vec<&'static str> {
+    let only = args.windows(2).rfind(|pair| pair[0] == "--only").map(|pair| &pair[1]);
+    let is_needed = |peer: &&str| match args.first().map(String::as_str) {
+        Some("instructions" | "help" | "--help" | "-h") => false,
+        Some("durable") => ["rocksdb", "sqlite"].contains(peer),
+        _ => only.is_none_or(|names| names.split(',').any(|name| name == *peer)),
+    };
+    PEERS.into_iter().filter(is_needed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_builds_only_the_peers_that_take_part() {
+        let peers = |line: &str| peers_for(&line.split(' ').map(String::from).collect::<Vec<_>>());
+        assert_eq!(peers("--quick"), PEERS);
+        assert_eq!(peers("--quick --only quorate,lmdb,cow-map"), ["lmdb"]);
+        assert_eq!(peers("durable"), ["rocksdb", "sqlite"]);
+        assert!(peers("instructions").is_empty());
+    }
+
+    #[test]
+    fn the_peers_are_the_features_of_the_benchmark() {
+        let manifest = include_str!("../../benches/engine/Cargo.toml");
+        assert!(manifest.contains(&format!("\npeers = {PEERS:?}\n")));
+    }
+}
