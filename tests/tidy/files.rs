@@ -61,6 +61,11 @@ impl Tree {
         Ok(Tree { files })
     }
 
+    /// The text of the file at this path, if there is one.
+    pub(crate) fn text(&self, path: &str) -> Option<&str> {
+        self.files.iter().find(|file| file.path == path)?.text.as_deref()
+    }
+
     /// A tree of the given (path, text) pairs.
     pub(crate) fn of(files: &[(&str, &str)]) -> Tree {
         let file = |(path, text): &(&str, &str)| File {

@@ -1,4 +1,5 @@
-//! The house rules that a machine can hold: sizes, banned calls, leftovers, layering.
+//! The house rules that a machine can hold: sizes, banned calls, leftovers, layering, lock files,
+//! documented commands.
 //!
 //! What lives here: checks that read the tree as text and report places. What must never live
 //! here: anything that compiles or runs the product; lints that clippy and rustc already have.
@@ -9,8 +10,10 @@
 #![allow(missing_docs, reason = "a test crate has no readers of its documentation")]
 
 mod banned;
+mod commands;
 mod files;
 mod layering;
+mod locks;
 mod manifest;
 mod source;
 mod style;
@@ -45,6 +48,8 @@ impl fmt::Display for Finding {
 /// Everything that is wrong with the tree.
 fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = files::check(tree);
+    findings.extend(locks::check(tree));
+    findings.extend(commands::check(tree));
     let test_files = files::declared_as_tests(tree);
     for file in &tree.files {
         let Some(text) = &file.text else { continue };

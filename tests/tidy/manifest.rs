@@ -23,6 +23,8 @@ pub(crate) struct Dependency {
     pub(crate) for_tests: bool,
     /// True if the version is the workspace's.
     pub(crate) inherited: bool,
+    /// True if only a feature turns it on.
+    pub(crate) optional: bool,
 }
 
 impl Manifest {
@@ -65,7 +67,9 @@ fn dependency(table: &str, key: &str, value: &str, line: usize) -> Option<Depend
         return None;
     };
     let for_tests = table.contains("dev-dependencies");
-    Some(Dependency { name: name.trim_matches('"').to_string(), line, for_tests, inherited })
+    let optional = value.replace(' ', "").contains("optional=true");
+    let name = name.trim_matches('"').to_string();
+    Some(Dependency { name, line, for_tests, inherited, optional })
 }
 
 #[cfg(test)]

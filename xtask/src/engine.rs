@@ -46,6 +46,17 @@ mod tests {
         assert!(peers("instructions").is_empty());
     }
 
+    /// The tidy test compares the lock file with the manifests everywhere. Only cargo sees that a
+    /// new feature of a dependency needs another package, and offline it can tell only where the
+    /// benchmark was resolved before. Elsewhere it fails with another message.
+    #[test]
+    fn cargo_does_not_want_to_change_the_lock_file_of_the_benchmark() {
+        let mut command = process::cargo(&["update", "--workspace", "--locked", "--offline"]);
+        let output = command.current_dir(process::root().join("benches/engine")).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!said.contains("--locked was passed"), "{said}");
+    }
+
     #[test]
     fn the_peers_are_the_features_of_the_benchmark() {
         let manifest = include_str!("../../benches/engine/Cargo.toml");

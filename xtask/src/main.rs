@@ -28,7 +28,8 @@ COMMANDS
                         a failing part does not keep the others from running
   test --list           name the parts, with their time budgets
   check                 the quick ones: formatting, lints, tidy
-  tidy                  the house rules: sizes, banned calls, layering, licences
+  tidy                  the house rules: sizes, banned calls, layering, licences, lock files,
+                        documented commands
   sim [ARGS]            the cluster simulator, optimised; `cargo xtask sim --help` for ARGS
   model [--full]        every order of events of small clusters, optimised; with --full larger ones,
                         for hours; `cargo xtask model --help` for more
