@@ -67,6 +67,26 @@ def test_what_no_schema_has_is_refused_by_name() -> None:
         quorate.schema("odd", int)
 
 
+def test_a_folder_opens_with_and_without_clustering(tmp_path: Path) -> None:
+    def declared(index: str) -> quorate.Dictionary:
+        @dataclass
+        class Tick:
+            at: int
+            __indexes__ = [index]
+
+        return quorate.schema("ticks", Tick)
+
+    for count, word in enumerate(["clustered", "", "inclusive"], start=1):
+        schema = declared(f"unique {word} tree<at> by_time")
+        with quorate.open("ticks", schema, durable=tmp_path / "ticks") as db:
+            with db.transaction() as tx:
+                tx.Tick.insert(at=-count)
+            with db.transaction(write=False) as tx:
+                assert [row.at for row in tx.Tick.by_time] == list(range(-count, 0))
+    with pytest.raises(quorate.SchemaError, match="a hash index has no order"):
+        declared("clustered hash<at> by_time")
+
+
 class Hue(Enum):
     Crimson = 1
 
