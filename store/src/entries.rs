@@ -14,6 +14,8 @@
 //! With each record that is read it looks one or two further, not at many at once: a processor that
 //! waits for as much memory as it can forgets what else it was asked for.
 
+use std::ops::ControlFlow;
+
 use crate::rows::{Rows, Spot, Stored};
 use crate::segment::{Address, Segment};
 use crate::tree::{Ahead, Cursor};
@@ -80,15 +82,56 @@ impl<'s> Entries<'s> {
     /// If it is nowhere.
     #[inline]
     pub fn record(&mut self) -> (u64, Stored<'s>) {
+        self.catch_up();
+        self.foreseen_record(self.foreseen.here)
+    }
+
+    /// Shows the records behind the entry here, leaf by leaf, while their keys are less than
+    /// `high`. After a break it is at the entry shown last; else it is past the range or nowhere.
+    #[inline]
+    pub fn each<B>(
+        &mut self,
+        high: Option<&[u8]>,
+        mut see: impl FnMut(u64, Stored<'s>) -> ControlFlow<B>,
+    ) -> ControlFlow<B> {
+        while self.next() {
+            let positions = self.cursor.rest_of_leaf(high);
+            if positions.is_empty() {
+                break;
+            }
+            let first = self.foreseen.here;
+            for (position, here) in positions.zip(first..) {
+                self.cursor.stand_at(position);
+                self.foreseen.here = here;
+                if self.foreseen.near == here + NEAR - 1 {
+                    self.find_page();
+                    self.find_id();
+                } else {
+                    self.catch_up();
+                }
+                let (id, stored) = self.foreseen_record(here);
+                see(id, stored)?;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    #[inline(always)]
+    fn foreseen_record(&self, here: usize) -> (u64, Stored<'s>) {
+        let (id, page) = self.foreseen.seen[here % KEPT];
+        let record = self.records.listed_at(self.segment, Spot::of(page, id.into()));
+        (id.into(), record.expect("entries are of records that are there"))
+    }
+
+    /// Foresees the entry here, and more if it is not far ahead yet.
+    #[inline]
+    fn catch_up(&mut self) {
         let Foreseen { here, near, .. } = self.foreseen;
         if here >= near {
             self.look_anew();
         } else if near < here + NEAR {
             self.look_further();
         }
-        let (id, page) = self.foreseen.seen[here % KEPT];
-        let record = self.records.at(self.segment, Spot::of(page, id.into()));
-        (id.into(), record.expect("entries are of records that are there"))
     }
 
     /// Foresees the entry here and, on the way forward, some behind it.
@@ -120,7 +163,7 @@ impl<'s> Entries<'s> {
     }
 
     /// Learns the id of one more entry, and asks for what says where its page is.
-    #[inline]
+    #[inline(always)]
     fn find_id(&mut self) {
         let Entries { segment, records, foreseen, .. } = self;
         let Some(id) = foreseen.ahead.next(segment) else { return };
@@ -129,13 +172,13 @@ impl<'s> Entries<'s> {
     }
 
     /// Finds the page of one more entry, and asks for its record.
-    #[inline]
+    #[inline(always)]
     fn find_page(&mut self) {
         let Entries { segment, records, foreseen, .. } = self;
         if foreseen.near < foreseen.far {
             let (id, at) = &mut foreseen.seen[foreseen.near % KEPT];
             let spot = records.spot_in(segment, *at, (*id).into());
-            records.prefetch(segment, spot);
+            records.prefetch_listed(segment, spot);
             *at = spot.page;
             foreseen.near += 1;
         }
@@ -159,6 +202,9 @@ impl<'s> Entries<'s> {
     /// With id 0, which no record has, `key` may be any bytes, also the beginning of keys.
     pub fn seek(&mut self, key: &[u8], id: u64, is_included: bool) -> bool {
         self.forget(false);
+        if !self.is_single && id == 0 {
+            return self.cursor.seek(key, is_included);
+        }
         if !self.is_single {
             self.put_key(key, id);
             return self.cursor.seek(&self.key, is_included);

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::entries::Entries;
 use crate::region::{Index, IndexShape, Table};
-use crate::rows::{Spot, Stored};
+use crate::rows::Stored;
 use crate::segment::Segment;
 use crate::tree::Cursor;
 use crate::trie::Candidates;
@@ -194,14 +194,7 @@ impl<'s> Reader<'s> {
                 ids[at] = id.unwrap_or_default().into();
                 records.prefetch_spot(self.segment, ids[at]);
             });
-            let mut spots = [Spot::default(); AT_ONCE];
-            for (spot, id) in spots.iter_mut().zip(&ids[..keys.len()]) {
-                *spot = records.spot(self.segment, *id);
-                records.prefetch(self.segment, *spot);
-            }
-            for (found, (id, spot)) in found.iter_mut().zip(ids.into_iter().zip(spots)) {
-                *found = records.at(self.segment, spot).map(|record| (id, record));
-            }
+            records.listed_many(self.segment, &ids, found);
         }
     }
 

@@ -15,13 +15,21 @@
 //! fewer has only records that are there, in their order. Pages grow while a change is under way,
 //! and shrink at its end, if half of their places or of their rows' length is not used.
 //!
+//! A page is *regular* if it has four rows as long as those of the table's first page. While all
+//! pages are, the record of an index entry is read without the header: a line of the cache less.
+//!
 //! Invariants: `held` has a bit for each record that is there; there are at least as many rows as
-//! bits; no page is without records, but while a change is under way.
+//! bits; no page is without records, but while a change is under way; [`Rows::create`] makes every
+//! page that is no copy, and `irregular` counts the pages that are not regular.
 #![allow(unsafe_code)]
+
+mod listed;
+mod runs;
 
 use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
+use runs::Runs;
 
 /// Records of a page; at most 8, a bit for each.
 const PLACES: usize = 4;
@@ -59,6 +67,10 @@ pub(crate) struct Rows {
     usual_bytes: u32,
     /// How long the longest rows ever were.
     longest_bytes: u32,
+    /// How long the rows of a regular page are; 0 before the first page.
+    regular_bytes: u32,
+    irregular: u32,
+    runs: Runs,
 }
 
 /// Where a record stands, or would stand.
@@ -135,6 +147,13 @@ fn edit(space: &mut Space, page: Address, head: Head) -> &mut [u8] {
     unsafe { space.edit_bytes(page, head.bytes()) }
 }
 
+/// The bytes of a row in a page that has so many bytes.
+#[inline]
+fn row_in(segment: &Segment, page: Address, start: usize, row_bytes: usize) -> &[u8] {
+    // SAFETY: it is a page that long, at rest as the table is.
+    unsafe { segment.bytes(page, start, row_bytes) }
+}
+
 /// Of a row: creation, length, whether it has an object.
 #[inline]
 fn row_header(row: &[u8]) -> (u64, usize, bool) {
@@ -183,7 +202,9 @@ impl Rows {
         let longer = longer.min(changes.saturating_mul(page_bytes(ROW_MAX)));
         // At the end half of what was copied may be copied once more, to a smaller page.
         let pages = as_before.saturating_add(longer);
-        self.pages.growth_bytes(changes).saturating_add(pages).saturating_add(pages / 2)
+        let tables =
+            self.pages.growth_bytes(changes).saturating_add(self.runs.growth_bytes(changes));
+        tables.saturating_add(pages).saturating_add(pages / 2)
     }
 
     /// Where the record with this id is, if it is there.
@@ -198,14 +219,8 @@ impl Rows {
         if spot.page.is_none() {
             return;
         }
-        let row_bytes = self.usual_bytes as usize;
-        let start = PAGE_HEADER_BYTES + usize::from(spot.place) * row_bytes;
         segment.prefetch(spot.page, 0);
-        segment.prefetch(spot.page, start);
-        if row_bytes > 64 {
-            segment.prefetch(spot.page, start + 64);
-            segment.prefetch(spot.page, start + row_bytes - 1);
-        }
+        self.prefetch_row(segment, spot);
     }
 
     /// Asks for the line that says where the page of an id is. Gives its node, for
@@ -263,8 +278,12 @@ impl Rows {
     /// The record with this id.
     #[inline]
     pub(crate) fn get<'s>(&self, segment: &'s Segment, id: u64) -> Option<Stored<'s>> {
+        let guess = self.runs.guess(segment, id / PLACES as u64);
+        self.prefetch(segment, Spot::of(guess, id));
         let spot = self.spot(segment, id);
-        self.prefetch(segment, spot);
+        if spot.page != guess {
+            self.prefetch(segment, spot);
+        }
         self.at(segment, spot)
     }
 
@@ -376,7 +395,11 @@ impl Rows {
 
     /// A page with this header, and rows yet to be written.
     fn create(&mut self, space: &mut Space, id: u64, head: Head) -> Address {
-        let page = space.create_bytes(head.units());
+        if self.regular_bytes == 0 {
+            self.regular_bytes = head.row_bytes as u32;
+        }
+        self.irregular += u32::from(!self.is_regular(head));
+        let page = self.runs.create(space, id / PLACES as u64, head, self.irregular == 0);
         edit(space, page, head)[8..16].copy_from_slice(&head.encoded());
         self.pages.set(space, id / PLACES as u64, page.0);
         self.usual_bytes = head.row_bytes as u32;
@@ -394,8 +417,13 @@ impl Rows {
             // SAFETY: two pages with these headers; the new one was made just now.
             unsafe { space.copy_bytes(from, to, row_bytes) };
         }
-        space.retire(old_page, old.units());
+        self.retire(space, old_page, old);
         page
+    }
+
+    fn retire(&mut self, space: &mut Space, page: Address, head: Head) {
+        self.irregular -= u32::from(!self.is_regular(head));
+        space.retire(page, head.units());
     }
 
     fn own(&mut self, space: &mut Space, id: u64, page: Address, head: Head) -> Address {
@@ -438,7 +466,7 @@ impl Rows {
         let old = head(space.segment(), page);
         if old.held == 0 {
             self.pages.set(space, id / PLACES as u64, 0);
-            return space.retire(page, old.units());
+            return self.retire(space, page, old);
         }
         let mut rows = self.measure(space.segment(), page);
         while old.row_bytes > ROW_MIN && is_too_long(rows.longest, rows.count, rows.bytes) {

@@ -166,6 +166,21 @@ impl Slab {
         Some(at)
     }
 
+    /// Fresh places for `count` small objects, one behind the other, which are given back one by
+    /// one. None if so much is free that it should be used first.
+    pub(crate) fn take_run(&mut self, units: u32, count: u32) -> Option<Address> {
+        const FEW_UNITS: u64 = (4 << 20) / UNIT_BYTES as u64;
+        assert!(units <= SMALL, "objects of {units} units do not fill their places");
+        let all = units * count;
+        if self.free_units > FEW_UNITS + self.used_units / 16 || self.is_scattered() {
+            return None;
+        }
+        self.fresh(all)?;
+        self.used_units += u64::from(all);
+        self.drawn_units += u64::from(all);
+        self.cut(all)
+    }
+
     /// A place for an object of a class without free ones.
     fn cut(&mut self, units: u32) -> Option<Address> {
         if self.is_scattered()

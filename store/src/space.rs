@@ -172,6 +172,16 @@ impl Space {
         at
     }
 
+    /// Room for `count` objects of so many units, one behind the other: see [`Slab::take_run`].
+    pub(crate) fn cut_run(&mut self, units: u32, count: u32) -> Option<Address> {
+        self.slab.take_run(units, count).inspect(|at| self.segment.open(*at, units * count))
+    }
+
+    /// Makes an unused place of a run an object, born now.
+    pub(crate) fn create_in_run(&mut self, at: Address) {
+        self.set_birth(at);
+    }
+
     /// # Panics
     ///
     /// If [`Space::ensure`] did not promise it and there is none.

@@ -8,6 +8,8 @@
 //! Then the cursor goes from one entry to the next one beside it, and asks for the records ahead
 //! before they are wanted.
 
+mod each;
+
 use std::ops::Bound;
 
 use quorate_schema::{ClassDef, IndexDef, IndexKind, Value, ValueError, prefix_end};
@@ -218,7 +220,12 @@ impl<'t> Cursor<'t> {
             self.at = At::End;
             return None;
         }
-        let found = match self.leave(Way::Forward) {
+        self.step_forward().map(Box::new)
+    }
+
+    /// [`Cursor::next`] without its short way.
+    fn step_forward(&mut self) -> Option<(Handle, Record<'t>)> {
+        match self.leave(Way::Forward) {
             At::Start => self.first(),
             At::Snapshot(mut entries) | At::SnapshotBack(mut entries) => {
                 let is_there = entries.next();
@@ -229,8 +236,7 @@ impl<'t> Cursor<'t> {
                 self.at = At::End;
                 None
             }
-        };
-        found.map(Box::new)
+        }
     }
 
     /// Moves to the record before and gives it. From the end that is the last; at the first it
@@ -251,11 +257,14 @@ impl<'t> Cursor<'t> {
     /// a key, and gives it, or ends.
     pub fn seek(&mut self, values: &[Value]) -> Result<Option<(Handle, Record<'t>)>, Error> {
         self.expect_ordered()?;
-        let key = self.key(values)?.max(self.low.clone());
-        let from = (KeyBytes::from(&key[..]), RecordKey::MIN);
+        let key = keys::with_buffer(|key| {
+            self.transaction.dictionary().put_key_from_values(self.index, values, key)?;
+            Ok::<_, ValueError>(KeyBytes::from(if *key < self.low { &self.low[..] } else { key }))
+        })?;
+        let from = (key, RecordKey::MIN);
         self.trail = Trail::new(Way::Forward, Some(from.clone()), self.is_written());
         if let Some(mut entries) = self.snapshot_entries() {
-            let is_there = entries.seek(&key, 0, true);
+            let is_there = entries.seek(&from.0, 0, true);
             return Ok(self.arrive_in_snapshot(entries, is_there, Way::Forward));
         }
         Ok(self.forward(Bound::Included(from)))
@@ -547,5 +556,11 @@ impl<'t> Iterator for Rows<'t> {
     #[inline]
     fn next(&mut self) -> Option<(Handle, Record<'t>)> {
         self.cursor.next()
+    }
+
+    /// Goes leaf by leaf, as [`Cursor::each`] does; so does `for_each`.
+    #[inline]
+    fn fold<A, F: FnMut(A, Self::Item) -> A>(mut self, start: A, step: F) -> A {
+        self.cursor.fold(start, step)
     }
 }

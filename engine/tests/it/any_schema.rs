@@ -5,13 +5,13 @@
 //! `cargo xtask fuzz 100000 any_schema` tries that many schemas.
 
 use std::cell::Cell;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 use proptest::prelude::*;
 use proptest::test_runner::{TestCaseError, TestRunner};
 use quorate_engine::{
-    Access, CommitError, Connection, Database, DatabaseParams, Error, Handle, Index, Isolation,
-    Record, Transaction,
+    Access, CommitError, Connection, Cursor, Database, DatabaseParams, Error, Handle, Index,
+    Isolation, Record, Transaction,
 };
 use quorate_schema::{ClassId, Dictionary, IndexKind, Value};
 
@@ -235,6 +235,16 @@ fn number(values: &[Value]) -> u64 {
     format!("{values:?}").len() as u64 % 20
 }
 
+/// The first records that a cursor shows to a closure.
+fn each<'t>(cursor: &mut Cursor<'t>, most: usize) -> Vec<(Handle, Record<'t>)> {
+    let mut found = Vec::new();
+    let _ = cursor.each(|handle, record| {
+        found.push((handle, record));
+        if found.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    found
+}
+
 /// What the engine answers.
 fn answer(tx: &Transaction<'_>, step: &Step) -> Answer {
     let classes = tx.dictionary().classes();
@@ -275,6 +285,9 @@ fn answer(tx: &Transaction<'_>, step: &Step) -> Answer {
             let (low, high) = (walk.low.as_ref(), walk.high.as_ref());
             let mut cursor =
                 cursor.range(low.map(|key| &key[..]), high.map(|key| &key[..])).unwrap();
+            if !walk.backward && walk.most % 2 == 1 {
+                return Answer::Found(each(&mut cursor, walk.most).into_iter().map(read).collect());
+            }
             let first = if walk.backward { cursor.last() } else { cursor.first() };
             let next = || if walk.backward { cursor.prev() } else { cursor.next() };
             let others = std::iter::from_fn(next).take(walk.most - 1);

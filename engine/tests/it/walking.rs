@@ -2,6 +2,7 @@
 //! whichever way the cursor goes, and however many records there are.
 
 use std::collections::BTreeMap;
+use std::ops::{Bound, ControlFlow};
 
 use quorate_engine::{
     Access, Cursor, Database, DatabaseParams, Error, Handle, Isolation, Position, Record,
@@ -224,6 +225,60 @@ fn what_is_moved_or_inserted_ahead_is_met_and_what_is_moved_behind_is_not() {
     // Back from the end it is a new way.
     let found: Vec<u64> = std::iter::from_fn(|| cursor.prev().map(|(_, row)| id(&row))).collect();
     assert_eq!(found, [50, 30, 40, 20, 25, 10]);
+}
+
+/// The closure begins to write at some record, or never; it breaks now and then.
+#[test]
+fn each_shows_the_records_that_next_gives_and_stops_where_next_would_be() {
+    let db = open(200);
+    let mut con = db.connect().unwrap();
+    let mut run = |isolation, index: &str, from: u64, is_each: bool| {
+        let tx = con.begin(Access::ReadWrite, isolation).unwrap();
+        let high = Bound::Excluded(&[Value::from(if index == "many_up" { 45 } else { 4 })][..]);
+        let mut cursor = tx.cursor("Item", index).unwrap().range(Bound::Unbounded, high).unwrap();
+        let handles: Vec<Handle> = cursor.clone().rows().map(|(handle, _)| handle).collect();
+        let (mut met, mut stops) = (Vec::new(), Vec::new());
+        let mut see = |handle: Handle, record: Record<'_>| {
+            met.push((handle, record.view().values()));
+            let count = met.len() as u64;
+            if let Some(other) = handles.get(met.len() + 30).filter(|_| count >= from) {
+                // First a field of another index, then the field of this one.
+                let field =
+                    if count < from + 40 { ("id", 1000 + count) } else { ("n", count % 50) };
+                tx.update_fields(*other, &[(field.0, field.1.into())]).unwrap();
+            }
+            if count.is_multiple_of(67) {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        };
+        for round in 0..5 {
+            let low = [Value::from(if index == "many_up" { 3 } else { 47 })];
+            let flow = match (is_each, round) {
+                (true, 0) => cursor.each_from(&low, &mut see).unwrap(),
+                (true, _) => cursor.each(&mut see),
+                (false, _) => {
+                    let first = if round == 0 { cursor.seek(&low).unwrap() } else { cursor.next() };
+                    let mut all = first.into_iter().chain(std::iter::from_fn(|| cursor.next()));
+                    all.try_for_each(|(handle, record)| see(handle, record))
+                }
+            };
+            let handle = |found: Option<(Handle, Record<'_>)>| found.map(|(handle, _)| handle);
+            stops.push((flow, handle(cursor.current()), handle(cursor.clone().prev())));
+        }
+        assert!(met.len() > 100, "{} records were met", met.len());
+        (met, stops)
+    };
+    for isolation in [Isolation::Snapshot, Isolation::Serializable] {
+        for (index, from) in ["many_up", "one_down"]
+            .into_iter()
+            .flat_map(|index| [1, 2, 20, 67, 68, 1000].map(|from| (index, from)))
+        {
+            let expected = run(isolation, index, from, false);
+            assert_eq!(run(isolation, index, from, true), expected, "{index} from {from}");
+        }
+    }
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! It belongs to one version: nothing changes under it. Invariant: `leaf` and `position` are at an
 //! entry, and the steps lead from the root to that leaf; or it is nowhere.
 
+use std::ops::Range;
+
 use super::node::Node;
 use super::{LEVELS_MAX, Tree, child_of, node};
 use crate::segment::{Address, Segment};
@@ -178,6 +180,23 @@ impl<'s> Cursor<'s> {
         end
     }
 
+    /// The positions from here to the end of the leaf, as far as their keys are less than `high`:
+    /// see [`Cursor::is_below`].
+    #[inline]
+    pub(crate) fn rest_of_leaf(&mut self, high: Option<&[u8]>) -> Range<usize> {
+        let end = match high {
+            Some(high) => self.end.unwrap_or_else(|| self.look_for_end(high)),
+            None => self.leaf.map_or(0, Node::count),
+        };
+        self.position..end
+    }
+
+    /// Moves to a position that [`Cursor::rest_of_leaf`] gave.
+    #[inline]
+    pub(crate) fn stand_at(&mut self, position: usize) {
+        self.position = position;
+    }
+
     /// What a walk forward meets from here on.
     pub(crate) fn ahead(&self) -> Ahead<'s> {
         let parent = self.tree.levels.checked_sub(2).map(|level| self.steps[level as usize]);
@@ -217,6 +236,7 @@ impl<'s> Ahead<'s> {
         self.next_in_other_leaf(segment)
     }
 
+    #[inline(never)]
     fn next_in_other_leaf(&mut self, segment: &'s Segment) -> Option<u32> {
         self.child += 1;
         let above = self.above.filter(|above| self.child < above.count());

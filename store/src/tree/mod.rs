@@ -5,7 +5,8 @@
 //! once; an index that has equal keys for several records appends their ids.
 //!
 //! Nodes are split in the middle, but close to the end where entries are appended; a node less than
-//! a quarter full is joined with a neighbour if both fit into one.
+//! a quarter full is joined with a neighbour if both fit into one. A full leaf of short keys first
+//! tries to pass entries to a neighbour (`share`).
 //!
 //! Invariant: all leaves are on level 0, and no node but the root of an empty tree is without
 //! entries.
@@ -13,6 +14,7 @@
 
 mod cursor;
 mod node;
+mod share;
 
 pub(crate) use cursor::{Ahead, Cursor};
 pub(crate) use node::{ENTRIES_MAX, Scratch};
@@ -303,6 +305,9 @@ impl Tree {
             }
         };
         self.own_path(space, &mut path);
+        if !self.is_appended_to && share::share(space, &path, workshop.entries_max) {
+            return self.insert(space, workshop, key, value);
+        }
         self.count_long(key);
         let last_nodes = path.last_nodes(space.segment());
         let (leaf, rank) = path.steps[path.length - 1];

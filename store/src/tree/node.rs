@@ -17,6 +17,8 @@
 //!
 //! Invariants: keys ascend strictly; equal heads and a length of at most eight mean equal keys.
 
+mod even;
+
 use std::cmp::Ordering;
 use std::ops::Range;
 

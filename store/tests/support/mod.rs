@@ -3,6 +3,7 @@
 #![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -324,6 +325,7 @@ pub fn compare(reader: Reader<'_>, model: &Model) {
             assert_eq!(found, []);
             let ids: Vec<u64> = expected.iter().map(|(_, id)| *id).collect();
             wander(reader, position, &ids);
+            each(reader, position, expected);
         }
     }
 }
@@ -348,6 +350,32 @@ fn wander(reader: Reader<'_>, position: usize, ids: &[u64]) {
         let is_back = step % (ON + BACK) >= ON && at > 0;
         is_there = if is_back { entries.prev() } else { entries.next() };
         at = if is_back { at - 1 } else { at + 1 };
+    }
+}
+
+/// Walks leaf by leaf up to a key, with breaks and single steps in between.
+fn each(reader: Reader<'_>, position: usize, expected: &BTreeSet<(Vec<u8>, u64)>) {
+    let middle = expected.iter().nth(expected.len() * 2 / 3).map(|(key, _)| &key[..]);
+    for (high, pause) in [(None, usize::MAX), (middle, 13)] {
+        let mut entries = reader.entries_of(0, position);
+        let mut found = Vec::new();
+        let mut is_there = entries.first();
+        while is_there && high.is_none_or(|high| entries.is_below(high)) {
+            found.push(entries.record());
+            let walked = entries.each(high, |id, stored| {
+                found.push((id, stored));
+                match found.len() % pause {
+                    0 => ControlFlow::Break(id),
+                    _ => ControlFlow::Continue(()),
+                }
+            });
+            let ControlFlow::Break(id) = walked else { break };
+            assert_eq!(entries.id(), Some(id));
+            is_there = entries.next();
+        }
+        let below = expected.iter().filter(|(key, _)| high.is_none_or(|high| &key[..] < high));
+        let records = below.map(|(_, id)| (*id, reader.record(0, *id).unwrap()));
+        assert_eq!(found, records.collect::<Vec<_>>());
     }
 }
 
