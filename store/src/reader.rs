@@ -3,6 +3,8 @@
 //! Everything here borrows what keeps the memory at rest: the pin of a version, or the region. So a
 //! record is read where it stands, without a copy and without a count of references.
 
+mod find;
+
 use std::ops::RangeInclusive;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -74,6 +76,7 @@ impl<'s> Reader<'s> {
         self.tables[table].next_autoid
     }
 
+    #[inline]
     fn index(&self, table: usize, position: usize) -> &'s Index {
         &self.indexes[self.tables[table].first_index as usize + position]
     }

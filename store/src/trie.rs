@@ -21,6 +21,8 @@
 //! that in which it stands are full.
 #![allow(unsafe_code)]
 
+use std::hint::select_unpredictable;
+
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use crate::segment::{Address, Object, Segment};
@@ -84,12 +86,14 @@ impl Object for Bucket {}
 
 const _: () = assert!(size_of::<Bucket>() == 512);
 
+#[inline]
 fn inner(segment: &Segment, at: Address) -> &Inner {
     // SAFETY: the root and ways without their bit in `buckets` lead to inner nodes; who has the
     // trie has a version that is frozen, or the space itself, so nothing changes meanwhile.
     unsafe { segment.get(at) }
 }
 
+#[inline]
 fn bucket(segment: &Segment, at: Address) -> &Bucket {
     // SAFETY: ways with their bit in `buckets` lead to buckets; for the rest see `inner`.
     unsafe { segment.get(at) }
@@ -105,6 +109,7 @@ fn edit_bucket(space: &mut Space, at: Address) -> &mut Bucket {
     unsafe { space.edit(at) }
 }
 
+#[inline]
 fn way_of(hash: u32, level: u32) -> usize {
     (hash >> (u32::BITS - (level + 1) * BITS)) as usize % WAYS
 }
@@ -162,6 +167,26 @@ impl Bucket {
         let free = places.find(|at| self.entries[*at].id == 0);
         self.entries[free.expect("a bucket that is full is halved")] = Entry { hash, id };
         self.count += 1;
+    }
+
+    /// The id that [`Candidates`] gives first.
+    #[inline]
+    fn first(&self, hash: u32) -> Option<u32> {
+        // Which place has the hash cannot be predicted, so the line is read without a branch. The
+        // first line is shorter: it repeats two of its places rather than touch the next line.
+        let end = (home(hash) + 1) * LINE - HEADER;
+        let (low, high) = (end.saturating_sub(LINE), end - (LINE - HEADER));
+        let line = self.entries[low..low + HEADER].iter().chain(&self.entries[high..end]);
+        let pick = |id, entry: &Entry| select_unpredictable(entry.hash == hash, entry.id, id);
+        match line.rev().fold(0, pick) {
+            0 => self.first_anywhere(hash),
+            id => Some(id),
+        }
+    }
+
+    #[inline(never)]
+    fn first_anywhere(&self, hash: u32) -> Option<u32> {
+        Candidates::new(Some(self), hash).next()
     }
 
     fn entries(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
@@ -241,6 +266,12 @@ impl Trie {
         Candidates::new(bucket, hash)
     }
 
+    /// The first of [`Trie::candidates`].
+    #[inline]
+    pub(crate) fn first(&self, segment: &Segment, hash: u32) -> Option<u32> {
+        bucket(segment, self.bucket_of(segment, hash)?).first(hash)
+    }
+
     /// The first id that may be that of each hash, all at once: the processor waits for the memory
     /// of several together.
     pub(crate) fn first_of(
@@ -263,8 +294,7 @@ impl Trie {
                 count += 1;
             }
             for (place, hash, at) in &buckets[..count] {
-                let bucket = at.map(|at| bucket(segment, at));
-                found(*place, Candidates::new(bucket, *hash).next());
+                found(*place, at.and_then(|at| bucket(segment, at).first(*hash)));
             }
             if count < AT_ONCE {
                 return;
@@ -488,6 +518,7 @@ mod tests {
                 prop_assert_eq!(bucket.count as usize, model.len());
                 for hash in 0..16 {
                     let mut found: Vec<u32> = Candidates::new(Some(&bucket), hash).collect();
+                    prop_assert_eq!(bucket.first(hash), found.first().copied());
                     let ids = model.iter().filter(|entry| entry.0 == hash).map(|entry| entry.1);
                     let mut expected: Vec<u32> = ids.collect();
                     found.sort_unstable();

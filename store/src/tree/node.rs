@@ -20,6 +20,7 @@
 mod even;
 
 use std::cmp::Ordering;
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
@@ -93,25 +94,44 @@ impl NewKey<'_> {
     }
 }
 
+/// The first eight bytes as a big-endian number, filled up with zeros. Two loads that overlap are
+/// cheaper than a copy of unknown length.
+#[inline(always)]
 fn head_of(rest: &[u8]) -> u64 {
-    match rest.first_chunk::<HEAD_BYTES>() {
-        Some(head) => u64::from_be_bytes(*head),
-        None => {
-            let mut head = [0; HEAD_BYTES];
-            head[..rest.len()].copy_from_slice(rest);
-            u64::from_be_bytes(head)
-        }
+    if let Some(head) = rest.first_chunk() {
+        return u64::from_be_bytes(*head);
     }
+    let length = rest.len();
+    if let (Some(first), Some(last)) = (rest.first_chunk(), rest.last_chunk()) {
+        let (first, last) = (u32::from_be_bytes(*first), u32::from_be_bytes(*last));
+        return u64::from(first) << 32 | u64::from(last) << (64 - 8 * length);
+    }
+    let byte = |at: usize| u64::from(rest[at]) << (56 - 8 * at);
+    if length == 0 { 0 } else { byte(0) | byte(length / 2) | byte(length - 1) }
+}
+
+/// The order of bytes. Keys mostly differ in their first word or two, sooner than a call of
+/// `memcmp` has begun to compare.
+#[inline(always)]
+fn compare(mut a: &[u8], mut b: &[u8]) -> Ordering {
+    for _ in 0..4 {
+        let (head_a, head_b) = (head_of(a), head_of(b));
+        if head_a != head_b {
+            return head_a.cmp(&head_b);
+        }
+        if a.len() <= HEAD_BYTES || b.len() <= HEAD_BYTES {
+            return a.len().cmp(&b.len());
+        }
+        (a, b) = (&a[HEAD_BYTES..], &b[HEAD_BYTES..]);
+    }
+    a.cmp(b)
 }
 
 /// The order of two keys with equal heads, given what is behind the common prefix: their lengths,
 /// and their tails if both have more than the head.
-#[inline]
+#[inline(always)]
 fn order(a: (usize, &[u8]), b: (usize, &[u8])) -> Ordering {
-    if a.1.is_empty() && b.1.is_empty() {
-        return a.0.cmp(&b.0);
-    }
-    if a.0 >= HEAD_BYTES && b.0 >= HEAD_BYTES { a.1.cmp(b.1) } else { a.0.cmp(&b.0) }
+    if a.1.is_empty() || b.1.is_empty() { a.0.cmp(&b.0) } else { compare(a.1, b.1) }
 }
 
 impl Node {
@@ -127,10 +147,12 @@ impl Node {
         }
     }
 
+    #[inline]
     pub(super) fn count(&self) -> usize {
         usize::from(self.count).min(ENTRIES_MAX)
     }
 
+    #[inline]
     pub(super) fn value(&self, at: usize) -> u32 {
         self.entries[at].value
     }
@@ -145,15 +167,18 @@ impl Node {
     }
 
     /// The first entry that has a key.
+    #[inline]
     fn first(&self) -> usize {
         usize::from(self.level > 0)
     }
 
+    #[inline]
     fn prefix(&self) -> &[u8] {
         &self.as_bytes()[NODE_BYTES - usize::from(self.prefix)..]
     }
 
     /// The length of an entry's key without the prefix, and what is behind its head.
+    #[inline(always)]
     fn rest<'s>(&'s self, segment: &'s Segment, entry: &Entry) -> (usize, &'s [u8]) {
         match entry.length {
             OUTER => {
@@ -180,31 +205,70 @@ impl Node {
     }
 
     /// How many entries are before `key`, and whether the next one is `key`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn rank(&self, segment: &Segment, key: &[u8]) -> (usize, bool) {
-        let (first, count) = (self.first().min(self.count()), self.count());
-        let mut rest = key;
-        if self.prefix > 0 {
-            let prefix = self.prefix();
-            match key.strip_prefix(prefix) {
-                Some(behind) => rest = behind,
-                None => return (if key < prefix { first } else { count }, false),
+        if self.prefix > 0 || key.len() > HEAD_BYTES {
+            return self.rank_long(segment, key);
+        }
+        let head = head_of(key);
+        let low = self.below(head);
+        match self.entries[..self.count()].get(low) {
+            Some(same) if same.head == head && usize::from(same.length) == key.len() => (low, true),
+            Some(same) if same.head == head => self.rank_long(segment, key),
+            _ => (low, false),
+        }
+    }
+
+    /// How many entries have a head less than `head`, with the one that has no key.
+    ///
+    /// The steps are the same whatever the node holds, so no branch is mispredicted and the
+    /// processor can go on to the next lookup while this one waits for memory.
+    #[inline(always)]
+    fn below(&self, head: u64) -> usize {
+        let count = self.count();
+        let mut low = 0;
+        for step in [32, 16, 8, 4, 2, 1] {
+            // Bytes behind the last entry are no heads: all ones count as not less.
+            let at = low + step - 1;
+            let other = select_unpredictable(at < count, self.entries[at].head, u64::MAX);
+            low = select_unpredictable(other < head, low + step, low);
+        }
+        low.max(self.first().min(count))
+    }
+
+    /// [`Node::rank`] of any key in any node.
+    #[inline(never)]
+    fn rank_long(&self, segment: &Segment, key: &[u8]) -> (usize, bool) {
+        let (prefix, count) = (self.prefix(), self.count());
+        let (start, rest) = key.split_at(prefix.len().min(key.len()));
+        if !prefix.is_empty() {
+            match compare(start, prefix) {
+                Ordering::Less => return (self.first().min(count), false),
+                Ordering::Greater => return (count, false),
+                Ordering::Equal => {}
             }
         }
         let head = head_of(rest);
-        let entries = &self.entries[first..count];
-        let low = entries.partition_point(|entry| entry.head < head);
-        let same = entries.get(low).filter(|entry| entry.head == head);
-        let Some(same) = same else { return (first + low, false) };
         let wanted = (rest.len(), rest.get(HEAD_BYTES..).unwrap_or_default());
-        match order(wanted, self.rest(segment, same)) {
-            Ordering::Less => (first + low, false),
-            Ordering::Equal => (first + low, true),
-            Ordering::Greater => {
-                let rank = self.rank_among(segment, first + low + 1, (head, wanted));
-                (rank.0, rank.1)
+        let mut low = self.below(head);
+        let has_head = |at: usize| at < count && self.entries[at].head == head;
+        if !has_head(low) {
+            return (low, false);
+        }
+        let mut high = match head.checked_add(1) {
+            _ if !has_head(low + 1) => low + 1,
+            Some(next) => self.below(next),
+            None => count,
+        };
+        while low < high {
+            let middle = low.midpoint(high);
+            match order(self.rest(segment, &self.entries[middle]), wanted) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return (middle, true),
+                Ordering::Greater => high = middle,
             }
         }
+        (low, false)
     }
 
     /// True if `key` is greater than every key in this leaf.
@@ -216,24 +280,6 @@ impl Node {
             Ordering::Equal => order(wanted(), self.rest(segment, last)) == Ordering::Greater,
             unequal => unequal == Ordering::Greater,
         }
-    }
-
-    /// As `rank`, from `from` on, where heads may be equal.
-    fn rank_among(
-        &self,
-        segment: &Segment,
-        from: usize,
-        (head, wanted): (u64, (usize, &[u8])),
-    ) -> (usize, bool) {
-        let entries = &self.entries[from..self.count()];
-        let is_before = |entry: &Entry| {
-            entry.head == head && order(self.rest(segment, entry), wanted) == Ordering::Less
-        };
-        let low = entries.partition_point(is_before);
-        let is_same = |entry: &Entry| {
-            entry.head == head && order(self.rest(segment, entry), wanted) == Ordering::Equal
-        };
-        (from + low, entries.get(low).is_some_and(is_same))
     }
 
     /// Appends the key of an entry to `to`.
@@ -415,5 +461,52 @@ impl Scratch {
     pub(super) fn fits(&self, items: Range<usize>, level: u8, most: usize) -> bool {
         items.len() <= most.min(ENTRIES_MAX)
             && self.packed_bytes(items, level) <= NODE_BYTES - ENTRY_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Keys of few different bytes, so that many are equal in their heads or but for zeros.
+    fn key() -> impl Strategy<Value = Vec<u8>> {
+        let bytes = |most| prop::collection::vec(prop::sample::select(&[0, 1, 0xFF][..]), 0..most);
+        let start = prop_oneof![Just(vec![]), Just(vec![0xFF; 8]), Just(vec![1; 45])];
+        prop_oneof![bytes(9), (start, bytes(12)).prop_map(|(start, end)| [start, end].concat())]
+    }
+
+    proptest! {
+        #[test]
+        fn a_node_ranks_a_key_as_a_sorted_list_does(
+            keys in prop::collection::btree_set(key(), 1..90),
+            others in prop::collection::vec(key(), 20),
+            (level, longest) in (0..2_u8, prop::sample::select(&[8, 12, 99][..])),
+            prefix in prop::collection::vec(0..2_u8, 0..20),
+        ) {
+            let prefix = if longest == 8 { &[][..] } else { &prefix };
+            let with_prefix = |key: &Vec<u8>| [prefix, key].concat();
+            let keys = keys.iter().filter(|key| key.len() <= longest);
+            let keys: Vec<Vec<u8>> = keys.map(with_prefix).collect();
+            let mut scratch = Scratch::default();
+            for (at, bytes) in keys.iter().enumerate() {
+                scratch.insert(at, NewKey { bytes, outer: Address::NONE }, 1);
+            }
+            let fits = |count: &usize| scratch.fits(0..*count, level, ENTRIES_MAX);
+            let Some(count) = (1..=keys.len()).rfind(fits) else { return Ok(()) };
+            let mut node = Node::new(level);
+            node.pack(&scratch, 0..count);
+            let segment = Segment::reserve(1 << 16).expect("few addresses");
+            let first = node.first();
+            let near = others.iter().map(with_prefix);
+            for key in keys.iter().chain(&others).cloned().chain(near) {
+                let expected = match keys[first..count].binary_search(&key) {
+                    Ok(at) => (first + at, true),
+                    Err(at) => (first + at, false),
+                };
+                prop_assert_eq!(node.rank(&segment, &key), expected, "{:?}", key);
+            }
+        }
     }
 }
