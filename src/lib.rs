@@ -23,6 +23,8 @@
 //!   [`Connection::call`], [`Database::call_async`].
 //! * Reading: [`Transaction::find`], [`Transaction::get`], [`Transaction::cursor`]; by name
 //!   [`Transaction::find_record`], [`Transaction::record`].
+//! * Reading quickly: [`Lookup`], [`Transaction::look_up_by`], [`View`], [`Accessor`]; the page
+//!   [`speed`] shows them.
 //! * Hearing of changes: `subscribe` and `observe` of a [`Database`], with an [`Interest`].
 //! * Reading and writing a running cluster's data without being a member: [`Database::visit`].
 //! * Asking a node from outside, as the `quorate` command does: [`AdminClient`].
@@ -131,6 +133,11 @@
 #[doc = include_str!("../docs/schema.md")]
 pub mod schema_language {}
 
+/// The page `docs/speed.md`: a module without code, which only the documentation has.
+#[cfg(any(doc, doctest))]
+#[doc = include_str!("../docs/speed.md")]
+pub mod speed {}
+
 pub use quorate_cluster::doctor;
 #[doc(inline)]
 pub use quorate_cluster::forks;
@@ -139,15 +146,16 @@ pub use quorate_cluster::mpi;
 #[doc(inline)]
 pub use quorate_schema as schema;
 pub use quorate_schema::{
-    Class, Dictionary, Enum, Ref, Reference, SchemaErrors, Struct, Value, ValueError,
+    Class, Dictionary, Enum, KeyValue, KeyValues, Ref, Reference, SchemaErrors, Struct, Value,
+    ValueError, View,
 };
 
 pub use quorate_engine::{
-    Access, Acknowledge, BeginError, CloseError, CommitError, CommitHandle, CommitOptions,
-    Committed, ConnectError, Cursor, Damage, DatabaseParams, DeliveryError, Error, Event,
-    EventKind, EvolveError, Handle, Index, Interest, Isolation, Lagged, Lookup, Observer,
+    Access, Accessor, Acknowledge, BeginError, CloseError, CommitError, CommitHandle,
+    CommitOptions, Committed, ConnectError, Cursor, Damage, DatabaseParams, DeliveryError, Error,
+    Event, EventKind, EvolveError, Handle, Index, Interest, Isolation, Lagged, Lookup, Observer,
     ObserverPanicked, Outcome, Position, Record, Rows, Savepoint, SchemaChangeError, Statistics,
-    Subscription, Transaction, TransactionId,
+    Subscription, Transaction, TransactionId, Viewer,
 };
 
 pub use quorate_cluster::{

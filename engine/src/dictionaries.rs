@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_schema::Dictionary;
 
 use crate::dictionary_digest;
+use crate::lookup::Indexed;
 
 /// Which of the dictionaries of one open database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,13 +32,16 @@ pub(crate) struct Known {
     pub(crate) dictionary: Arc<Dictionary>,
     /// Tells it from all others, those of other databases too.
     pub(crate) digest: u128,
+    /// By the id of the index.
+    pub(crate) indexes: Box<[Indexed]>,
     next: OnceLock<Box<Known>>,
 }
 
 impl Known {
     fn new(dictionary: Arc<Dictionary>) -> Known {
         let digest = dictionary_digest(&dictionary);
-        Known { dictionary, digest, next: OnceLock::new() }
+        let indexes = Indexed::all(&dictionary);
+        Known { dictionary, digest, indexes, next: OnceLock::new() }
     }
 }
 

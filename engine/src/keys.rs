@@ -1,7 +1,6 @@
 //! Small questions about indexes and their keys that several modules ask of the dictionary.
 
 use std::cell::Cell;
-use std::thread::LocalKey;
 
 use quorate_schema::{ClassDef, Dictionary, IndexDef, Key, RecordRef, Type};
 
@@ -14,6 +13,7 @@ pub(crate) fn position(dictionary: &Dictionary, index: &IndexDef) -> usize {
 }
 
 /// The key of `image`, an image of the class of `index` that was checked.
+#[inline]
 pub(crate) fn key_of(dictionary: &Dictionary, index: &IndexDef, image: &[u8]) -> Key {
     let class = &dictionary.classes()[index.class.0 as usize];
     dictionary.key(index, RecordRef::new(dictionary, class, image))
@@ -21,33 +21,22 @@ pub(crate) fn key_of(dictionary: &Dictionary, index: &IndexDef, image: &[u8]) ->
 
 /// True if `image` has exactly this key.
 pub(crate) fn has_key(dictionary: &Dictionary, index: &IndexDef, image: &[u8], key: &[u8]) -> bool {
-    thread_local! {
-        static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-    }
-    lend(&BUFFER, |buffer| {
-        let class = &dictionary.classes()[index.class.0 as usize];
-        dictionary.put_key(index, RecordRef::new(dictionary, class, image), buffer);
-        buffer == key
-    })
+    let class = &dictionary.classes()[index.class.0 as usize];
+    dictionary.has_key(index, RecordRef::new(dictionary, class, image), key)
 }
 
 /// Lends an empty buffer for a key or a new image, so that making it allocates nothing.
 pub(crate) fn with_buffer<R>(with: impl FnOnce(&mut Vec<u8>) -> R) -> R {
+    const KEPT_BYTES: usize = 4096;
     thread_local! {
         static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
-    lend(&BUFFER, with)
-}
-
-/// Lends a buffer, and keeps it for the next time.
-fn lend<R>(buffer: &'static LocalKey<Cell<Vec<u8>>>, with: impl FnOnce(&mut Vec<u8>) -> R) -> R {
-    const KEPT_BYTES: usize = 4096;
-    // It is taken out, so whoever asks again meanwhile gets another one.
-    let mut lent = buffer.take();
+    // It is taken out, so a nested call gets another one.
+    let mut lent = BUFFER.take();
     lent.clear();
     let result = with(&mut lent);
     if lent.capacity() <= KEPT_BYTES {
-        buffer.set(lent);
+        BUFFER.set(lent);
     }
     result
 }

@@ -17,6 +17,7 @@
 //! where newer dictionaries took over.
 //! Nothing here knows a network or a file; a clock tells only how long a transaction is open.
 
+mod accessor;
 mod alone;
 mod applier;
 mod certify;
@@ -45,6 +46,7 @@ mod transaction;
 mod write_set;
 mod writer;
 
+pub use accessor::{Accessor, Viewer};
 pub use applier::Applier;
 pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail};
 pub use commit_path::{Acknowledge, Acknowledged, CommitOptions, CommitPath, CommitTicket};

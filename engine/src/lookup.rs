@@ -2,7 +2,7 @@
 //!
 //! Names are for people; comparing them again and again takes as long as the look into the index.
 
-use quorate_schema::{ClassDef, ClassId, IndexDef};
+use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, KeyForm};
 
 use crate::dictionaries::{Dictionaries, Known};
 use crate::names::nearest;
@@ -17,18 +17,41 @@ pub struct Lookup {
     pub(crate) class: ClassId,
     /// Among the indexes of the class.
     pub(crate) position: usize,
+    pub(crate) index: IndexId,
     /// No two records have one key.
     pub(crate) is_single: bool,
 }
 
+/// What lookups need to know of an index, worked out once for each dictionary.
+pub(crate) struct Indexed {
+    position: usize,
+    is_single: bool,
+    /// The quick way to its keys, if it is single and has one.
+    pub(crate) form: Option<KeyForm>,
+}
+
+impl Indexed {
+    /// In the order of the ids of the indexes.
+    pub(crate) fn all(dictionary: &Dictionary) -> Box<[Indexed]> {
+        let indexed = |(position, index)| {
+            let is_single = ClassView::is_single(dictionary, index);
+            Indexed { position, is_single, form: dictionary.key_form(index).filter(|_| is_single) }
+        };
+        let classes = dictionary.classes().iter();
+        classes.flat_map(|class| class.indexes.iter().enumerate()).map(indexed).collect()
+    }
+}
+
 impl Lookup {
+    #[inline]
     pub(crate) fn new(known: &Known, index: &IndexDef) -> Lookup {
-        let dictionary = &*known.dictionary;
+        let Indexed { position, is_single, .. } = known.indexes[index.id.0 as usize];
         Lookup {
             dictionary: known.digest,
             class: index.class,
-            position: crate::keys::position(dictionary, index),
-            is_single: ClassView::is_single(dictionary, index),
+            position,
+            index: index.id,
+            is_single,
         }
     }
 
@@ -55,15 +78,24 @@ impl Database {
     /// [`Error::UnknownClass`], [`Error::UnknownIndex`].
     pub fn lookup(&self, class: &str, index: &str) -> Result<Lookup, Error> {
         let known = self.shared.dictionaries.visible();
-        let dictionary = &known.dictionary;
-        let class = dictionary.class_by_name(class).ok_or_else(|| {
-            let known = dictionary.classes().iter().map(|class| class.name.as_str());
-            let hint = nearest(class, known).map(str::to_owned);
-            Error::UnknownClass { name: class.to_owned(), hint }
-        })?;
-        self.shared.chosen.expect(class)?;
+        let class = self.class_named(&known.dictionary, class)?;
         let index = class.index(index).ok_or_else(|| unknown_index(class, index))?;
         Ok(Lookup::new(known, index))
+    }
+
+    /// The class of this name, if the database holds its records.
+    pub(crate) fn class_named<'d>(
+        &self,
+        dictionary: &'d Dictionary,
+        name: &str,
+    ) -> Result<&'d ClassDef, Error> {
+        let class = dictionary.class_by_name(name).ok_or_else(|| {
+            let known = dictionary.classes().iter().map(|class| class.name.as_str());
+            let hint = nearest(name, known).map(str::to_owned);
+            Error::UnknownClass { name: name.to_owned(), hint }
+        })?;
+        self.shared.chosen.expect(class)?;
+        Ok(class)
     }
 }
 

@@ -16,10 +16,15 @@
 //! No part's bytes are a proper prefix of another value's bytes of the same part. That is what
 //! makes composite keys order correctly and lets the bytes of leading parts serve as a prefix.
 
+mod short;
+mod values;
+
 use std::ops::DerefMut;
 
-use smallvec::SmallVec;
+use smallvec::{Array, SmallVec};
 
+pub use self::short::{KeyForm, ShortKey};
+pub use self::values::{KeyPart, KeyValue, KeyValues};
 use crate::bytes::{Malformed, Reader};
 use crate::error::{Site, ValueError};
 use crate::layout::reference_patches;
@@ -59,7 +64,7 @@ impl Buffer for Vec<u8> {
     }
 }
 
-impl Buffer for KeyBuffer {
+impl<A: Array<Item = u8>> Buffer for SmallVec<A> {
     fn push(&mut self, byte: u8) {
         SmallVec::push(self, byte);
     }
@@ -84,8 +89,18 @@ impl Dictionary {
     /// # Panics
     ///
     /// If `record` is not of the index's class.
+    #[inline]
     pub fn key(&self, index: &IndexDef, record: RecordRef<'_>) -> Key {
         assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
+        let mut key = ShortKey::default();
+        match short::put_image(record.layout(), index, record.image(), &mut key) {
+            Some(()) => Key { bytes: key.to_buffer(), patches: Vec::new(), has_null: false },
+            None => self.any_key(index, record),
+        }
+    }
+
+    #[inline(never)]
+    fn any_key(&self, index: &IndexDef, record: RecordRef<'_>) -> Key {
         let mut key = Key { bytes: KeyBuffer::new(), patches: Vec::new(), has_null: false };
         for part in &index.parts {
             if put_integer(record, part, &mut key.bytes) {
@@ -117,8 +132,34 @@ impl Dictionary {
     /// # Panics
     ///
     /// If `record` is not of the index's class.
+    #[inline]
     pub fn put_key(&self, index: &IndexDef, record: RecordRef<'_>, to: &mut Vec<u8>) {
         assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
+        let mut key = ShortKey::default();
+        match short::put_image(record.layout(), index, record.image(), &mut key) {
+            Some(()) => key.append_to(to),
+            None => self.put_any_key(index, record, to),
+        }
+    }
+
+    /// True if `key` is the key of `record` in `index`. Most keys are compared where their parts
+    /// stand in the record.
+    ///
+    /// # Panics
+    ///
+    /// If `record` is not of the index's class.
+    pub fn has_key(&self, index: &IndexDef, record: RecordRef<'_>, key: &[u8]) -> bool {
+        assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
+        let parts = short::forms(record.layout(), index);
+        short::has_key(parts, record.image(), key).unwrap_or_else(|| {
+            let mut bytes = SmallVec::<[u8; 512]>::new();
+            self.put_any_key(index, record, &mut bytes);
+            bytes[..] == *key
+        })
+    }
+
+    #[inline(never)]
+    fn put_any_key(&self, index: &IndexDef, record: RecordRef<'_>, to: &mut impl Buffer) {
         for part in &index.parts {
             if put_integer(record, part, to) {
                 continue;
@@ -151,22 +192,39 @@ impl Dictionary {
         values: &[Value],
         to: &mut Vec<u8>,
     ) -> Result<(), ValueError> {
+        self.put_key_from(index, &values, to)
+    }
+
+    /// [`Dictionary::put_key_from_values`] of values that may be borrowed. They are copied only to
+    /// word an error.
+    pub fn put_key_from(
+        &self,
+        index: &IndexDef,
+        values: &dyn KeyValues,
+        to: &mut Vec<u8>,
+    ) -> Result<(), ValueError> {
         let class = &self.classes[index.class.0 as usize];
         let site = Site::root(&class.name);
         let site = site.child(&index.name);
-        if values.len() > index.parts.len() {
-            let (expected, got) = (index.parts.len(), values.len());
+        let (expected, got) = (index.parts.len(), values.key_length());
+        if got > expected {
             return Err(ValueError::WrongLength { place: site.path(), expected, got });
         }
-        for (part, value) in index.parts.iter().zip(values) {
+        for (at, part) in index.parts[..got].iter().enumerate() {
             let (ty, nullable) = self.part_type(index, part);
-            let plain = match value {
-                Value::Null if nullable => None,
-                Value::Null => {
+            let value;
+            let plain = match (ty, values.key_part_at(at)) {
+                (Type::Char(_) | Type::String, KeyPart::Text(text)) => Some(Plain::Text(text)),
+                (Type::Binary(_), KeyPart::Bytes(bytes)) => Some(Plain::Bytes(bytes)),
+                (_, null) if null.is_null() && nullable => None,
+                (_, null) if null.is_null() => {
                     let expected = ty.display(self);
                     return Err(ValueError::NotNullable { place: site.path(), expected });
                 }
-                value => Some(Plain::from_value(self, ty, value, &site)?),
+                (_, other) => {
+                    value = other.to_value();
+                    Some(Plain::from_value(self, ty, &value, &site)?)
+                }
             };
             put_part(nullable, ty, plain, part, to);
         }

@@ -6,7 +6,7 @@
 //! * [`Dictionary::key`] and [`Dictionary::key_from_values`] make index keys whose order as bytes
 //!   is the order of their values.
 //! * [`Class`], derived, makes a Rust struct a class; [`Dictionary::builder`] makes a dictionary of
-//!   such structs.
+//!   such structs. [`View`], derived, reads some fields of a class without a copy.
 //! * [`Dictionary::diff`] tells what a newer dictionary changes; [`ClassEvolution`] takes records
 //!   over to it.
 //! * [`bytes`] reads and writes the byte forms of everything else.
@@ -32,6 +32,7 @@ mod kept;
 mod key;
 mod layout;
 mod past;
+mod place;
 mod plain;
 mod record;
 mod reduced;
@@ -49,9 +50,9 @@ pub use diff::{Effect, SchemaChange, SchemaDiff};
 pub use encode::EncodedRecord;
 pub use error::ValueError;
 pub use evolution::ClassEvolution;
-pub use key::{Key, KeyBuffer, prefix_end};
+pub use key::{Key, KeyBuffer, KeyForm, KeyPart, KeyValue, KeyValues, ShortKey, prefix_end};
 pub use layout::{Layout, MAX_VARIABLE_BYTES, Patch, PatchWhat};
-pub use quorate_schema_derive::{Class, Enum, Struct};
+pub use quorate_schema_derive::{Class, Enum, Struct, View};
 pub use record::RecordRef;
-pub use typed::{Class, DictionaryBuilder, Ref};
+pub use typed::{Class, DictionaryBuilder, Ref, View};
 pub use value::{Reference, Value};

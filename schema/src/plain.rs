@@ -271,12 +271,14 @@ pub(crate) fn integer<'a>(ty: &Type, number: i128) -> Option<Plain<'a>> {
 
 #[inline]
 pub(crate) fn read_unsigned(image: &[u8]) -> u64 {
-    if let Ok(bytes) = image.try_into() {
-        return u64::from_le_bytes(bytes); // most numbers, without a call for the copy
+    // Each width by itself: a copy of unknown length would be a call.
+    match *image {
+        [a, b, c, d, e, f, g, h] => u64::from_le_bytes([a, b, c, d, e, f, g, h]),
+        [a, b, c, d] => u32::from_le_bytes([a, b, c, d]).into(),
+        [a, b] => u16::from_le_bytes([a, b]).into(),
+        [a] => a.into(),
+        _ => unreachable!("numbers take 1, 2, 4 or 8 bytes, not {}", image.len()),
     }
-    let mut bytes = [0; 8];
-    bytes[..image.len()].copy_from_slice(image);
-    u64::from_le_bytes(bytes)
 }
 
 #[inline]

@@ -30,18 +30,26 @@ impl<'a> RecordRef<'a> {
     }
 
     /// The class of the record.
+    #[inline]
     pub fn class(&self) -> &'a ClassDef {
         self.class
     }
 
     /// The dictionary the record is read with.
+    #[inline]
     pub fn dictionary(&self) -> &'a Dictionary {
         self.dictionary
     }
 
     /// The bytes of the record.
+    #[inline]
     pub fn image(&self) -> &'a [u8] {
         self.image
+    }
+
+    #[inline]
+    pub(crate) fn layout(&self) -> &'a Layout {
+        self.layout
     }
 
     /// The value of a field, copied. An `autoid` not given out yet is null.

@@ -12,6 +12,7 @@
 mod builder;
 mod fields;
 mod generated;
+mod view;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -19,7 +20,9 @@ use std::marker::PhantomData;
 
 pub use self::builder::DictionaryBuilder;
 pub use self::generated::{literal, next_field, read_field, value_for};
+pub use self::view::{FieldView, View, place_of, read_at};
 pub use crate::arranged::{Arrange, StructField, struct_for_data, struct_from_data};
+pub use crate::place::FieldPlace;
 use crate::{ClassDef, Dictionary, FieldId, RecordRef, Reference, Type, Value, ValueError};
 
 /// A Rust struct that is a class of the dictionary. Derive it.
@@ -217,6 +220,13 @@ pub trait Field<K = kind::Natural>: Sized {
 
     /// The value from the record; gives back what does not fit.
     fn from_value(value: Value) -> Result<Self, Value>;
+
+    /// The value from an image, without a [`Value`] between. After none it is read as a `Value`.
+    #[inline(always)]
+    fn read_in_place(place: &FieldPlace, image: &[u8]) -> Option<Self> {
+        let _ = (place, image);
+        None
+    }
 
     /// True if there are structs in it, so that the next two do something.
     const HAS_STRUCTS: bool = false;

@@ -13,6 +13,7 @@ pub(crate) struct ClassView<'s> {
 }
 
 impl<'s> ClassView<'s> {
+    #[inline]
     pub(crate) fn new(reader: Reader<'s>, class: ClassId) -> ClassView<'s> {
         ClassView { reader, class }
     }
@@ -117,10 +118,18 @@ impl<'s> ClassView<'s> {
         position: usize,
         key: &[u8],
     ) -> Option<(u64, Stored<'s>)> {
-        let is_exact = index.kind == IndexKind::Tree;
-        let stored = |id| (id, self.place(id).expect("entries are of live records"));
-        let mut found = self.reader.ids(self.table(), position, key).map(stored);
-        found.find(|(_, stored)| is_exact || keys::has_key(dictionary, index, stored.image, key))
+        self.find_with(position, key, |image| keys::has_key(dictionary, index, image, key))
+    }
+
+    /// [`ClassView::find`], where `has_key` tells whether a candidate by hash is the record.
+    #[inline(always)]
+    pub(crate) fn find_with(
+        &self,
+        position: usize,
+        key: &[u8],
+        has_key: impl Fn(&[u8]) -> bool,
+    ) -> Option<(u64, Stored<'s>)> {
+        self.reader.find(self.table(), position, key, has_key)
     }
 
     /// The ids of the records that have exactly this key, in order.

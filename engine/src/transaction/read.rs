@@ -1,8 +1,8 @@
-//! Reading: by handle, by key, and all records of a class.
+//! Reading: by handle, and all records of a class; and noting what was read.
 
 use std::ops::Bound;
 
-use quorate_schema::{ClassDef, IndexDef, IndexKind, Value, ValueError};
+use quorate_schema::{ClassDef, IndexDef};
 use quorate_store::Stored;
 
 use super::overlay::RecordKey;
@@ -38,51 +38,6 @@ impl<'c> Transaction<'c> {
         handle.is_provisional() || changed.contains_key(&(handle.class, handle.id))
     }
 
-    /// The first record with exactly this key in an index. For a unique index and no null among
-    /// `values` that is the only one. Of several it is the one in the first place, which need not
-    /// be the oldest: a new record gets the place of one that was deleted, if there is any.
-    ///
-    /// Errors: unknown names; values of another number or type than the parts of the key.
-    pub fn find_record(
-        &self,
-        class: &str,
-        index: &str,
-        values: &[Value],
-    ) -> Result<Option<(Handle, Record<'_>)>, Error> {
-        let class = self.class(class)?;
-        let index = self.index(class, index)?;
-        self.find_in(class, index, values)
-    }
-
-    /// [`Transaction::find_record`] in an index that was found before: the quickest way to a
-    /// record.
-    ///
-    /// ```
-    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::{Dictionary, Value};
-    /// # let airport = "class Airport { string icao; unique hash<icao> by_icao; };";
-    /// # let ddl = format!("declare database air; {airport}");
-    /// # let dictionary = Dictionary::parse(&ddl)?;
-    /// # let db = Database::open("air", dictionary, DatabaseParams::default())?;
-    /// # let mut con = db.connect()?;
-    /// let by_icao = db.lookup("Airport", "by_icao")?; // once
-    /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
-    /// assert!(tx.look_up(&by_icao, &[Value::Text("LOWW".into())])?.is_none());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
-    /// Errors: values of another number or type than the parts of the key; [`Error::OtherLookup`]
-    /// for a lookup of a database with another dictionary.
-    #[inline]
-    pub fn look_up(
-        &self,
-        lookup: &Lookup,
-        values: &[Value],
-    ) -> Result<Option<(Handle, Record<'_>)>, Error> {
-        let lookup = self.current(lookup)?;
-        self.find_at(self.place_of(&lookup), lookup.is_single, values)
-    }
-
     /// The same index in this transaction's dictionary.
     #[inline]
     pub(super) fn current(&self, lookup: &Lookup) -> Result<Lookup, Error> {
@@ -103,128 +58,6 @@ impl<'c> Transaction<'c> {
     #[inline]
     pub(super) fn is_untouched(&self) -> bool {
         self.state.borrow().overlay.are_none()
-    }
-
-    pub(super) fn find_in(
-        &self,
-        class: &'c ClassDef,
-        index: &'c IndexDef,
-        values: &[Value],
-    ) -> Result<Option<(Handle, Record<'_>)>, Error> {
-        let Lookup { position, is_single, .. } = Lookup::new(self.known, index);
-        self.find_at(Place { class, index, position }, is_single, values)
-    }
-
-    fn find_at(
-        &self,
-        place: Place<'c>,
-        is_single: bool,
-        values: &[Value],
-    ) -> Result<Option<(Handle, Record<'_>)>, Error> {
-        let Place { class, index, position } = place;
-        if values.len() != index.parts.len() {
-            let place = format!("{}.{}", class.name, index.name);
-            let (expected, got) = (index.parts.len(), values.len());
-            return Err(ValueError::WrongLength { place, expected, got }.into());
-        }
-        keys::with_buffer(|key| {
-            self.dictionary().put_key_from_values(index, values, key)?;
-            if self.is_certified() {
-                self.note_key(class, index, key, values.contains(&Value::Null));
-            }
-            if is_single && self.state.borrow().overlay.leaves(index.id) {
-                let found = self.table(class).find(self.dictionary(), index, position, key);
-                return Ok(found.map(|(id, stored)| self.at_stored(class, id, stored)));
-            }
-            let found = self.first_with(place, key, Bound::Unbounded);
-            Ok(found.map(|record| self.at_record(class, record)))
-        })
-    }
-
-    /// [`Transaction::find_record`] for many keys: the answers in the order of the keys.
-    ///
-    /// In a unique index without nullable parts the lookups go on side by side, as long as the
-    /// transaction has written nothing: several times as fast as one after the other.
-    ///
-    /// Errors as [`Transaction::find_record`], of the first key that has one.
-    pub fn find_many<K: AsRef<[Value]>>(
-        &self,
-        class: &str,
-        index: &str,
-        keys: &[K],
-    ) -> Result<Vec<Option<(Handle, Record<'_>)>>, Error> {
-        let class = self.class(class)?;
-        let index = self.index(class, index)?;
-        self.look_up_many(&Lookup::new(self.known, index), keys)
-    }
-
-    /// [`Transaction::find_many`] in an index that was found before.
-    ///
-    /// Errors as [`Transaction::look_up`], of the first key that has one.
-    pub fn look_up_many<K: AsRef<[Value]>>(
-        &self,
-        lookup: &Lookup,
-        keys: &[K],
-    ) -> Result<Vec<Option<(Handle, Record<'_>)>>, Error> {
-        let lookup = self.current(lookup)?;
-        let place = self.place_of(&lookup);
-        let is_plain = lookup.is_single && self.state.borrow().overlay.leaves(place.index.id);
-        let mut found = Vec::with_capacity(keys.len());
-        for keys in keys.chunks(SIDE_BY_SIDE) {
-            if is_plain {
-                self.find_side_by_side(place, keys, &mut found)?;
-                continue;
-            }
-            for key in keys {
-                found.push(self.find_at(place, lookup.is_single, key.as_ref())?);
-            }
-        }
-        Ok(found)
-    }
-
-    /// Looks up some keys of a single index that the transaction has not written to.
-    fn find_side_by_side<'t, K: AsRef<[Value]>>(
-        &'t self,
-        place: Place<'c>,
-        keys: &[K],
-        found: &mut Vec<Option<(Handle, Record<'t>)>>,
-    ) -> Result<(), Error> {
-        let Place { class, index, position } = place;
-        let mut ends = [0; SIDE_BY_SIDE];
-        keys::with_buffer(|buffer| {
-            for (end, key) in ends.iter_mut().zip(keys) {
-                let (start, key) = (buffer.len(), key.as_ref());
-                if key.len() != index.parts.len() {
-                    return self.find_at(place, true, key).map(drop); // it says what is wrong
-                }
-                self.dictionary().put_key_from_values(index, key, buffer)?;
-                if self.is_certified() {
-                    self.note_key(class, index, &buffer[start..], false);
-                }
-                *end = buffer.len();
-            }
-            let mut bytes: [&[u8]; SIDE_BY_SIDE] = [&[]; SIDE_BY_SIDE];
-            let mut start = 0;
-            for (bytes, end) in bytes.iter_mut().zip(&ends[..keys.len()]) {
-                *bytes = &buffer[start..*end];
-                start = *end;
-            }
-            let mut first = [None; SIDE_BY_SIDE];
-            let (bytes, first) = (&bytes[..keys.len()], &mut first[..keys.len()]);
-            let table = self.table(class);
-            table.first_candidates(position, bytes, first);
-            for (key, first) in bytes.iter().zip(first) {
-                let is_it = |(_, stored): &(u64, Stored<'t>)| {
-                    index.kind == IndexKind::Tree
-                        || keys::has_key(self.dictionary(), index, stored.image, key)
-                };
-                // Another key with the same hash came first, once in thousands of millions.
-                let others = || table.find(self.dictionary(), index, position, key);
-                let stored = first.filter(is_it).or_else(|| first.and_then(|_| others()));
-                found.push(stored.map(|(id, stored)| self.at_stored(class, id, stored)));
-            }
-            Ok(())
-        })
     }
 
     /// All records of a class, committed ones in order of their places, then own new ones. The scan
@@ -307,10 +140,14 @@ impl<'c> Transaction<'c> {
 
     /// Notes that a record was read. Of one created after the snapshot, nothing was seen but that
     /// it is not there yet: a matter of the class's membership.
+    #[inline]
     pub(super) fn note_record(&self, handle: Handle) {
-        if !self.is_certified() || handle.is_provisional() {
-            return;
+        if self.is_certified() && !handle.is_provisional() {
+            self.note_committed(handle);
         }
+    }
+
+    fn note_committed(&self, handle: Handle) {
         let Some(class) = self.dictionary().class(handle.class) else { return };
         let root = &self.snapshot.meta;
         let snapshot = if class.local { root.local_index } else { root.index };

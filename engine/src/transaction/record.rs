@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_schema::{ClassDef, Dictionary, FieldId, RecordRef, Value};
 
 use crate::Error;
-use crate::names::nearest;
+use crate::accessor::unknown_field;
 
 /// One record as it was when it was read, whatever is written later.
 ///
@@ -62,8 +62,14 @@ impl<'t> Record<'t> {
     }
 
     /// Its class.
+    #[inline]
     pub fn class(&self) -> &'t ClassDef {
         self.class
+    }
+
+    #[inline]
+    pub(crate) fn image(&self) -> &[u8] {
+        &self.image
     }
 
     /// The value of the field with this name.
@@ -71,12 +77,7 @@ impl<'t> Record<'t> {
     /// Errors: [`Error::UnknownField`]; [`Error::AutoidPending`] for the autoid of a record that
     /// the transaction itself inserted.
     pub fn value(&self, field: &str) -> Result<Value, Error> {
-        let Some((id, _)) = self.class.field(field) else {
-            let known = self.class.fields.iter().map(|field| field.name.as_str());
-            let hint = nearest(field, known).map(str::to_owned);
-            let (class, name) = (self.class.name.clone(), field.to_owned());
-            return Err(Error::UnknownField { class, name, hint });
-        };
+        let (id, _) = self.class.field(field).ok_or_else(|| unknown_field(self.class, field))?;
         self.field(id)
     }
 

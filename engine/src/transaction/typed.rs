@@ -99,17 +99,28 @@ impl<'c> Transaction<'c> {
 impl Record<'_> {
     /// The record as a derived type. Errors as [`Transaction::get`].
     pub fn to<T: Class>(&self) -> Result<T, Error> {
-        let class = self.class();
-        if class.name != T::NAME {
-            let (expected, found) = (T::NAME.to_owned(), class.name.clone());
-            return Err(Error::WrongClass { expected, found });
+        self.expect_class(T::NAME)?;
+        T::from_record(&self.view()).map_err(|error| self.error_of(error))
+    }
+
+    #[inline(always)]
+    pub(crate) fn expect_class(&self, name: &str) -> Result<(), Error> {
+        if self.class().name == name {
+            return Ok(());
         }
-        T::from_record(&self.view()).map_err(|error| match (error, class.autoid) {
+        Err(Error::WrongClass { expected: name.to_owned(), found: self.class().name.clone() })
+    }
+
+    /// The engine's error for a field that a Rust type could not read.
+    #[cold]
+    pub(crate) fn error_of(&self, error: ValueError) -> Error {
+        let class = self.class();
+        match (error, class.autoid) {
             (ValueError::AutoidUnassigned { .. }, Some(field)) => Error::AutoidPending {
                 class: class.name.clone(),
                 field: class.fields[field.0 as usize].name.clone(),
             },
             (error, _) => error.into(),
-        })
+        }
     }
 }

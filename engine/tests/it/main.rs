@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod accessors;
 mod adders;
 mod any_schema;
 mod basics;
@@ -12,6 +13,7 @@ mod events;
 mod evolution;
 mod exactly_once;
 mod fairness;
+mod finding;
 mod forged;
 mod hostile;
 mod images;

@@ -1,5 +1,5 @@
 //! `#[derive(Class)]`, `#[derive(Struct)]` and `#[derive(Enum)]`: Rust types as classes, structs
-//! and enums of a dictionary.
+//! and enums of a dictionary. `#[derive(View)]`: a struct that reads fields of a class.
 //!
 //! Generated code only names fields and types and calls `quorate_schema::typed`; what a type
 //! stands for is decided there, by traits. The documentation users read is that of
@@ -7,6 +7,7 @@
 
 mod attributes;
 mod generate;
+mod view;
 
 use proc_macro::TokenStream;
 use syn::{DeriveInput, parse_macro_input};
@@ -33,4 +34,12 @@ pub fn derive_struct(input: TokenStream) -> TokenStream {
 pub fn derive_enum(input: TokenStream) -> TokenStream {
     let input = parse_macro_input!(input as DeriveInput);
     generate::enumeration(&input).unwrap_or_else(|error| error.into_compile_error()).into()
+}
+
+/// Makes a struct a view of a class: it reads some fields, and may borrow their text and bytes. See
+/// the trait `View`.
+#[proc_macro_derive(View, attributes(class))]
+pub fn derive_view(input: TokenStream) -> TokenStream {
+    let input = parse_macro_input!(input as DeriveInput);
+    view::view(&input).unwrap_or_else(|error| error.into_compile_error()).into()
 }

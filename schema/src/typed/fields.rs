@@ -1,13 +1,32 @@
 //! The Rust types that can be fields: numbers, text, bytes, references, and `Option`, `Vec` and
 //! arrays of other fields.
 
-use super::{Class, DictionaryBuilder, Field, Item, NotNull, Ref, Shape, kind};
+use super::{Class, DictionaryBuilder, Field, FieldPlace, Item, NotNull, Ref, Shape, kind};
 use crate::arranged::items;
+use crate::place::Stored;
 use crate::{Dictionary, Reference, Type, Value};
 
-/// Implements [`Field`] for a Rust type: `$ddl` is the type in DDL, `$variant` the kind of value.
+/// Reads a value of fixed size, if the field has exactly the type `$stored`.
+macro_rules! in_place {
+    ($rust:ty, Boolean, $place:ident, $image:ident) => {
+        $place.fixed(Stored::Boolean, $image).map(|[byte]| byte != 0)
+    };
+    ($rust:ty, Autoid, $place:ident, $image:ident) => {
+        $place.autoid($image)
+    };
+    // A view needs no attribute to read an autoid as a `u64`.
+    ($rust:ty, U64, $place:ident, $image:ident) => {
+        $place.fixed(Stored::U64, $image).map(u64::from_le_bytes).or_else(|| $place.autoid($image))
+    };
+    ($rust:ty, $stored:ident, $place:ident, $image:ident) => {
+        $place.fixed(Stored::$stored, $image).map(<$rust>::from_le_bytes)
+    };
+}
+
+/// Implements [`Field`] for a Rust type: `$ddl` is the type in DDL, `$variant` the kind of value,
+/// `$stored` the type that is read in place.
 macro_rules! plain_field {
-    ($rust:ty, $kind:ty, $ddl:expr, $variant:ident $(, $marker:ident)*) => {
+    ($rust:ty, $kind:ty, $ddl:expr, $variant:ident, $stored:ident $(, $marker:ident)*) => {
         impl Field<$kind> for $rust {
             fn shape(_: &mut DictionaryBuilder) -> Shape {
                 Shape::of($ddl)
@@ -23,33 +42,38 @@ macro_rules! plain_field {
                     other => Err(other),
                 }
             }
+
+            #[inline(always)]
+            fn read_in_place(place: &FieldPlace, image: &[u8]) -> Option<Self> {
+                in_place!($rust, $stored, place, image)
+            }
         }
 
         $(impl $marker<$kind> for $rust {})*
     };
 }
 
-plain_field!(bool, kind::Natural, "boolean", Boolean, NotNull, Item);
-plain_field!(i8, kind::Natural, "signed<1>", Signed, NotNull, Item);
-plain_field!(i16, kind::Natural, "signed<2>", Signed, NotNull, Item);
-plain_field!(i32, kind::Natural, "signed<4>", Signed, NotNull, Item);
-plain_field!(i64, kind::Natural, "signed<8>", Signed, NotNull, Item);
+plain_field!(bool, kind::Natural, "boolean", Boolean, Boolean, NotNull, Item);
+plain_field!(i8, kind::Natural, "signed<1>", Signed, I8, NotNull, Item);
+plain_field!(i16, kind::Natural, "signed<2>", Signed, I16, NotNull, Item);
+plain_field!(i32, kind::Natural, "signed<4>", Signed, I32, NotNull, Item);
+plain_field!(i64, kind::Natural, "signed<8>", Signed, I64, NotNull, Item);
 // No item: `Vec<u8>` is `binary`.
-plain_field!(u8, kind::Natural, "unsigned<1>", Unsigned, NotNull);
-plain_field!(u16, kind::Natural, "unsigned<2>", Unsigned, NotNull, Item);
-plain_field!(u32, kind::Natural, "unsigned<4>", Unsigned, NotNull, Item);
-plain_field!(u64, kind::Natural, "unsigned<8>", Unsigned, NotNull, Item);
-plain_field!(f32, kind::Natural, "float", Float, NotNull, Item);
-plain_field!(f64, kind::Natural, "double", Double, NotNull, Item);
-plain_field!(u64, kind::Autoid, "autoid", Unsigned);
-plain_field!(i32, kind::Date, "date", Date, NotNull, Item);
-plain_field!(u64, kind::Time, "time", Time, NotNull, Item);
-plain_field!(i64, kind::DateTime, "datetime", DateTime, NotNull, Item);
+plain_field!(u8, kind::Natural, "unsigned<1>", Unsigned, U8, NotNull);
+plain_field!(u16, kind::Natural, "unsigned<2>", Unsigned, U16, NotNull, Item);
+plain_field!(u32, kind::Natural, "unsigned<4>", Unsigned, U32, NotNull, Item);
+plain_field!(u64, kind::Natural, "unsigned<8>", Unsigned, U64, NotNull, Item);
+plain_field!(f32, kind::Natural, "float", Float, Float, NotNull, Item);
+plain_field!(f64, kind::Natural, "double", Double, Double, NotNull, Item);
+plain_field!(u64, kind::Autoid, "autoid", Unsigned, Autoid);
+plain_field!(i32, kind::Date, "date", Date, Date, NotNull, Item);
+plain_field!(u64, kind::Time, "time", Time, Time, NotNull, Item);
+plain_field!(i64, kind::DateTime, "datetime", DateTime, DateTime, NotNull, Item);
 
 /// Implements [`Field`] as `plain_field` does, for a type that holds its value on the heap: reading
 /// moves it out of the [`Value`].
 macro_rules! heap_field {
-    ([$($limit:tt)*] $rust:ty, $kind:ty, $ddl:expr, $variant:ident) => {
+    ([$($limit:tt)*] $rust:ty, $kind:ty, $ddl:expr, $variant:ident, $read:ident) => {
         impl<$($limit)*> Field<$kind> for $rust {
             fn shape(_: &mut DictionaryBuilder) -> Shape {
                 Shape::of($ddl)
@@ -65,6 +89,11 @@ macro_rules! heap_field {
                     other => Err(other),
                 }
             }
+
+            #[inline(always)]
+            fn read_in_place(place: &FieldPlace, image: &[u8]) -> Option<Self> {
+                place.$read(image).map(ToOwned::to_owned)
+            }
         }
 
         impl<$($limit)*> NotNull<$kind> for $rust {}
@@ -72,11 +101,11 @@ macro_rules! heap_field {
     };
 }
 
-heap_field!([] String, kind::Natural, "string", Text);
-heap_field!([const N: u32] String, kind::Char<N>, format!("char<{N}>"), Text);
-heap_field!([] Vec<u8>, kind::Natural, "binary", Bytes);
-heap_field!([const N: u32] Vec<u8>, kind::Binary<N>, format!("binary<{N}>"), Bytes);
-heap_field!([] Vec<u8>, kind::Blob, "blob", Bytes);
+heap_field!([] String, kind::Natural, "string", Text, text);
+heap_field!([const N: u32] String, kind::Char<N>, format!("char<{N}>"), Text, text);
+heap_field!([] Vec<u8>, kind::Natural, "binary", Bytes, bytes);
+heap_field!([const N: u32] Vec<u8>, kind::Binary<N>, format!("binary<{N}>"), Bytes, bytes);
+heap_field!([] Vec<u8>, kind::Blob, "blob", Bytes, bytes);
 
 impl Field<kind::Autoid> for Option<u64> {
     fn shape(_: &mut DictionaryBuilder) -> Shape {
@@ -93,6 +122,11 @@ impl Field<kind::Autoid> for Option<u64> {
             Value::Unsigned(number) => Ok(Some(number)),
             other => Err(other),
         }
+    }
+
+    #[inline(always)]
+    fn read_in_place(place: &FieldPlace, image: &[u8]) -> Option<Self> {
+        place.autoid(image).map(Some)
     }
 }
 
@@ -131,6 +165,11 @@ impl<T: NotNull<K>, K> Field<K> for Option<T> {
             Value::Null => Ok(None),
             value => T::from_value(value).map(Some),
         }
+    }
+
+    #[inline(always)]
+    fn read_in_place(place: &FieldPlace, image: &[u8]) -> Option<Self> {
+        if place.is_null(image) { Some(None) } else { T::read_in_place(place, image).map(Some) }
     }
 
     const HAS_STRUCTS: bool = T::HAS_STRUCTS;

@@ -1,6 +1,6 @@
 //! The functions that derived code calls to write defaults and to read and write fields.
 
-use super::Field;
+use super::{Field, FieldPlace};
 use crate::ddl::quoted;
 use crate::{ClassDef, Dictionary, FieldId, RecordRef, Value, ValueError};
 
@@ -24,35 +24,56 @@ pub fn literal<T: Field>(value: &T) -> String {
 }
 
 /// Reads the field of a record that is expected at this place under this name. For generated code.
+///
+/// Inlined, so that the name is a constant, which is compared without a call.
+#[inline(always)]
 pub fn read_field<T: Field<K>, K>(
     record: &RecordRef<'_>,
     position: u32,
     name: &str,
 ) -> Result<T, ValueError> {
-    let class = record.class();
-    let expected = class.fields.get(position as usize).filter(|field| field.name == name);
-    let id = match expected {
-        Some(_) => FieldId(position),
-        None => match class.field(name) {
-            Some((id, _)) => id,
-            None => {
-                let (class, field) = (class.name.clone(), name.to_owned());
-                return Err(ValueError::UnknownField { class, field });
-            }
-        },
+    let id = match record.class().fields.get(position as usize) {
+        Some(field) if field.name == name => FieldId(position),
+        _ => field_named(record.class(), name)?,
     };
-    let mut value = record.value(id);
+    match T::read_in_place(&FieldPlace::new(record.layout(), id), record.image()) {
+        Some(value) => Ok(value),
+        None => read_value(record, id),
+    }
+}
+
+pub(super) fn field_named(class: &ClassDef, name: &str) -> Result<FieldId, ValueError> {
+    let unknown = || ValueError::UnknownField { class: class.name.clone(), field: name.to_owned() };
+    class.field(name).map(|(id, _)| id).ok_or_else(unknown)
+}
+
+/// Reads a field of any type through a [`Value`].
+#[inline(never)]
+pub(super) fn read_value<T: Field<K>, K>(
+    record: &RecordRef<'_>,
+    id: FieldId,
+) -> Result<T, ValueError> {
+    let (class, mut value) = (record.class(), record.value(id));
     if T::HAS_STRUCTS {
         value = T::from_data(value, &class.fields[id.0 as usize].ty, record.dictionary());
     }
-    T::from_value(value).map_err(|value| {
-        let place = format!("{}.{name}", class.name);
-        if class.autoid == Some(id) && value.is_null() {
-            return ValueError::AutoidUnassigned { place };
-        }
-        let expected = std::any::type_name::<T>();
-        ValueError::NotInProgram { place, expected, got: value.describe() }
-    })
+    T::from_value(value)
+        .map_err(|value| not_in_program(class, id, std::any::type_name::<T>(), &value))
+}
+
+/// The error for a field whose value the program's type cannot hold.
+#[cold]
+pub(super) fn not_in_program(
+    class: &ClassDef,
+    id: FieldId,
+    expected: &'static str,
+    value: &Value,
+) -> ValueError {
+    let place = format!("{}.{}", class.name, class.fields[id.0 as usize].name);
+    if class.autoid == Some(id) && value.is_null() {
+        return ValueError::AutoidUnassigned { place };
+    }
+    ValueError::NotInProgram { place, expected, got: value.describe() }
 }
 
 /// The value of the field of this name for a record of `class`. For generated code.
