@@ -24,12 +24,15 @@ const ROUNDS: usize = 7;
 const SLICE: Duration = Duration::from_millis(700);
 const THREADS: [usize; 3] = [1, 8, 64];
 
+/// Commits one record.
+type Writer<'c> = Box<dyn FnMut(u64, &Value) + 'c>;
+
 /// A database with all records, kept on disk.
 trait Contender: Sync {
     fn name(&self) -> &'static str;
 
     /// Gives what one thread commits with: a record in a transaction of its own.
-    fn writer(&self) -> Box<dyn FnMut(u64, &Value) + '_>;
+    fn writer(&self) -> Writer<'_>;
 }
 
 struct Quorate(Database);
@@ -62,7 +65,7 @@ impl Contender for Quorate {
         "quorate"
     }
 
-    fn writer(&self) -> Box<dyn FnMut(u64, &Value) + '_> {
+    fn writer(&self) -> Writer<'_> {
         let mut con = self.0.connect().expect("there are few connections");
         let by_key = self.0.lookup("Record", "by_key").expect("the names are right");
         Box::new(move |key, value| {
@@ -105,7 +108,7 @@ impl Contender for Sqlite {
         "sqlite"
     }
 
-    fn writer(&self) -> Box<dyn FnMut(u64, &Value) + '_> {
+    fn writer(&self) -> Writer<'_> {
         let connection = self.connect().expect("it was opened before");
         Box::new(move |key, value| {
             let statement = "UPDATE records SET value = ?2 WHERE key = ?1";
@@ -121,7 +124,7 @@ impl Contender for Rocks {
         "rocksdb"
     }
 
-    fn writer(&self) -> Box<dyn FnMut(u64, &Value) + '_> {
+    fn writer(&self) -> Writer<'_> {
         let mut options = rocksdb::WriteOptions::default();
         options.set_sync(true);
         Box::new(move |key, value| {
