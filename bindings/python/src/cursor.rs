@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
-use quorate::schema::IndexDef;
+use quorate::schema::IndexId;
 use quorate::{Error, Handle, Lookup, Position, Record, Value};
 
 use crate::arrow::Batches;
@@ -38,7 +38,7 @@ pub(crate) enum Range {
 pub(crate) struct Cursor {
     transaction: Py<Transaction>,
     class: usize,
-    index: IndexDef,
+    index: IndexId,
     lookup: Lookup,
     range: Range,
     backwards: bool,
@@ -97,7 +97,8 @@ impl Cursor {
         equal: bool,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (py, schema) = (key.py(), &self.transaction.get().view.schema);
-        let types = key_types(schema, &schema.classes()[self.class], &self.index);
+        let index = schema.index(self.index).expect("the index is one of this dictionary");
+        let types = key_types(schema, &schema.classes()[self.class], index);
         let key = values::key(schema, types, key)?;
         if !after {
             return self.step(py, |cursor| {
@@ -125,7 +126,7 @@ impl Cursor {
         let cursor = Cursor {
             transaction: self.transaction.clone_ref(py),
             class: self.class,
-            index: self.index.clone(),
+            index: self.index,
             lookup: self.lookup,
             range: self.range.clone(),
             backwards: self.backwards,
@@ -148,7 +149,7 @@ impl Clone for Range {
 impl Cursor {
     pub(crate) fn new(
         transaction: Py<Transaction>,
-        (class, index, lookup): (usize, IndexDef, Lookup),
+        (class, index, lookup): (usize, IndexId, Lookup),
         range: Range,
         backwards: bool,
     ) -> Cursor {

@@ -124,20 +124,22 @@ impl Table {
         let (class, index, lookup) = self.by(py)?;
         let schema = &self.transaction.get().view.schema;
         let types: Vec<_> = crate::schema::key_types(schema, class, index).collect();
-        let values =
-            |key: PyResult<Bound<'_, PyAny>>| values::key(schema, types.iter().copied(), &key?);
-        let mut wanted = Vec::new();
+        // The values of all keys one after the other, and where each key begins and ends.
+        let (mut values, mut wanted) = (Vec::new(), Vec::new());
         for key in keys.try_iter()? {
-            wanted.push(values(key)?);
+            let start = values.len();
+            values::push_key(schema, types.iter().copied(), &key?, &mut values)?;
+            wanted.push(start..values.len());
             if wanted.len() % AT_ONCE == 0 {
                 give_turn(py)?;
             }
         }
         let transaction = self.transaction.get();
         let mut rows = Vec::with_capacity(wanted.len());
-        for keys in wanted.chunks(AT_ONCE) {
+        for places in wanted.chunks(AT_ONCE) {
+            let keys: Vec<&[Value]> = places.iter().map(|place| &values[place.clone()]).collect();
             let find = |tx: &quorate::Transaction<'_>| {
-                let found = tx.look_up_many(&lookup, keys)?.into_iter();
+                let found = tx.look_up_many(&lookup, &keys)?.into_iter();
                 let found =
                     found.map(|one| one.map(|(handle, record)| transaction.found(handle, &record)));
                 Ok::<_, quorate::Error>(found.collect::<Vec<_>>())
@@ -324,14 +326,16 @@ impl Table {
     fn find<'py>(&self, key: &Bound<'py, PyAny>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let (py, (class, index, lookup)) = (key.py(), self.by(key.py())?);
         let schema = &self.transaction.get().view.schema;
-        let values = values::key(schema, crate::schema::key_types(schema, class, index), key)?;
-        let find = |tx: &quorate::Transaction<'_>| {
-            let found = tx.look_up(&lookup, &values)?;
+        let find = |tx: &quorate::Transaction<'_>, values: &[Value]| {
+            let found = tx.look_up(&lookup, values)?;
             Ok::<_, quorate::Error>(
                 found.map(|(handle, record)| self.transaction.get().found(handle, &record)),
             )
         };
-        let found = self.transaction.get().inside(py, find)?.or_raise(py)?;
+        let types = crate::schema::key_types(schema, class, index);
+        let found = values::with_key(schema, types, key, |values| {
+            self.transaction.get().inside(py, |tx| find(tx, values))?.or_raise(py)
+        })?;
         self.row(py, found)
     }
 
@@ -484,7 +488,7 @@ impl Table {
 
     fn range(&self, py: Python<'_>, range: Range, backwards: bool) -> PyResult<Cursor> {
         let (_, index, lookup) = self.by(py)?;
-        let found_by = (self.class, index.clone(), lookup);
+        let found_by = (self.class, index.id, lookup);
         let cursor = Cursor::new(self.transaction.clone_ref(py), found_by, range, backwards);
         cursor.check(py)?;
         Ok(cursor)

@@ -478,12 +478,13 @@ pub(crate) fn named<'s>(
     fields: &Bound<'_, PyDict>,
 ) -> PyResult<(Vec<Cow<'s, str>>, Vec<Value>)> {
     let value = |(name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
-        let name: String = name.extract()?;
-        Ok(match class.field(&name) {
+        let name: &str = name.extract()?;
+        Ok(match class.field(name) {
             Some((_, field)) => {
                 (Cow::Borrowed(&*field.name), from_python(schema, &field.ty, &value)?)
             }
-            None => (Cow::Owned(name), Value::Null), // the engine says what is there instead
+            // The engine says which fields there are instead.
+            None => (Cow::Owned(name.to_owned()), Value::Null),
         })
     };
     fields.iter().map(value).collect()

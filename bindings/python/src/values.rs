@@ -434,20 +434,47 @@ fn member(
 /// The values of a key, or of its leading parts: one value, or a tuple.
 pub(crate) fn key<'s>(
     schema: &Schema,
-    mut types: impl ExactSizeIterator<Item = &'s Type>,
+    types: impl ExactSizeIterator<Item = &'s Type>,
     given: &Bound<'_, PyAny>,
 ) -> PyResult<Vec<Value>> {
+    let mut values = Vec::with_capacity(types.len());
+    push_key(schema, types, given, &mut values)?;
+    Ok(values)
+}
+
+/// As [`key`], for a caller that only borrows the values. A key of one part needs no vector.
+pub(crate) fn with_key<'s, R>(
+    schema: &Schema,
+    mut types: impl ExactSizeIterator<Item = &'s Type>,
+    given: &Bound<'_, PyAny>,
+    body: impl FnOnce(&[Value]) -> PyResult<R>,
+) -> PyResult<R> {
+    if given.is_instance_of::<PyTuple>() {
+        return body(&key(schema, types, given)?);
+    }
+    body(&[from_python(schema, types.next().expect("a key has a part"), given)?])
+}
+
+/// As [`key`], and appends the values, so that many keys can share one vector.
+pub(crate) fn push_key<'s>(
+    schema: &Schema,
+    mut types: impl ExactSizeIterator<Item = &'s Type>,
+    given: &Bound<'_, PyAny>,
+    values: &mut Vec<Value>,
+) -> PyResult<()> {
     let parts = types.len();
     let Ok(tuple) = given.cast::<PyTuple>() else {
-        let ty = types.next().expect("a key has a part");
-        return Ok(vec![from_python(schema, ty, given)?]);
+        values.push(from_python(schema, types.next().expect("a key has a part"), given)?);
+        return Ok(());
     };
     if tuple.len() > parts {
         let message = format!("the key has {parts} parts, not {}", tuple.len());
         return Err(error(given.py(), "FieldError", message));
     }
-    let values = tuple.iter().zip(types);
-    values.map(|(value, ty)| from_python(schema, ty, &value)).collect()
+    for (value, ty) in tuple.iter_borrowed().zip(types) {
+        values.push(from_python(schema, ty, &value)?);
+    }
+    Ok(())
 }
 
 /// The Python half of what is said about dates: what this library's stable interface to Python
