@@ -454,7 +454,7 @@ impl Applier {
     /// As [`Applier::image_builder`], for an image of this dictionary. What comes out is for
     /// [`Applier::adopt_built`].
     pub fn image_builder_of(&self, dictionary: Arc<Dictionary>) -> ImageBuilder {
-        ImageBuilder::new(dictionary, self.database.shared.reserved_bytes)
+        ImageBuilder::new(dictionary, &self.database.shared)
     }
 
     /// Makes of `old`, the state of a database with an older dictionary, that of this database's
@@ -473,7 +473,8 @@ impl Applier {
     ///
     /// If `index` is not behind that of `old`.
     pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
-        image::evolve(old, self.dictionary(), self.database.shared.reserved_bytes, index)
+        let shared = &self.database.shared;
+        image::evolve(shared, old, self.dictionary(), shared.reserved_bytes, index)
     }
 
     /// Applies a newer dictionary at `index`: the working state is taken over as by
@@ -497,7 +498,8 @@ impl Applier {
     pub fn renew(&self, index: Index, dictionary: &Arc<Dictionary>) -> Result<(), EvolveError> {
         let old = self.image_stream();
         assert_eq!(index, old.index().next(), "applied out of order");
-        let built = image::evolve(&old, dictionary, self.database.shared.reserved_bytes, index)?;
+        let shared = &self.database.shared;
+        let built = image::evolve(shared, &old, dictionary, shared.reserved_bytes, index)?;
         drop(old);
         self.switch(built).map(drop).map_err(|_| EvolveError::Memory)
     }
@@ -522,7 +524,8 @@ impl Applier {
             return Err(SchemaChangeError::Stale);
         }
         let old = ImageStream::new(Arc::clone(self.dictionary()), writer.hold());
-        let built = image::evolve(&old, dictionary, shared.reserved_bytes, old.index().next())?;
+        let built =
+            image::evolve(shared, &old, dictionary, shared.reserved_bytes, old.index().next())?;
         drop(old);
         let index = self.switch_in(&mut writer, built).map_err(|_| EvolveError::Memory)?;
         shared.publish(&mut writer);
@@ -537,7 +540,7 @@ impl Applier {
         let shared = &self.database.shared;
         let (reserved_bytes, index) = (shared.reserved_bytes, old.index().next());
         let allowed_bytes = shared.writer.lock().allowed_bytes();
-        match image::evolve(&old, dictionary, reserved_bytes - reserved_bytes / 16, index) {
+        match image::evolve(shared, &old, dictionary, reserved_bytes - reserved_bytes / 16, index) {
             Ok(built) => built.used_bytes() <= allowed_bytes - allowed_bytes / 16,
             Err(error) => !matches!(error, EvolveError::Memory),
         }

@@ -13,10 +13,14 @@
 //!
 //! With each record that is read it looks one or two further, not at many at once: a processor that
 //! waits for as much memory as it can forgets what else it was asked for.
+//!
+//! The records of a clustered table stand in bundles: a [`Walk`] finds them, and looks ahead only
+//! along the clustering index.
 
 use std::ops::ControlFlow;
 
-use crate::rows::{Rows, Spot, Stored};
+use crate::region::Index;
+use crate::rows::{Rows, Spot, Stored, Walk};
 use crate::segment::{Address, Segment};
 use crate::tree::{Ahead, Cursor};
 
@@ -27,8 +31,11 @@ pub struct Entries<'s> {
     is_single: bool,
     key: Vec<u8>,
     segment: &'s Segment,
-    records: Rows,
+    records: &'s Rows,
     foreseen: Foreseen<'s>,
+    /// Of a clustered table; nothing is foreseen then.
+    walk: Option<Walk<'s>>,
+    is_clustering: bool,
 }
 
 /// How many records are asked for before they are read.
@@ -61,8 +68,8 @@ impl<'s> Entries<'s> {
     pub(crate) fn new(
         segment: &'s Segment,
         cursor: Cursor<'s>,
-        is_single: bool,
-        records: Rows,
+        index: &Index,
+        records: &'s Rows,
     ) -> Entries<'s> {
         let foreseen = Foreseen {
             ahead: Ahead::NOTHING,
@@ -72,7 +79,9 @@ impl<'s> Entries<'s> {
             seen: [(0, Address::NONE); KEPT],
             is_back: false,
         };
-        Entries { cursor, is_single, key: Vec::new(), segment, records, foreseen }
+        let (is_single, is_clustering) = (index.shape.is_single, index.clusters.is_some());
+        let (key, walk) = (Vec::new(), records.bundles.are_used().then(Walk::default));
+        Entries { cursor, is_single, key, segment, records, foreseen, walk, is_clustering }
     }
 
     /// The record here, with its id. Cheapest at one entry after another, forward.
@@ -82,6 +91,9 @@ impl<'s> Entries<'s> {
     /// If it is nowhere.
     #[inline]
     pub fn record(&mut self) -> (u64, Stored<'s>) {
+        if self.walk.is_some() {
+            return self.bundled_record();
+        }
         self.catch_up();
         self.foreseen_record(self.foreseen.here)
     }
@@ -100,20 +112,42 @@ impl<'s> Entries<'s> {
                 break;
             }
             let first = self.foreseen.here;
+            if self.walk.is_some() {
+                self.cursor.prefetch_next_leaf();
+            }
             for (position, here) in positions.zip(first..) {
                 self.cursor.stand_at(position);
-                self.foreseen.here = here;
-                if self.foreseen.near == here + NEAR - 1 {
-                    self.find_page();
-                    self.find_id();
+                let (id, stored) = if self.walk.is_some() {
+                    self.bundled_record()
                 } else {
-                    self.catch_up();
-                }
-                let (id, stored) = self.foreseen_record(here);
+                    self.paged_record(here)
+                };
                 see(id, stored)?;
             }
         }
         ControlFlow::Continue(())
+    }
+
+    #[inline(always)]
+    fn bundled_record(&mut self) -> (u64, Stored<'s>) {
+        let id = self.cursor.value().expect("an entry that is nowhere has no record");
+        let looks_ahead = || self.is_clustering && !self.foreseen.is_back;
+        let table = (&self.records.bundles, self.segment);
+        let record = self.walk.as_mut().and_then(|walk| walk.record(table, id, looks_ahead));
+        (id.into(), record.expect("entries are of records that are there"))
+    }
+
+    /// [`Entries::record`] in a page, with the usual step of looking ahead in line.
+    #[inline(always)]
+    fn paged_record(&mut self, here: usize) -> (u64, Stored<'s>) {
+        self.foreseen.here = here;
+        if self.foreseen.near == here + NEAR - 1 {
+            self.find_page();
+            self.find_id();
+        } else {
+            self.catch_up();
+        }
+        self.foreseen_record(here)
     }
 
     #[inline(always)]

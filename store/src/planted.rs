@@ -11,6 +11,10 @@ pub enum Bug {
     EntryLost,
     /// What the newest version holds is changed in place, as if it were still being made.
     NewestEdited,
+    /// A row of a clustered table stays where it is when its record gets another key.
+    RowNotMoved,
+    /// A row keeps its home when it goes to the second half of a bundle.
+    HomeKept,
 }
 
 /// The mistake chosen, if any.

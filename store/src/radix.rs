@@ -74,6 +74,12 @@ impl Radix {
         copied.saturating_add(added).saturating_mul(size_of::<Node>() as u64)
     }
 
+    /// The most bytes that changing so many values can copy, if no key is above `highest`.
+    pub(crate) fn copied_bytes(&self, changes: u64, highest: u32) -> u64 {
+        let nodes_of = |level| changes.min(1 + (u64::from(highest) >> (BITS * level)));
+        (1..=self.levels).map(nodes_of).sum::<u64>() * size_of::<Node>() as u64
+    }
+
     /// The value of `key`; 0 if it has none.
     #[inline]
     pub(crate) fn get(&self, segment: &Segment, key: u64) -> u32 {

@@ -258,7 +258,23 @@ impl<'s> Reader<'s> {
         let index = self.index(table, position);
         assert!(index.shape.is_ordered, "an index by hash has no order");
         let cursor = Cursor::new(self.segment, index.tree);
-        Entries::new(self.segment, cursor, index.shape.is_single, self.tables[table].records)
+        Entries::new(self.segment, cursor, index, &self.tables[table].records)
+    }
+
+    /// True if the records of a table stand in the order of this index.
+    pub fn is_clustered_by(&self, table: usize, position: usize) -> bool {
+        self.index(table, position).clusters.is_some()
+    }
+
+    /// The id of the first record that does not stand where this index says, or 0 if the damage
+    /// belongs to no record. None if all is well, or the table is not clustered by the index.
+    pub fn misplaced(&self, table: usize, position: usize) -> Option<u64> {
+        let index = self.index(table, position);
+        index.clusters?;
+        let mut cursor = Cursor::new(self.segment, index.tree);
+        cursor.first();
+        let listed = std::iter::from_fn(|| cursor.value().inspect(|_| _ = cursor.next()));
+        self.tables[table].records.bundles.misplaced(self.segment, listed).map(u64::from)
     }
 
     /// Asks for the bucket in which an index by hash looks for a key.

@@ -17,6 +17,8 @@
 //! Indexes by hash give candidates: their user compares the records. The hash is keyed by a seed
 //! that only this region knows, so nobody can choose keys that collide.
 
+mod cluster;
+
 use std::io;
 use std::mem::take;
 
@@ -59,6 +61,8 @@ pub(crate) struct Index {
     pub(crate) tree: Tree,
     pub(crate) trie: Trie,
     pub(crate) entries: u64,
+    /// Its table, if the records stand in the order of this index.
+    pub(crate) clusters: Option<u32>,
 }
 
 /// One step of a change, with what it takes to take it back.
@@ -130,7 +134,7 @@ impl Region {
     pub fn new(tables: &[Vec<IndexShape>], bytes: u64, seed: u64) -> io::Result<Region> {
         let empty = |shape: &IndexShape| {
             let (tree, trie) = (Tree::default(), Trie::default());
-            Index { shape: *shape, tree, trie, entries: 0 }
+            Index { shape: *shape, tree, trie, entries: 0, clusters: None }
         };
         let mut first_index = 0;
         let table = |indexes: &Vec<IndexShape>| {
@@ -163,6 +167,8 @@ impl Region {
         assert!(most >= 2, "a node divides into two");
         self.workshop.entries_max = most;
         self.bucket_max = most;
+        let bundles = self.tables.iter_mut().map(|table| &mut table.records.bundles);
+        bundles.filter(|bundles| bundles.are_used()).for_each(|bundles| bundles.limit_rows(most));
     }
 
     /// Makes a mistake from now on, on purpose.
@@ -189,6 +195,9 @@ impl Region {
     pub fn ensure(&mut self, changes: &[(usize, u64)], bytes: u64) -> bool {
         /// What stands before a record and before its long keys.
         const HEADERS_BYTES: u64 = 64;
+        for (table, _) in changes {
+            self.tables[*table].records.bundles.begin_promise();
+        }
         let add = u64::saturating_add;
         let growth = |(table, changes): &(usize, u64)| {
             let Table { records, free, live, .. } = &self.tables[*table];
@@ -416,10 +425,10 @@ impl Region {
         removed
     }
 
-    fn change_entry(&mut self, index: usize, key: &[u8], id: u64, is_new: bool) -> bool {
+    fn change_entry(&mut self, number: usize, key: &[u8], id: u64, is_new: bool) -> bool {
         let value = u32::try_from(id).expect("places are counted in 32 bits");
         let Region { space, workshop, indexes, .. } = self;
-        let index = &mut indexes[index];
+        let index = &mut indexes[number];
         let IndexShape { is_ordered, is_single } = index.shape;
         let hash = if is_ordered { 0 } else { xxh3_64_with_seed(key, self.seed) };
         if !is_ordered && is_single {
@@ -450,6 +459,9 @@ impl Region {
         };
         if done {
             index.entries = if is_new { index.entries + 1 } else { index.entries - 1 };
+            if let Some(table) = index.clusters {
+                self.follow_entry(number, table as usize, value, is_new);
+            }
         }
         done
     }

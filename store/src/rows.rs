@@ -18,17 +18,23 @@
 //! A page is *regular* if it has four rows as long as those of the table's first page. While all
 //! pages are, the record of an index entry is read without the header: a line of the cache less.
 //!
+//! A clustered table has no pages: its rows stand in `bundles`.
+//!
 //! Invariants: `held` has a bit for each record that is there; there are at least as many rows as
 //! bits; no page is without records, but while a change is under way; [`Rows::create`] makes every
 //! page that is no copy, and `irregular` counts the pages that are not regular.
 #![allow(unsafe_code)]
 
+mod beside;
+mod bundles;
 mod listed;
 mod runs;
 
 use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
+use bundles::Bundles;
+pub(crate) use bundles::Walk;
 use runs::Runs;
 
 /// Records of a page; at most 8, a bit for each.
@@ -71,6 +77,7 @@ pub(crate) struct Rows {
     regular_bytes: u32,
     irregular: u32,
     runs: Runs,
+    pub(crate) bundles: Bundles,
 }
 
 /// Where a record stands, or would stand.
@@ -143,15 +150,36 @@ fn head(segment: &Segment, page: Address) -> Head {
 
 /// The bytes of a page that was made or owned in this version.
 fn edit(space: &mut Space, page: Address, head: Head) -> &mut [u8] {
-    // SAFETY: it is a page with this header, and no version that is frozen can see it.
-    unsafe { space.edit_bytes(page, head.bytes()) }
+    edit_bytes(space, page, head.bytes())
 }
 
-/// The bytes of a row in a page that has so many bytes.
+/// The first bytes of a page or a bundle that was made or owned in this version.
+fn edit_bytes(space: &mut Space, at: Address, bytes: usize) -> &mut [u8] {
+    // SAFETY: its header says that it is that long, and no version that is frozen can see it.
+    unsafe { space.edit_bytes(at, bytes) }
+}
+
+/// A page or a bundle, or a copy in its place, that may be changed.
+fn own_object(space: &mut Space, at: Address, units: u32) -> Address {
+    // SAFETY: its table names it, so it is live, and its header gives its size.
+    unsafe { space.own_units(at, units) }
+}
+
+/// Some bytes of a page or a bundle.
 #[inline]
-fn row_in(segment: &Segment, page: Address, start: usize, row_bytes: usize) -> &[u8] {
-    // SAFETY: it is a page that long, at rest as the table is.
-    unsafe { segment.bytes(page, start, row_bytes) }
+fn bytes_of(segment: &Segment, at: Address, start: usize, length: usize) -> &[u8] {
+    // SAFETY: its header says that it is that long, and it is at rest as its table is.
+    unsafe { segment.bytes(at, start, length) }
+}
+
+/// The record of a row that has an object.
+#[cold]
+fn outer_record<'s>(segment: &'s Segment, row: &[u8]) -> Option<Stored<'s>> {
+    let (creation, length, _) = row_header(row);
+    let (outer, _) = outer_of(row)?;
+    // SAFETY: its row names it and says how long it is; it is at rest as the row is.
+    let image = unsafe { segment.bytes(outer, BIRTH_BYTES, length) };
+    Some(Stored { creation, image })
 }
 
 /// Of a row: creation, length, whether it has an object.
@@ -192,6 +220,9 @@ impl Rows {
     /// The most bytes that so many changes can take, whose new records have so many bytes together,
     /// if `live` records are there.
     pub(crate) fn growth_bytes(&self, changes: u64, bytes: u64, live: u64) -> u64 {
+        if self.bundles.are_used() {
+            return self.bundles.growth_bytes(changes, bytes, live);
+        }
         let page_bytes = |row: usize| (2 * UNIT_BYTES + PLACES * row) as u64;
         // No more pages are copied than there are, and each has a record.
         let copied = changes.min(live).saturating_mul(page_bytes(self.longest_bytes as usize));
@@ -252,32 +283,19 @@ impl Rows {
         let (creation, length, is_outer) =
             row_header(unsafe { segment.bytes(page, start, ROW_HEADER_BYTES) });
         if is_outer {
-            return self.outer_at(segment, creation, (page, start));
+            return outer_record(segment, bytes_of(segment, page, start, ROW_MIN));
         }
         // SAFETY: as above, and the row is as long as it says.
         let image = unsafe { segment.bytes(page, start + ROW_HEADER_BYTES, length) };
         Some(Stored { creation, image })
     }
 
-    #[cold]
-    fn outer_at<'s>(
-        &self,
-        segment: &'s Segment,
-        creation: u64,
-        (page, start): (Address, usize),
-    ) -> Option<Stored<'s>> {
-        // SAFETY: as in `at`.
-        let row = unsafe { segment.bytes(page, start, ROW_MIN) };
-        let (_, length, _) = row_header(row);
-        let (outer, _) = outer_of(row)?;
-        // SAFETY: its row names it and says how long it is; it is at rest as the row is.
-        let image = unsafe { segment.bytes(outer, BIRTH_BYTES, length) };
-        Some(Stored { creation, image })
-    }
-
     /// The record with this id.
     #[inline]
     pub(crate) fn get<'s>(&self, segment: &'s Segment, id: u64) -> Option<Stored<'s>> {
+        if self.bundles.are_used() {
+            return self.bundles.get(segment, id);
+        }
         let guess = self.runs.guess(segment, id / PLACES as u64);
         self.prefetch(segment, Spot::of(guess, id));
         let spot = self.spot(segment, id);
@@ -290,7 +308,7 @@ impl Rows {
     /// The bytes of a row as it stands, to be given back by [`Rows::restore`].
     pub(crate) fn row<'s>(&self, segment: &'s Segment, id: u64) -> Option<&'s [u8]> {
         let spot = self.spot(segment, id);
-        if spot.page.is_none() { None } else { self.row_at(segment, spot) }
+        if spot.page.is_none() { self.bundles.row(segment, id) } else { self.row_at(segment, spot) }
     }
 
     #[inline]
@@ -325,6 +343,9 @@ impl Rows {
 
     /// Whether a record should stand in the page: see [`is_too_long`].
     fn fits_inline(&self, segment: &Segment, id: u64, length: usize) -> bool {
+        if self.bundles.are_used() {
+            return length <= bundles::INLINE_MAX;
+        }
         if length > INLINE_MAX {
             return false;
         }
@@ -346,6 +367,10 @@ impl Rows {
     }
 
     fn write(&mut self, space: &mut Space, id: u64, creation: u64, length: u32, bytes: &[u8]) {
+        if self.bundles.are_used() {
+            let parts = [&creation.to_ne_bytes()[..], &length.to_ne_bytes(), bytes];
+            return self.bundles.write(space, id, &parts);
+        }
         let (page, head) = self.make_room(space, id, rounded(ROW_HEADER_BYTES + bytes.len()));
         let start = head.start((id % PLACES as u64) as usize);
         let row = &mut edit(space, page, head)[start..start + head.row_bytes];
@@ -427,8 +452,7 @@ impl Rows {
     }
 
     fn own(&mut self, space: &mut Space, id: u64, page: Address, head: Head) -> Address {
-        // SAFETY: it is a live page with this header.
-        let owned = unsafe { space.own_units(page, head.units()) };
+        let owned = own_object(space, page, head.units());
         if owned != page {
             self.pages.set(space, id / PLACES as u64, owned.0);
         }
@@ -438,6 +462,9 @@ impl Rows {
     /// Takes a record away, which is there. Its object stays, and the page keeps its size: see
     /// [`Rows::tidy`].
     pub(crate) fn remove(&mut self, space: &mut Space, id: u64) {
+        if self.bundles.are_used() {
+            return self.bundles.remove(space, id);
+        }
         let Spot { page, place } = self.spot(space.segment(), id);
         let (old, place) = (head(space.segment(), page), usize::from(place));
         debug_assert!(old.holds(place), "no record has the id {id}");
@@ -504,45 +531,5 @@ impl Rows {
         let (creation, image) = (stored.creation, stored.image.to_vec());
         let outer = space.create_from([&[0; BIRTH_BYTES], &image]);
         self.write(space, id, creation, image.len() as u32 | OUTER, &outer.0.to_ne_bytes());
-    }
-
-    /// The first record from `id` on.
-    pub(crate) fn next_from<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
-        let (mut number, mut places) = (id / PLACES as u64, u8::MAX << (id % PLACES as u64));
-        loop {
-            let (found, page) = self.pages.next_from(segment, number)?;
-            let places_there = if found == number { places } else { u8::MAX };
-            let held = head(segment, Address(page)).held & places_there;
-            if held != 0 {
-                return self.with_id(segment, found, Address(page), held.trailing_zeros());
-            }
-            (number, places) = (found + 1, u8::MAX);
-        }
-    }
-
-    /// The last record up to `id`.
-    pub(crate) fn last_to<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
-        let above = u8::MAX << (id % PLACES as u64) << 1;
-        let (mut number, mut places) = (id / PLACES as u64, !above);
-        loop {
-            let (found, page) = self.pages.last_to(segment, number)?;
-            let places_there = if found == number { places } else { u8::MAX };
-            let held = head(segment, Address(page)).held & places_there;
-            if held != 0 {
-                return self.with_id(segment, found, Address(page), held.ilog2());
-            }
-            (number, places) = (found.checked_sub(1)?, u8::MAX);
-        }
-    }
-
-    fn with_id<'s>(
-        &self,
-        segment: &'s Segment,
-        number: u64,
-        page: Address,
-        place: u32,
-    ) -> Option<(u64, Stored<'s>)> {
-        let stored = self.at(segment, Spot { page, place: place as u8 })?;
-        Some((number * PLACES as u64 + u64::from(place), stored))
     }
 }

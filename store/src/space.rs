@@ -209,6 +209,11 @@ impl Space {
         u64::from_ne_bytes(birth.try_into().expect("eight bytes were asked for"))
     }
 
+    /// True if the live object at `at` was born in the version that is being made.
+    pub(crate) fn is_own(&self, at: Address) -> bool {
+        self.birth(at) == self.version
+    }
+
     /// The object at `at`, or a copy in its place, that may be changed: see [`Space::edit`].
     ///
     /// # Safety

@@ -13,7 +13,7 @@ use support::{World, acts_of, compare};
 const SEEDS: u64 = 20;
 
 fn run(seed: u64, bug: Option<Bug>) {
-    let mut world = World::new(4, 16 << 20);
+    let mut world = World::clustered(4, 16 << 20, [None, Some(0), Some(1)][seed as usize % 3]);
     if let Some(bug) = bug {
         world.writer.region_mut(0).plant(bug);
     }
@@ -41,6 +41,16 @@ fn memory_freed_early_is_found() {
 #[test]
 fn entries_lost_by_dividing_nodes_are_found() {
     is_found(Bug::EntryLost);
+}
+
+#[test]
+fn rows_that_do_not_follow_their_keys_are_found() {
+    is_found(Bug::RowNotMoved);
+}
+
+#[test]
+fn rows_that_leave_their_home_behind_are_found() {
+    is_found(Bug::HomeKept);
 }
 
 #[test]

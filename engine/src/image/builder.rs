@@ -14,6 +14,7 @@ use super::class::{ClassBuilder, Sums};
 use super::piece::Row;
 use super::{MAGIC, VERSION};
 use crate::certify::{BOUNDARY, Generation, History, key_prefix};
+use crate::database::Shared;
 use crate::outcome::{ExactlyOnce, Fate, ORIGINS_MAX, Origin};
 use crate::store::{self, Root};
 use crate::writer::Built;
@@ -79,10 +80,12 @@ enum Table {
 }
 
 impl ImageBuilder {
-    pub(crate) fn new(dictionary: Arc<Dictionary>, reserved_bytes: u64) -> ImageBuilder {
+    pub(crate) fn new(dictionary: Arc<Dictionary>, shared: &Shared) -> ImageBuilder {
+        // Only the program's own view of a dictionary says which classes are clustered.
+        let seen = shared.dictionaries.seen(&dictionary);
         ImageBuilder {
             root: Root::default(),
-            region: store::empty_region(&dictionary, reserved_bytes).ok(),
+            region: store::empty_region(&seen, shared.reserved_bytes).ok(),
             exactly_once: ExactlyOnce::default(),
             dictionary,
             row: Row::default(),

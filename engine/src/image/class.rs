@@ -9,6 +9,9 @@
 //! Keys are computed while a record is at hand and wait in a table by id until their turn: finding
 //! the record again would follow five pointers to memory that is in no cache, which took longer
 //! than everything else together.
+//!
+//! A clustering index gets each entry with its record, so that the record is written once, in its
+//! place. The list of that index is checked like any other.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +23,7 @@ use super::id_bytes;
 use crate::Index;
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::store::{ClassView, KeyBytes};
+use crate::store::{ClassView, KeyBytes, clustering_position};
 
 /// The sums over all classes, as `store` keeps them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,6 +55,8 @@ pub(super) struct ClassBuilder {
     keys: Vec<WaitingKeys>,
     /// The last entry of the index that is being built.
     last: Option<(KeyBytes, u64)>,
+    /// The position of the clustering index, and how many of its ids came.
+    clustering: Option<(usize, u64)>,
 }
 
 /// Keys by id, in chunks: growing never moves what is there.
@@ -118,6 +123,7 @@ impl ClassBuilder {
         }
         region.set_counters(class.id.0 as usize, next_id, next_autoid);
         Ok(ClassBuilder {
+            clustering: clustering_position(region.reader(), class).map(|position| (position, 0)),
             keys: class.indexes.iter().map(|_| WaitingKeys::default()).collect(),
             class: class.id,
             next_id,
@@ -142,7 +148,10 @@ impl ClassBuilder {
 
     /// How many entries of an index are still to come.
     pub(super) fn missing_entries(&self, region: &Region, position: usize) -> u64 {
-        self.records - self.view(region).entries(position)
+        match self.clustering {
+            Some((clustering, came)) if clustering == position => self.records - came,
+            _ => self.records - self.view(region).entries(position),
+        }
     }
 
     fn view<'r>(&self, region: &'r Region) -> ClassView<'r> {
@@ -192,6 +201,11 @@ impl ClassBuilder {
         }
         check_image(dictionary, class, image, self.next_autoid, from)?;
         let table = class.id.0 as usize;
+        if let Some((position, _)) = self.clustering {
+            // A key that is there already is found again, and refused, when the ids come.
+            let key = key_of(dictionary, &class.indexes[position], image);
+            region.try_add_entry(table, position, &key.bytes, id);
+        }
         region.put_record(table, id, creation, image);
         for (position, index) in class.indexes.iter().enumerate() {
             let key = key_of(dictionary, index, image);
@@ -245,10 +259,13 @@ impl ClassBuilder {
                     return Err(from.malformed("a key that its unique index holds twice"));
                 }
             }
-            if !region.ensure(&[(class.id.0 as usize, 1)], 2 * entry.0.len() as u64) {
+            if let Some((_, came)) = self.clustering.as_mut().filter(|(at, _)| *at == position) {
+                *came += 1;
+            } else if region.ensure(&[(class.id.0 as usize, 1)], 2 * entry.0.len() as u64) {
+                region.add_entry(class.id.0 as usize, position, &entry.0, entry.1);
+            } else {
                 return Err(from.malformed("more than there is memory for"));
             }
-            region.add_entry(class.id.0 as usize, position, &entry.0, entry.1);
             self.last = Some(entry);
         }
         if self.missing_entries(region, position) == 0 {

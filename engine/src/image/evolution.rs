@@ -4,6 +4,8 @@
 //! keys, so that equal ones stand side by side. Numbers of classes and indexes may be others than
 //! before, and what certification remembers is told by them: so it begins anew here.
 //!
+//! A clustering index gets each entry with its record, so that the record is written once.
+//!
 //! Everything is a function of the old state, the dictionaries and the index.
 
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use quorate_store::{Reader, Region};
 use super::class::Sums;
 use super::{ImageBuilder, ImageStream, replicated};
 use crate::certify::History;
+use crate::database::Shared;
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, readable, record_bytes};
 use crate::store::{self, ClassView, KeyBytes, Root};
@@ -22,6 +25,7 @@ use crate::{EvolveError, Index};
 
 /// See [`Applier::evolve`](crate::Applier::evolve).
 pub(crate) fn evolve(
+    shared: &Shared,
     old: &ImageStream,
     dictionary: &Arc<Dictionary>,
     reserved_bytes: u64,
@@ -32,7 +36,8 @@ pub(crate) fn evolve(
     if !diff.is_applicable() {
         return Err(EvolveError::Refused(diff));
     }
-    let region = store::empty_region(dictionary, reserved_bytes);
+    // Only the program's own view of a dictionary says which classes are clustered.
+    let region = store::empty_region(&shared.dictionaries.seen(dictionary), reserved_bytes);
     let region = region.map_err(|_| EvolveError::Memory)?;
     let mut tables = Tables { dictionary, region, sums: Sums::default(), is_full: false };
     for class in replicated(dictionary) {
@@ -99,9 +104,16 @@ impl Tables<'_> {
             self.region.push_free(table, id);
             self.sums.digest = self.sums.digest.wrapping_add(free_digest(class.id, position, id));
         }
+        let clustering = store::clustering_position(self.region.reader(), class);
         for (id, record) in old.records_from(0) {
             let unfit = |error| EvolveError::Record { class: class.name.clone(), id, error };
             let image = evolution.image(record.image).map_err(unfit)?;
+            if let Some(position) = clustering {
+                // A key that is there already is found again, and refused, by `index`.
+                let key = key_of(self.dictionary, &class.indexes[position], &image).bytes;
+                self.make_room(class, key.len())?;
+                self.region.try_add_entry(table, position, &key, id);
+            }
             self.make_room(class, image.len())?;
             self.region.put_record(table, id, record.creation, &image);
             self.sums.bytes = self.sums.bytes.saturating_add_signed(record_bytes(&image));
@@ -132,6 +144,9 @@ impl Tables<'_> {
                 index: index.name.clone(),
                 key: readable(self.dictionary, index, &pair[0].0),
             });
+        }
+        if self.region.reader().is_clustered_by(class.id.0 as usize, position) {
+            return Ok(());
         }
         for (key, id, _) in entries {
             self.make_room(class, key.len())?;

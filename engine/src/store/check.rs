@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_schema::{ClassDef, Dictionary, IndexKind};
 use quorate_store::Version;
 
-use super::{ClassView, Root, class_in};
+use super::{ClassView, Root, class_in, clustering_position, region_of};
 use crate::Damage;
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{key_of, total_bytes};
@@ -27,6 +27,7 @@ pub(crate) fn check(version: &Version<Root>, dictionary: &Dictionary) -> Result<
         check_places(class, view)?;
         sum_records(dictionary, class, view, sums)?;
         (0..class.indexes.len()).try_for_each(|at| check_index(dictionary, class, view, at))?;
+        check_order(dictionary, class, version)?;
     }
     let root = &version.meta;
     compare("digest", root.digest, replicated.digest)?;
@@ -117,6 +118,23 @@ fn check_index(
         }
     }
     Ok(())
+}
+
+/// The records of a clustered class stand in the order of their index.
+fn check_order(
+    dictionary: &Dictionary,
+    class: &ClassDef,
+    version: &Version<Root>,
+) -> Result<(), Damage> {
+    let reader = version.reader(region_of(class));
+    let position = clustering_position(reader, class);
+    // A class that is not clustered as declared is slower, but not damaged.
+    let declared = dictionary.clustered_by(class.id).map(|index| index.id);
+    debug_assert_eq!(position.map(|at| class.indexes[at].id), declared, "{}", class.name);
+    match position.and_then(|position| reader.misplaced(class.id.0 as usize, position)) {
+        Some(id) => Err(damaged(class, id, "it does not stand where its clustered index says")),
+        None => Ok(()),
+    }
 }
 
 /// How many entries there are if one goes from one to the next.

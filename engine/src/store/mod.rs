@@ -15,6 +15,7 @@
 //! * for every index, its entries are exactly (key of r, id of r) for the live records r;
 //! * a unique index has no key without a null part twice;
 //! * every place below `next_id` is either live or on the free list, once;
+//! * the records of a clustered class stand in the order of its clustering index;
 //! * places and creation indexes count from 1: `Handle::NOTHING` names no record;
 //! * the sums (bytes used, digest) are those of the live records and counters.
 //!
@@ -86,7 +87,19 @@ pub(crate) fn empty_region(dictionary: &Dictionary, reserved_bytes: u64) -> io::
     };
     let indexes = |class: &ClassDef| class.indexes.iter().map(shape).collect();
     let tables: Vec<Vec<IndexShape>> = dictionary.classes().iter().map(indexes).collect();
-    Region::new(&tables, reserved_bytes, hash_seed())
+    let mut region = Region::new(&tables, reserved_bytes, hash_seed())?;
+    for index in dictionary.classes().iter().filter_map(|class| dictionary.clustered_by(class.id)) {
+        region.cluster(index.class.0 as usize, crate::keys::position(dictionary, index));
+    }
+    Ok(region)
+}
+
+/// The position of the index by which the tables of `reader` cluster a class, if they do.
+pub(crate) fn clustering_position(
+    reader: quorate_store::Reader<'_>,
+    class: &ClassDef,
+) -> Option<usize> {
+    (0..class.indexes.len()).find(|position| reader.is_clustered_by(class.id.0 as usize, *position))
 }
 
 /// A number that nobody outside can know: which keys an index by hash finds hard to tell apart

@@ -20,7 +20,7 @@ use crate::write_set::{
 };
 use crate::{Index, Isolation};
 
-/// Twice, so that tables have neighbours.
+/// Twice, so that tables have neighbours; the second one is clustered.
 const CLASS: &str = "{
     unsigned<2> k;
     nullable string s;
@@ -381,7 +381,8 @@ fn compare<'s>(
 
 #[test]
 fn the_store_does_what_its_oracle_does() {
-    let text = format!("declare database oracle; class Item {CLASS} class Twin {CLASS}");
+    let twin = CLASS.replace("tree<t desc, v>", "clustered tree<t desc, v>");
+    let text = format!("declare database oracle; class Item {CLASS} class Twin {twin}");
     let dictionary = Dictionary::parse(&text).unwrap();
     let (applied, refused, most_records) = (Cell::new(0), Cell::new(0), Cell::new(0));
     let config = ProptestConfig { cases: 80, failure_persistence: None, ..Default::default() };

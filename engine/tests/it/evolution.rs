@@ -117,6 +117,52 @@ fn all_nodes_get_the_same_state() {
     }
 }
 
+fn clustered(text: &str, tree: &str) -> String {
+    assert!(text.contains(tree), "no index is {tree}");
+    text.replace(tree, &format!("clustered {tree}"))
+}
+
+#[test]
+fn a_clustered_class_is_taken_over_or_refused_like_any_other() {
+    let old = open(&clustered(OLD, "tree<k>"));
+    work(&old, &mut Random::new(5), 0, 200);
+    let texts = ["tree<k desc>", "tree<s2, k>", "tree<seen>"].map(|tree| clustered(NEW, tree));
+    let hashes = [NEW, &texts[0], &texts[1], &texts[2]].map(|text| {
+        let new = evolved(&old, text).unwrap();
+        work(&new, &mut Random::new(6), 1000, 100);
+        new.check().unwrap();
+        new.state_hash()
+    });
+    assert_eq!(hashes, [hashes[0]; 4]);
+    let twice = OLD.replace("autoid a;", "autoid a; string t = \"\"; unique tree<t> by_t;");
+    let refusal = |text: &str| evolved(&old, text).map(drop).unwrap_err().to_string();
+    assert_eq!(refusal(&clustered(&twice, "tree<t>")), refusal(&twice));
+}
+
+/// With debug assertions `check` finds a class that is not clustered as the program declares.
+#[test]
+fn classes_stay_clustered_under_a_dictionary_without_the_word() {
+    let plain = OLD.replace("Note { string text;", "Note { string text; tree<text> by_text;");
+    let db = open(&clustered(&clustered(&plain, "tree<k>"), "tree<text>"));
+    work(&db, &mut Random::new(7), 0, 100);
+    let mut con = db.connect().unwrap();
+    let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    let note = |number: usize| [Value::Text(format!("{}", number * 37 % 100).repeat(number * 4))];
+    tx.insert_many("Note", &["text"], (0..100).map(note)).unwrap();
+    tx.commit().unwrap();
+    let newer = Dictionary::parse(&plain.replace("autoid a;", "autoid a; nullable date seen;"));
+    let (applier, newer) = (db.applier(), std::sync::Arc::new(newer.unwrap()));
+    applier.renew_alone(applier.dictionary_digest(), &newer).unwrap();
+    work(&db, &mut Random::new(8), 1000, 50);
+    db.check().unwrap();
+    let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+    assert_eq!(tx.cursor("Note", "by_text").unwrap().rows().count(), 100);
+    for name in ["Item", "Note"] {
+        let class = tx.dictionary().class_by_name(name).unwrap();
+        assert!(tx.dictionary().clustered_by(class.id).is_some(), "{name}");
+    }
+}
+
 #[test]
 fn outcomes_are_kept_and_older_snapshots_are_not() {
     let old = open(OLD);

@@ -251,7 +251,11 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
                 source.probe();
             }
         }
-        let copy = installed(&source.pieces());
+        // Most copies are clustered, each time by another index; the source is not.
+        let key = ["<k>", "<s>", "<a desc>", "<none>"][seed as usize % 4];
+        let ddl = DDL.replace(&format!("tree{key}"), &format!("clustered tree{key}"));
+        let copy = Capture::open(&ddl, params()).0;
+        copy.applier().install_built(built(&copy, &source.pieces())).unwrap();
         assert_equal(&copy, &source.db);
         // What the source does from now on, the copy does too: it is given the log.
         for _ in 0..4 {

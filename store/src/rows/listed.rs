@@ -4,7 +4,8 @@
 //! never be asked whether a record is there.
 
 use super::{
-    Head, PAGE_HEADER_BYTES, PLACES, ROW_HEADER_BYTES, Rows, Spot, Stored, head, row_header, row_in,
+    Head, PAGE_HEADER_BYTES, PLACES, ROW_HEADER_BYTES, Rows, Spot, Stored, bytes_of, head,
+    row_header,
 };
 use crate::segment::Segment;
 
@@ -41,7 +42,7 @@ impl Rows {
             debug_assert!(self.is_regular(head(segment, spot.page)), "a page was not counted");
             let row_bytes = self.regular_bytes as usize;
             let start = PAGE_HEADER_BYTES + usize::from(spot.place) * row_bytes;
-            let row = row_in(segment, spot.page, start, row_bytes);
+            let row = bytes_of(segment, spot.page, start, row_bytes);
             // An address is followed only after the header has confirmed the row.
             if let (creation, length, false) = row_header(row) {
                 let image = row[ROW_HEADER_BYTES..].get(..length)?;
@@ -58,6 +59,9 @@ impl Rows {
         ids: &[u64; MOST],
         found: &mut [Option<(u64, Stored<'s>)>],
     ) {
+        if self.bundles.are_used() {
+            return self.bundles.get_many(segment, ids, found);
+        }
         let mut spots = [Spot::default(); MOST];
         for (spot, id) in spots.iter_mut().zip(ids).filter(|(_, id)| **id > 0) {
             *spot = self.spot(segment, *id);

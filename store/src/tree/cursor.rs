@@ -197,6 +197,11 @@ impl<'s> Cursor<'s> {
         self.position = position;
     }
 
+    /// Asks for the leaf behind this one.
+    pub(crate) fn prefetch_next_leaf(&self) {
+        self.ahead();
+    }
+
     /// What a walk forward meets from here on.
     pub(crate) fn ahead(&self) -> Ahead<'s> {
         let parent = self.tree.levels.checked_sub(2).map(|level| self.steps[level as usize]);

@@ -81,7 +81,7 @@ fn keys() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn changes() -> impl Strategy<Value = Change> {
-    let bytes = prop_oneof![5 => 0usize..200, 1 => 0usize..5000];
+    let bytes = prop_oneof![8 => 0usize..200, 2 => Just(40), 1 => 400usize..500, 2 => 0usize..5000];
     prop_oneof![
         8 => (keys(), bytes.clone()).prop_map(|(key, bytes)| Change::Insert { key, bytes }),
         4 => (any::<usize>(), keys(), bytes)
@@ -138,9 +138,15 @@ pub struct World {
 
 impl World {
     pub fn new(entries_max: usize, bytes: u64) -> World {
+        World::clustered(entries_max, bytes, None)
+    }
+
+    /// One whose table is clustered by the index at a position, if there is one.
+    pub fn clustered(entries_max: usize, bytes: u64, position: Option<usize>) -> World {
         let region = || {
             let mut region = Region::new(&[SHAPES.to_vec()], bytes, 7).unwrap();
             region.limit_entries(entries_max);
+            position.into_iter().for_each(|position| region.cluster(0, position));
             region
         };
         let model = Model { next_id: 1, ..Model::default() };
@@ -229,7 +235,12 @@ impl World {
 
 fn apply(region: &mut Region, model: &mut Model, planned: &Planned, creation: u64) {
     let old = planned.id.map(|id| (id, model.keys.remove(&id).unwrap()));
+    // Records and entries come and go in either order.
+    let is_record_first = creation.is_multiple_of(3);
     if let Some((id, key)) = &old {
+        if is_record_first && planned.new.is_none() {
+            region.remove_record(0, *id);
+        }
         for position in 0..SHAPES.len() {
             let key = key_in(position, key, *id);
             assert!(region.remove_entry(0, position, &key, *id));
@@ -247,13 +258,18 @@ fn apply(region: &mut Region, model: &mut Model, planned: &Planned, creation: u6
     };
     let id = old.map_or_else(|| take_place(region, model), |(id, _)| id);
     let image = vec![creation as u8; *bytes];
-    region.put_record(0, id, creation, &image);
-    model.records.insert(id, (creation, image));
+    if is_record_first {
+        region.put_record(0, id, creation, &image);
+    }
     for position in 0..SHAPES.len() {
         let key = key_in(position, key, id);
         region.add_entry(0, position, &key, id);
         model.entries[position].insert((key, id));
     }
+    if !is_record_first {
+        region.put_record(0, id, creation, &image);
+    }
+    model.records.insert(id, (creation, image));
     model.keys.insert(id, key.clone());
 }
 
@@ -292,6 +308,7 @@ pub fn compare(reader: Reader<'_>, model: &Model) {
     for (position, shape) in SHAPES.into_iter().enumerate() {
         let expected = &model.entries[position];
         assert_eq!(reader.entries(0, position), expected.len() as u64);
+        assert_eq!(reader.misplaced(0, position), None);
         for (key, id) in expected {
             let found: Vec<u64> = reader.ids(0, position, key).collect();
             assert!(found.contains(id), "{shape:?}: {id} among {found:?}");

@@ -30,7 +30,7 @@ const KEYS: [&str; 21] = [
     "ref<Last>",
 ];
 
-/// One to three classes with fields of any type, and indexes of any kind.
+/// One to three classes with fields of any type, and indexes of any kind; some are clustered.
 pub(crate) fn schema(random: &mut Random) -> String {
     let mut ddl = "declare database invented;
 enum Kind { low = -3, middle, high = 9 };
@@ -64,6 +64,7 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
             keys.push("id".to_owned());
             ddl += "    autoid id;\n";
         }
+        let clustered = random.below(3);
         for index in 0..random.below(4) {
             let mut parts: Vec<String> = Vec::new();
             for _ in 0..1 + random.below(2) {
@@ -79,7 +80,11 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
             if is_tree && random.once_in(3) {
                 parts[0] += " desc";
             }
-            let kind = if is_tree { "tree" } else { "hash" };
+            let kind = match is_tree {
+                true if index == clustered => "clustered tree",
+                true => "tree",
+                false => "hash",
+            };
             ddl += &format!("    {unique}{kind}<{}> i{index};\n", parts.join(", "));
             keys.extend(parts.iter().map(|part| part.replace(" desc", "")));
         }
