@@ -106,21 +106,25 @@ impl<'s> Entries<'s> {
         high: Option<&[u8]>,
         mut see: impl FnMut(u64, Stored<'s>) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        while self.next() {
+        // The rows name their ids then, so only the first line of a leaf is read, and its keys
+        // only for `high`. The number of lines decides how long a walk takes.
+        let follows_rows = self.is_clustering && self.records.bundles.mirror_index();
+        let is_skimming = follows_rows && high.is_none();
+        while self.step(is_skimming) {
             let positions = self.cursor.rest_of_leaf(high);
             if positions.is_empty() {
                 break;
             }
             let first = self.foreseen.here;
             if self.walk.is_some() {
-                self.cursor.prefetch_next_leaf();
+                self.cursor.prefetch_next_leaf(is_skimming);
             }
             for (position, here) in positions.zip(first..) {
                 self.cursor.stand_at(position);
-                let (id, stored) = if self.walk.is_some() {
-                    self.bundled_record()
-                } else {
-                    self.paged_record(here)
+                let (id, stored) = match self.walk {
+                    None => self.paged_record(here),
+                    Some(_) if follows_rows && here > first => self.following_record(),
+                    Some(_) => self.bundled_record(),
                 };
                 see(id, stored)?;
             }
@@ -134,6 +138,15 @@ impl<'s> Entries<'s> {
         let looks_ahead = || self.is_clustering && !self.foreseen.is_back;
         let table = (&self.records.bundles, self.segment);
         let record = self.walk.as_mut().and_then(|walk| walk.record(table, id, looks_ahead));
+        (id.into(), record.expect("entries are of records that are there"))
+    }
+
+    /// [`Entries::record`] in the row behind the one read last.
+    #[inline(always)]
+    fn following_record(&mut self) -> (u64, Stored<'s>) {
+        let walk = self.walk.as_mut().expect("the table is clustered");
+        let (id, record) = walk.next((&self.records.bundles, self.segment));
+        debug_assert_eq!(Some(id), self.cursor.value(), "rows are in the order of entries");
         (id.into(), record.expect("entries are of records that are there"))
     }
 
@@ -301,9 +314,14 @@ impl<'s> Entries<'s> {
     #[inline]
     #[allow(clippy::should_implement_trait)] // it moves both ways, and borrows what it shows
     pub fn next(&mut self) -> bool {
+        self.step(false)
+    }
+
+    #[inline]
+    fn step(&mut self, is_skimming: bool) -> bool {
         self.foreseen.here += 1;
         self.foreseen.is_back = false;
-        self.cursor.next()
+        self.cursor.step(is_skimming)
     }
 
     /// Moves to the entry before; false, and nowhere, before the first.

@@ -4,6 +4,8 @@
 
 mod support;
 
+use std::ops::ControlFlow;
+
 use quorate_store::{IndexShape, Region};
 use support::{Act, Change, World, acts_of, compare};
 
@@ -64,4 +66,31 @@ fn records_take_little_more_than_they_are_long_also_after_most_are_gone() {
     }
     assert!(bytes_each(&region) <= 240, "{} bytes a record", bytes_each(&region));
     assert_eq!(region.reader().misplaced(0, 0), None);
+}
+
+/// A walk that just followed the rows would meet a record without an entry, or miss an entry.
+#[test]
+fn a_walk_follows_the_entries_where_they_differ_from_the_rows() {
+    for has_two_entries in [false, true] {
+        let shape = IndexShape { is_ordered: true, is_single: true };
+        let mut region = Region::new(&[vec![shape]], 16 << 20, 7).unwrap();
+        region.cluster(0, 0);
+        assert!(region.ensure(&[(0, 10)], 100));
+        for id in 1..=5 {
+            region.add_entry(0, 0, &[id], id.into());
+            region.put_record(0, id.into(), 1, &[id]);
+        }
+        if has_two_entries {
+            region.add_entry(0, 0, &[9], 3);
+        } else {
+            assert!(region.remove_entry(0, 0, &[3], 3));
+        }
+        let (mut entries, mut met) = (region.reader().entries_of(0, 0), Vec::new());
+        assert!(entries.first());
+        let _: ControlFlow<()> = entries.each(None, |_, record| {
+            met.push(record.image[0]);
+            ControlFlow::Continue(())
+        });
+        assert_eq!(met, if has_two_entries { &[2, 3, 4, 5, 3][..] } else { &[2, 4, 5] });
+    }
 }

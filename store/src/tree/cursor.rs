@@ -73,16 +73,16 @@ impl<'s> Cursor<'s> {
 
     /// Moves to the first entry of all.
     pub(crate) fn first(&mut self) -> bool {
-        self.enter(0, self.tree.root, true)
+        self.enter(0, self.tree.root, true, false)
     }
 
     /// Moves to the last entry of all.
     pub(crate) fn last(&mut self) -> bool {
-        self.enter(0, self.tree.root, false)
+        self.enter(0, self.tree.root, false, false)
     }
 
     /// Goes down from `at` on its left or right side.
-    fn enter(&mut self, from: usize, mut at: Address, is_left: bool) -> bool {
+    fn enter(&mut self, from: usize, mut at: Address, is_left: bool, is_skimming: bool) -> bool {
         (self.leaf, self.end) = (None, None);
         if at.is_none() {
             return false;
@@ -94,7 +94,9 @@ impl<'s> Cursor<'s> {
             self.steps[level] = (at, child as u16);
             at = Address(inner.value(child));
         }
-        super::prefetch(self.segment, at);
+        if !is_skimming {
+            super::prefetch(self.segment, at);
+        }
         let leaf = node(self.segment, at);
         (self.leaf, self.position) = (Some(leaf), side(leaf));
         true
@@ -102,6 +104,10 @@ impl<'s> Cursor<'s> {
 
     /// Goes to the next leaf, or to the one before.
     fn climb(&mut self, is_forward: bool) -> bool {
+        self.climb_or_skim(is_forward, false)
+    }
+
+    fn climb_or_skim(&mut self, is_forward: bool, is_skimming: bool) -> bool {
         for level in (0..self.leaf_level()).rev() {
             let (at, position) = self.steps[level];
             let above = node(self.segment, at);
@@ -112,7 +118,7 @@ impl<'s> Cursor<'s> {
             };
             if let Some(next) = next {
                 self.steps[level].1 = next as u16;
-                return self.enter(level + 1, Address(above.value(next)), is_forward);
+                return self.enter(level + 1, Address(above.value(next)), is_forward, is_skimming);
             }
         }
         self.leaf = None;
@@ -122,9 +128,15 @@ impl<'s> Cursor<'s> {
     /// Moves to the next entry; false, and nowhere, behind the last.
     #[inline]
     pub(crate) fn next(&mut self) -> bool {
+        self.step(false)
+    }
+
+    /// [`Cursor::next`]. `is_skimming`: only the first line of a new leaf will be read.
+    #[inline]
+    pub(crate) fn step(&mut self, is_skimming: bool) -> bool {
         let Some(leaf) = self.leaf else { return false };
         self.position += 1;
-        self.position < leaf.count() || self.climb(true)
+        self.position < leaf.count() || self.climb_or_skim(true, is_skimming)
     }
 
     /// Moves to the entry before; false, and nowhere, before the first.
@@ -197,19 +209,26 @@ impl<'s> Cursor<'s> {
         self.position = position;
     }
 
-    /// Asks for the leaf behind this one.
-    pub(crate) fn prefetch_next_leaf(&self) {
-        self.ahead();
+    /// Asks for the leaf behind this one; for its first line only if the walk `is_skimming`.
+    pub(crate) fn prefetch_next_leaf(&self, is_skimming: bool) {
+        match self.before_next_leaf().next_leaf() {
+            Some(next) if is_skimming => self.segment.prefetch(next, 0),
+            Some(next) => super::prefetch(self.segment, next),
+            None => {}
+        }
     }
 
     /// What a walk forward meets from here on.
     pub(crate) fn ahead(&self) -> Ahead<'s> {
+        self.prefetch_next_leaf(false);
+        self.before_next_leaf()
+    }
+
+    fn before_next_leaf(&self) -> Ahead<'s> {
         let parent = self.tree.levels.checked_sub(2).map(|level| self.steps[level as usize]);
         let (above, child) = parent.unwrap_or((Address::NONE, 0));
         let above = (!above.is_none()).then(|| node(self.segment, above));
-        let mut ahead = Ahead { above, child: child.into(), leaf: self.leaf, next: self.position };
-        ahead.prefetch_next_leaf(self.segment);
-        ahead
+        Ahead { above, child: child.into(), leaf: self.leaf, next: self.position }
     }
 }
 
@@ -246,14 +265,13 @@ impl<'s> Ahead<'s> {
         self.child += 1;
         let above = self.above.filter(|above| self.child < above.count());
         self.leaf = above.map(|above| node(segment, Address(above.value(self.child))));
-        self.prefetch_next_leaf(segment);
+        self.next_leaf().inspect(|next| super::prefetch(segment, *next));
         self.next = 1;
         self.leaf.map(|leaf| leaf.value(0))
     }
 
-    fn prefetch_next_leaf(&mut self, segment: &'s Segment) {
-        if let Some(above) = self.above.filter(|above| self.child + 1 < above.count()) {
-            super::prefetch(segment, Address(above.value(self.child + 1)));
-        }
+    fn next_leaf(&self) -> Option<Address> {
+        let above = self.above.filter(|above| self.child + 1 < above.count())?;
+        Some(Address(above.value(self.child + 1)))
     }
 }

@@ -109,6 +109,7 @@ impl Bundles {
         let Some(Found { home, bundle, row }) = self.find(space.segment(), id.into()) else {
             return self.insert(space, behind(self, space), id, true, &[]);
         };
+        self.is_confused |= home.is_listed;
         if behind(self, space) == (home.number, row) || space.planted.is(Bug::RowNotMoved) {
             return self.set_home(space, id, Home { is_listed: true, ..home });
         }
@@ -132,7 +133,13 @@ impl Bundles {
     }
 
     fn set_home(&mut self, space: &mut Space, id: u32, home: Home) {
-        self.homes.set(space, id.into(), home.encoded());
+        self.unlisted += u32::from(!home.is_listed);
+        self.replace_home(space, id, home.encoded());
+    }
+
+    fn replace_home(&mut self, space: &mut Space, id: u32, encoded: u32) {
+        let old = Home::decoded(self.homes.set(space, id.into(), encoded));
+        self.unlisted -= u32::from(old.is_some_and(|old| !old.is_listed));
     }
 
     fn insert(
@@ -153,7 +160,7 @@ impl Bundles {
     }
 
     fn take_out(&mut self, space: &mut Space, (number, row): (u32, usize), id: u32) {
-        self.homes.set(space, id.into(), 0);
+        self.replace_home(space, id, 0);
         self.splice(space, number, row..row + 1, None);
     }
 

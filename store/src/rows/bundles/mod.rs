@@ -5,9 +5,8 @@
 //! ```
 //!
 //! The clustering index is an ordinary tree from keys to ids, so no search knows about bundles. A
-//! walk takes its ids from that tree too, but finds each record in the row behind the last one, and
-//! follows the chain to ask for memory in advance. The order therefore decides speed only: a row
-//! is always recognised by its id.
+//! walk takes its first id from that tree, finds the next records in the rows behind that one, and
+//! follows the chain to ask for memory in advance.
 //!
 //! A bundle is copied when it changes, like any object. It keeps its number, so neither the homes
 //! of its rows nor the link to it change; only rows that go to another bundle get a new home. A
@@ -48,6 +47,10 @@ pub(crate) struct Bundles {
     spare_count: u32,
     highest_number: u32,
     highest_id: u32,
+    /// How many rows are not listed.
+    unlisted: u32,
+    /// An id once had two entries, so invariant 3 need not hold. The engine never does that.
+    is_confused: bool,
     /// How many units may still go into bundles of just the right size: see `change`.
     tight_units: u32,
     longest_row_bytes: u16,
@@ -63,6 +66,11 @@ struct Home {
 }
 
 impl Home {
+    #[inline]
+    fn decoded(home: u32) -> Option<Home> {
+        (home > 0).then_some(Home { number: home >> 1, is_listed: home & 1 == 1 })
+    }
+
     fn encoded(self) -> u32 {
         self.number << 1 | u32::from(self.is_listed)
     }
@@ -115,10 +123,15 @@ impl Bundles {
         self.rows_max > 0
     }
 
+    /// True if the rows along the chain are exactly the entries of the index, in their order.
+    #[inline]
+    pub(crate) fn mirror_index(&self) -> bool {
+        self.unlisted == 0 && !self.is_confused
+    }
+
     #[inline]
     fn home(&self, segment: &Segment, id: u64) -> Option<Home> {
-        let home = self.homes.get(segment, id);
-        (home > 0).then_some(Home { number: home >> 1, is_listed: home & 1 == 1 })
+        Home::decoded(self.homes.get(segment, id))
     }
 
     #[inline]
@@ -233,7 +246,7 @@ impl Bundles {
                 let is_right = match self.home(segment, (*id).into()) {
                     Some(home) if home.number != number => false,
                     Some(home) if home.is_listed => listed.next() == Some(*id),
-                    Some(_) => !bundle.row(row).is_empty(),
+                    Some(_) => self.unlisted > 0 && !bundle.row(row).is_empty(),
                     None => false,
                 };
                 if !is_right {

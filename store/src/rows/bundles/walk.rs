@@ -6,7 +6,8 @@
 //!                                        with each record         of bundles asked for
 //! ```
 //!
-//! A walk must never rely on the order: an id that is not where it is expected is looked up.
+//! A walk must never rely on the order unless [`Bundles::mirror_index`]: an id that is not where it
+//! is expected is looked up.
 
 use super::layout::LINE_BYTES;
 use super::{Bundle, Bundles, Hint};
@@ -26,6 +27,8 @@ pub(crate) struct Walk<'s> {
     here: Bundle<'s>,
     row: usize,
     scout: Scout,
+    /// How many bundles the scout is less far ahead than it should be.
+    owed: usize,
 }
 
 /// Goes along the hints, ahead of the walk, and asks for memory. It reads no bundle.
@@ -55,6 +58,7 @@ impl Scout {
     }
 
     /// Asks for the rest of its bundle, and goes to the next one.
+    #[inline(never)]
     fn go_on(&mut self, bundles: &Bundles, segment: &Segment) {
         while self.start < self.end {
             self.ask(segment);
@@ -79,10 +83,42 @@ impl<'s> Walk<'s> {
         if self.here.ids.get(self.row) != Some(&id) {
             self.find((bundles, segment), id, looks_ahead())?;
         }
+        self.read((bundles, segment))
+    }
+
+    /// The id and the record of the row behind the one read last.
+    ///
+    /// # Panics
+    ///
+    /// If there is no such row.
+    #[inline(always)]
+    pub(crate) fn next(&mut self, table: (&Bundles, &'s Segment)) -> (u32, Option<Stored<'s>>) {
+        self.row += 1;
+        if self.row == self.here.ids.len() {
+            self.enter_next(table);
+        }
+        (self.here.ids[self.row], self.read(table))
+    }
+
+    #[inline(always)]
+    fn read(&mut self, (bundles, segment): (&Bundles, &'s Segment)) -> Option<Stored<'s>> {
         if self.scout.start < self.scout.end {
             self.scout.ask(segment);
+        } else if self.owed > 0 {
+            self.owed -= 1;
+            self.scout.go_on(bundles, segment);
         }
         self.here.record(segment, self.row)
+    }
+
+    #[inline(never)]
+    fn enter_next(&mut self, (bundles, segment): (&Bundles, &'s Segment)) {
+        (self.here, self.row) = (bundles.bundle(segment, self.here.next), 0);
+        if self.owed + 1 < BUNDLES_AHEAD {
+            self.owed += 1;
+        } else {
+            self.scout.go_on(bundles, segment);
+        }
     }
 
     #[inline(never)]
@@ -93,22 +129,16 @@ impl<'s> Walk<'s> {
         looks_ahead: bool,
     ) -> Option<()> {
         if looks_ahead && self.here.next != 0 && self.row == self.here.ids.len() {
-            let next = bundles.bundle(segment, self.here.next);
-            if next.ids.first() == Some(&id) {
-                (self.here, self.row) = (next, 0);
-                self.scout.go_on(bundles, segment);
-                return Some(());
-            }
+            self.enter_next((bundles, segment));
         }
         if let Some(row) = self.here.row_of(id) {
             self.row = row;
             return Some(());
         }
         let (at, hint) = bundles.approach(segment, bundles.home(segment, id.into())?.number);
-        self.scout = Scout::default();
+        (self.scout, self.owed) = (Scout::default(), 0);
         if looks_ahead {
-            self.scout = Scout::before(bundles, segment, hint.next());
-            (0..BUNDLES_AHEAD).for_each(|_| self.scout.go_on(bundles, segment));
+            (self.scout, self.owed) = (Scout::before(bundles, segment, hint.next()), BUNDLES_AHEAD);
         }
         self.here = Bundle::at(segment, at);
         self.row = self.here.row_of(id)?;
