@@ -145,10 +145,12 @@ impl<V> Session<V> {
             // know that the reads under that one are over.
             slot.pinned.store(seen, Ordering::Release);
             fence(Ordering::SeqCst);
-            if newest.load(Ordering::Acquire) == seen {
+            // The address may be that of a newer version by now, so only this pointer is followed.
+            let again = newest.load(Ordering::Acquire);
+            if again == seen {
                 // SAFETY: it was the newest after the slot said so, so the head does not free it
                 // before the slot says something else, which the pin's end does.
-                return Pinned { slot, version: unsafe { &*seen } };
+                return Pinned { slot, version: unsafe { &*again } };
             }
             #[cfg(loom)]
             loom::thread::yield_now();
@@ -237,23 +239,28 @@ impl<V> Head<V> {
         &self.publisher
     }
 
-    fn add(&mut self, number: u64, version: V) -> NonNull<V> {
+    fn add(&mut self, number: u64, version: Box<V>) -> NonNull<V> {
         let newest = self.versions.last().map_or(0, |(number, _)| *number);
         assert!(number > newest, "version {number} behind {newest}");
-        let version = NonNull::from(Box::leak(Box::new(version)));
+        let version = NonNull::from(Box::leak(version));
         self.versions.push((number, version));
         version
     }
 
     /// Makes `version` the newest. Readers see it whole or not at all.
     pub fn publish(&mut self, number: u64, version: V) {
+        self.publish_box(number, Box::new(version));
+    }
+
+    /// [`Head::publish`] of a version that may stand where a reclaimed one stood.
+    pub(crate) fn publish_box(&mut self, number: u64, version: Box<V>) {
         let version = self.add(number, version);
         self.publisher.newest.store(version.as_ptr(), Ordering::Release);
     }
 
     /// Keeps a version that is not published, for one reader.
     pub fn hold(&mut self, number: u64, version: V) -> Held<V> {
-        let version = self.add(number, version);
+        let version = self.add(number, Box::new(version));
         let session = self.publisher.session();
         session.slot().pinned.store(version.as_ptr(), Ordering::Release);
         Held { version, _session: session }
@@ -274,6 +281,14 @@ impl<V> Head<V> {
     /// Frees the versions that nobody reads or can come to read; gives the numbers of the others in
     /// ascending order.
     pub fn reclaim(&mut self) -> Vec<u64> {
+        let mut live = Vec::new();
+        self.reclaim_into(&mut live, &mut Vec::new());
+        live
+    }
+
+    /// As [`Head::reclaim`], but appends those versions to `over`. All are off the list before the
+    /// first one ends: that runs the user's code, which may panic.
+    pub(crate) fn reclaim_into(&mut self, live: &mut Vec<u64>, over: &mut Vec<Box<V>>) {
         #[cfg(not(all(loom, feature = "planted-bugs")))]
         fence(Ordering::SeqCst);
         let mut needed = vec![self.publisher.newest.load(Ordering::Relaxed)];
@@ -286,11 +301,9 @@ impl<V> Head<V> {
         // SAFETY: made by `Box`; no slot has it, and who is about to write it into one will see
         // that it is not the newest.
         let to_box = |(_, version): (u64, NonNull<V>)| unsafe { Box::from_raw(version.as_ptr()) };
-        // All are off the list before the first one ends: that runs the user's code, which may
-        // panic.
-        let over: Vec<Box<V>> = self.versions.extract_if(.., is_over).map(to_box).collect();
-        drop(over);
-        self.versions.iter().map(|(number, _)| *number).collect()
+        over.extend(self.versions.extract_if(.., is_over).map(to_box));
+        live.clear();
+        live.extend(self.versions.iter().map(|(number, _)| *number));
     }
 }
 

@@ -41,6 +41,12 @@ impl<'s> Reader<'s> {
         self.tables[table].records.get(self.segment, id)
     }
 
+    /// Prefetches the memory that a change of this record will copy.
+    #[inline]
+    pub fn prefetch_change(&self, table: usize, id: u64) {
+        self.tables[table].records.prefetch_change(self.segment, id);
+    }
+
     /// The first record from `id` on.
     pub fn record_from(&self, table: usize, id: u64) -> Option<(u64, Stored<'s>)> {
         self.tables[table].records.next_from(self.segment, id)

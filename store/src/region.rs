@@ -18,6 +18,7 @@
 //! that only this region knows, so nobody can choose keys that collide.
 
 mod cluster;
+mod bulk;
 
 use std::io;
 use std::mem::take;
@@ -467,8 +468,8 @@ impl Region {
     }
 
     /// What a frozen version needs of it: see `version`.
-    pub(crate) fn roots(&self) -> (Box<[Table]>, Box<[Index]>) {
-        (self.tables.as_slice().into(), self.indexes.as_slice().into())
+    pub(crate) fn roots(&self) -> (&[Table], &[Index]) {
+        (&self.tables, &self.indexes)
     }
 
     pub(crate) fn space(&self) -> &Space {

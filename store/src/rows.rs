@@ -29,6 +29,7 @@ mod beside;
 mod bundles;
 mod listed;
 mod runs;
+mod quick;
 
 use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};

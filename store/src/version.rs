@@ -8,6 +8,7 @@
 //! place any more, since its space goes on with the next number; a region belongs to one writer for
 //! ever, because only that one knows which snapshots see it.
 
+use std::mem::needs_drop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -26,13 +27,28 @@ struct Frozen {
     tables: Box<[Table]>,
     indexes: Box<[Index]>,
     seed: u64,
+    /// The number of the version in which the region last changed.
+    changed: u64,
 }
 
 impl Frozen {
-    fn of(region: &Region) -> Arc<Frozen> {
+    fn of(region: &Region, changed: u64) -> Frozen {
         let (tables, indexes) = region.roots();
-        let segment = Arc::clone(region.space().segment());
-        Arc::new(Frozen { segment, tables, indexes, seed: region.seed() })
+        let (segment, seed) = (Arc::clone(region.space().segment()), region.seed());
+        Frozen { segment, tables: tables.into(), indexes: indexes.into(), seed, changed }
+    }
+
+    fn is_of(&self, region: &Region) -> bool {
+        Arc::ptr_eq(&self.segment, region.space().segment())
+    }
+
+    /// Becomes the region that it [`Frozen::is_of`] as that is now.
+    fn renew(&mut self, region: &Region, changed: u64) {
+        if std::mem::replace(&mut self.changed, changed) != changed {
+            let (tables, indexes) = region.roots();
+            self.tables.copy_from_slice(tables);
+            self.indexes.copy_from_slice(indexes);
+        }
     }
 }
 
@@ -40,14 +56,14 @@ impl Frozen {
 pub struct Version<M> {
     /// What the user keeps with it.
     pub meta: M,
-    regions: [Arc<Frozen>; REGIONS],
+    regions: [Frozen; REGIONS],
 }
 
 impl<M> Version<M> {
     /// The tables of a region.
     #[inline]
     pub fn reader(&self, region: usize) -> Reader<'_> {
-        let Frozen { segment, tables, indexes, seed } = &*self.regions[region];
+        let Frozen { segment, tables, indexes, seed, .. } = &self.regions[region];
         Reader::new(segment, tables, indexes, *seed)
     }
 }
@@ -70,8 +86,13 @@ pub struct Writer<M> {
     id: u64,
     head: Head<Version<M>>,
     regions: [Region; REGIONS],
-    frozen: [Arc<Frozen>; REGIONS],
-    is_changed: [bool; REGIONS],
+    /// The number of the version in which each region last changed.
+    changed: [u64; REGIONS],
+    /// Versions of these regions that nobody reads any more. Publishing fills one of them, so that
+    /// it allocates nothing.
+    spare: Vec<Box<Version<M>>>,
+    /// The numbers of the versions that were in use at the last look; kept for its memory.
+    live: Vec<u64>,
     /// Of the version being made.
     number: u64,
 }
@@ -93,14 +114,14 @@ impl<M> Writer<M> {
         static WRITERS: AtomicU64 = AtomicU64::new(0);
         let id = WRITERS.fetch_add(1, Ordering::Relaxed) + 1;
         regions.iter_mut().for_each(|region| region.space_mut().adopt(id, 1));
-        let frozen = [Frozen::of(&regions[0]), Frozen::of(&regions[1])];
-        let first = Version { meta, regions: frozen.clone() };
+        let first = Version { meta, regions: regions.each_ref().map(|one| Frozen::of(one, 1)) };
         let mut writer = Writer {
             id,
             head: Publisher::start(1, first),
             regions,
-            frozen,
-            is_changed: [false; REGIONS],
+            changed: [1; REGIONS],
+            spare: Vec::new(),
+            live: Vec::new(),
             number: 1,
         };
         writer.go_on();
@@ -119,7 +140,7 @@ impl<M> Writer<M> {
 
     /// A region, to be changed. To put another one in its place, use [`Writer::replace`].
     pub fn region_mut(&mut self, region: usize) -> &mut Region {
-        self.is_changed[region] = true;
+        self.changed[region] = self.number;
         &mut self.regions[region]
     }
 
@@ -133,26 +154,29 @@ impl<M> Writer<M> {
     /// Shows everything as it is now to those who begin to read.
     pub fn publish(&mut self, meta: M) {
         let version = self.freeze(meta);
-        self.head.publish(self.number, version);
+        self.head.publish_box(self.number, version);
         self.go_on();
     }
 
     /// Everything as it is now, for one reader and nobody else. Not shown to others.
     pub fn hold(&mut self, meta: M) -> HeldSnapshot<M> {
         let version = self.freeze(meta);
-        let held = self.head.hold(self.number, version);
+        let held = self.head.hold(self.number, *version);
         self.go_on();
         held
     }
 
-    fn freeze(&mut self, meta: M) -> Version<M> {
+    fn freeze(&mut self, meta: M) -> Box<Version<M>> {
         self.assert_own_regions();
-        for region in 0..REGIONS {
-            if std::mem::take(&mut self.is_changed[region]) {
-                self.frozen[region] = Frozen::of(&self.regions[region]);
-            }
+        let Some(mut version) = self.spare.pop() else {
+            let frozen = |region: usize| Frozen::of(&self.regions[region], self.changed[region]);
+            return Box::new(Version { meta, regions: std::array::from_fn(frozen) });
+        };
+        version.meta = meta;
+        for (region, frozen) in version.regions.iter_mut().enumerate() {
+            frozen.renew(&self.regions[region], self.changed[region]);
         }
-        Version { meta, regions: self.frozen.clone() }
+        version
     }
 
     fn go_on(&mut self) {
@@ -173,9 +197,15 @@ impl<M> Writer<M> {
 
     fn reclaim_up_to(&mut self, objects: usize) {
         self.assert_own_regions();
-        let live = self.head.reclaim();
+        self.head.reclaim_into(&mut self.live, &mut self.spare);
+        // A spare version must keep nothing alive: no replaced region, nothing of the user's.
+        let is_current = |version: &Version<M>| {
+            version.regions.iter().zip(&self.regions).all(|(frozen, now)| frozen.is_of(now))
+        };
+        self.spare.retain(|version| !needs_drop::<M>() && is_current(version));
+        self.spare.truncate(VERSIONS_MAX);
         for region in &mut self.regions {
-            region.space_mut().reclaim(&live, objects);
+            region.space_mut().reclaim(&self.live, objects);
         }
     }
 
@@ -187,7 +217,8 @@ impl<M> Writer<M> {
     /// If the region belonged to a writer before, this one or another.
     pub fn replace(&mut self, region: usize, mut with: Region) -> Region {
         with.space_mut().adopt(self.id, self.number);
-        self.is_changed[region] = true;
+        self.changed[region] = self.number;
+        self.spare.clear();
         std::mem::replace(&mut self.regions[region], with)
     }
 

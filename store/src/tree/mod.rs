@@ -12,6 +12,7 @@
 //! entries.
 #![allow(unsafe_code)]
 
+mod bulk;
 mod cursor;
 mod node;
 mod share;
@@ -366,6 +367,10 @@ impl Tree {
         key: NewKey<'_>,
         value: u32,
     ) -> Option<(Address, Address)> {
+        if node(space.segment(), at).is_plain_with(key) && !space.planted.is(Bug::EntryLost) {
+            let right = self.split_plain(space, workshop, at, (place, is_last), key, value);
+            return Some((right, Address::NONE));
+        }
         let Workshop { scratch, divider, entries_max } = workshop;
         scratch.clear();
         let full = node(space.segment(), at);
@@ -507,6 +512,13 @@ impl Tree {
     }
 }
 
+/// How many of `count` entries stay in their node if the last one is new. More appends will follow,
+/// so the node stays full. Inside of the tree some entries go along: else keys in descending order
+/// would get a node each.
+fn kept_by_append(count: usize, is_last: bool) -> usize {
+    count.saturating_sub(if is_last { 1 } else { (count / 8).max(2) })
+}
+
 /// Where to divide entries that do not fit into one node, if the one at `place` is new and the node
 /// may be the last of its level.
 fn dividing_point(
@@ -521,10 +533,7 @@ fn dividing_point(
             && scratch.fits(0..*half, level, most)
             && scratch.fits(*half..count, level, most)
     };
-    // Who appends will go on appending: the node stays full. Inside of the tree some of its entries
-    // go along: if keys come in descending order, each would get a node for itself.
-    let along = if is_last { 1 } else { (count / 8).max(2) };
-    let appended = if place + 1 == count { count.saturating_sub(along)..count } else { 0..0 };
+    let appended = if place + 1 == count { kept_by_append(count, is_last)..count } else { 0..0 };
     // If keys differ much in length, or one shares no prefix with the others, the middle is wrong.
     let others = [count / 2, count / 3, count - count / 3, 1, count - 1];
     let found = appended.chain(others).chain(1..count).find(fits);

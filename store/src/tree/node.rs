@@ -18,6 +18,7 @@
 //! Invariants: keys ascend strictly; equal heads and a length of at most eight mean equal keys.
 
 mod even;
+mod halves;
 
 use std::cmp::Ordering;
 use std::hint::select_unpredictable;

@@ -1,0 +1,108 @@
+//! Quick ways to write many records or entries, and to overwrite one record. The result is that of
+//! the single calls, and a rollback takes it back like theirs.
+
+use super::{Region, Step, keep};
+use crate::rows::Rows;
+
+impl Region {
+    /// [`Region::put_record`] for a record that is there and has this creation.
+    pub fn update_record(&mut self, table: usize, id: u64, creation: u64, image: &[u8]) {
+        let Region { space, tables, undo, .. } = self;
+        let note = |row: &[u8]| {
+            if undo.is_on {
+                let old = Some(keep(&mut undo.kept, row));
+                undo.steps.push(Step::Record { table, id, old, is_removed: false });
+            }
+        };
+        if !tables[table].records.overwrite(space, id, image, note) {
+            self.put_record(table, id, creation, image);
+        }
+    }
+
+    /// [`Region::put_record`] of each image into its empty place. Neighbours are written as whole
+    /// pages.
+    pub fn put_new_records<I: AsRef<[u8]>>(
+        &mut self,
+        table: usize,
+        creation: u64,
+        mut records: &[(I, u64)],
+    ) {
+        while let Some(((image, id), rest)) = records.split_first() {
+            records = match records.split_first_chunk() {
+                Some((page, rest)) if self.put_page(table, creation, page) => rest,
+                _ => {
+                    self.put_record(table, *id, creation, image.as_ref());
+                    rest
+                }
+            };
+        }
+    }
+
+    fn put_page<I: AsRef<[u8]>>(
+        &mut self,
+        table: usize,
+        creation: u64,
+        page: &[(I, u64); Rows::PAGE],
+    ) -> bool {
+        let first = page[0].1;
+        let are_neighbours = page.iter().zip(first..).all(|((_, id), next)| *id == next);
+        let images = page.each_ref().map(|(image, _)| image.as_ref());
+        let head = &mut self.tables[table];
+        if !are_neighbours || !head.records.put_page(&mut self.space, first, creation, images) {
+            return false;
+        }
+        head.live += Rows::PAGE as u64;
+        if self.undo.is_on {
+            let step =
+                |(_, id): &(I, u64)| Step::Record { table, id: *id, old: None, is_removed: false };
+            self.undo.steps.extend(page.iter().map(step));
+        }
+        true
+    }
+
+    /// [`Region::try_add_entry`] of each key with its id, in an ordered index. False if one is
+    /// refused: the entries before it are added then, and none after it.
+    ///
+    /// # Panics
+    ///
+    /// If the index is not ordered.
+    pub fn try_add_entries<K: AsRef<[u8]>>(
+        &mut self,
+        table: usize,
+        position: usize,
+        entries: &[(K, u64)],
+    ) -> bool {
+        /// Enough to fill several leaves with one way down, and few enough for the nearest cache.
+        const AT_ONCE: usize = 256;
+        let index = self.index_of(table, position);
+        assert!(self.indexes[index].shape.is_ordered, "an index by hash has no leaves");
+        entries.chunks(AT_ONCE).all(|entries| self.add_some(index, entries))
+    }
+
+    fn add_some<K: AsRef<[u8]>>(&mut self, number: usize, entries: &[(K, u64)]) -> bool {
+        let Region { space, workshop, indexes, key: buffer, undo, .. } = self;
+        let index = &mut indexes[number];
+        let value = |id: &u64| u32::try_from(*id).expect("places are counted in 32 bits");
+        let mut keys: Vec<_> = entries.iter().map(|(key, id)| (key.as_ref(), value(id))).collect();
+        if !index.shape.is_single {
+            buffer.clear();
+            for (key, id) in &keys {
+                buffer.extend_from_slice(key);
+                buffer.extend_from_slice(&id.to_be_bytes());
+            }
+            let mut rest = &buffer[..];
+            for (key, _) in &mut keys {
+                (*key, rest) = rest.split_at(key.len() + size_of::<u32>());
+            }
+        }
+        let added = index.tree.insert_many(space, workshop, &keys);
+        index.entries += added as u64;
+        if undo.is_on {
+            for (key, id) in &entries[..added] {
+                let key = keep(&mut undo.kept, key.as_ref());
+                undo.steps.push(Step::EntryAdded { index: number, key, id: *id });
+            }
+        }
+        added == entries.len()
+    }
+}
