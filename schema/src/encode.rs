@@ -1,6 +1,9 @@
 //! Values to record images: inserting and updating. The layout itself is described in `layout`.
 
 use std::borrow::Borrow;
+use std::ops::Range;
+
+use smallvec::{SmallVec, smallvec};
 
 use crate::error::{Site, ValueError};
 use crate::item;
@@ -44,14 +47,35 @@ impl Layout {
         &self,
         dictionary: &Dictionary,
         values: &[V],
-        buffer: Vec<u8>,
+        mut buffer: Vec<u8>,
     ) -> Result<EncodedRecord, ValueError> {
+        buffer.clear();
+        buffer.reserve(self.header_bytes() + 128);
+        self.encode_to(dictionary, values.iter().map(Borrow::borrow), &mut buffer)?;
+        Ok(self.with_patches(dictionary, buffer))
+    }
+
+    /// Appends the image of [`Layout::encode`] to `to`; after an error nothing is appended.
+    ///
+    /// # Panics
+    ///
+    /// As [`Layout::encode`].
+    pub fn encode_to<'v>(
+        &self,
+        dictionary: &Dictionary,
+        values: impl ExactSizeIterator<Item = &'v Value>,
+        to: &mut Vec<u8>,
+    ) -> Result<(), ValueError> {
         let class = self.class_def(dictionary);
         let site = Site::root(&class.name);
-        item::expect_length(class.fields.len(), values.len(), &site)?;
-        let mut encoder = Encoder::new(dictionary, self, 0, buffer);
+        if values.len() != class.fields.len() {
+            item::expect_length(class.fields.len(), values.len(), &site)?;
+        }
+        let mut encoder = Encoder::new(dictionary, self, to);
         for ((slot, field), value) in self.slots.iter().zip(&class.fields).zip(values) {
-            encoder.field(slot, field, value.borrow(), &site.child(&field.name))?;
+            if !encoder.simple_field(slot, value) {
+                encoder.field(slot, field, value, &site.child(&field.name))?;
+            }
         }
         encoder.finish(&site)
     }
@@ -71,9 +95,61 @@ impl Layout {
         old_image: &[u8],
         changes: &[(FieldId, V)],
     ) -> Result<EncodedRecord, ValueError> {
+        let mut image = Vec::with_capacity(old_image.len() + 16);
+        self.update_to(dictionary, old_image, changes, &mut image)?;
+        Ok(self.with_patches(dictionary, image))
+    }
+
+    /// Appends the image of [`Layout::update`] to `to`; after an error nothing is appended.
+    ///
+    /// # Panics
+    ///
+    /// As [`Layout::update`].
+    pub fn update_to<V: Borrow<Value>>(
+        &self,
+        dictionary: &Dictionary,
+        old_image: &[u8],
+        changes: &[(FieldId, V)],
+        to: &mut Vec<u8>,
+    ) -> Result<(), ValueError> {
+        let place = |(field, value): &(FieldId, V)| {
+            let slot = self.slots.get(field.0 as usize).filter(|slot| !slot.is_null(old_image))?;
+            let place = self.bytes_of(slot, old_image)?;
+            simple(&slot.ty, value.borrow(), |bytes| bytes.len() == place.len())?.then_some(place)
+        };
+        let places: Option<SmallVec<[Range<usize>; 8]>> = changes.iter().map(place).collect();
+        let Some(places) = places else { return self.rebuild(dictionary, old_image, changes, to) };
+        // No value changes its length, so nothing moves.
+        let start = to.len();
+        to.extend_from_slice(old_image);
+        for (place, (field, value)) in places.into_iter().zip(changes) {
+            let put = |bytes: &[u8]| to[start..][place].copy_from_slice(bytes);
+            simple(&self.slots[field.0 as usize].ty, value.borrow(), put);
+        }
+        Ok(())
+    }
+
+    /// Where the bytes of a field stand in an image; a struct has no single place.
+    #[inline]
+    fn bytes_of(&self, slot: &Slot, image: &[u8]) -> Option<Range<usize>> {
+        match slot.place {
+            Place::Fixed(start) => Some(start as usize..slot.extent.fixed.end as usize),
+            Place::Variable(number) => Some(self.variable(image, number)),
+            Place::Struct(_) => None,
+        }
+    }
+
+    /// [`Layout::update_to`] field by field.
+    fn rebuild<V: Borrow<Value>>(
+        &self,
+        dictionary: &Dictionary,
+        old_image: &[u8],
+        changes: &[(FieldId, V)],
+        to: &mut Vec<u8>,
+    ) -> Result<(), ValueError> {
         let class = self.class_def(dictionary);
         let site = Site::root(&class.name);
-        let mut changed: Vec<Option<&Value>> = vec![None; class.fields.len()];
+        let mut changed: SmallVec<[Option<&Value>; 16]> = smallvec![None; class.fields.len()];
         for (field, value) in changes {
             let unknown = || ValueError::UnknownField {
                 class: class.name.clone(),
@@ -81,7 +157,7 @@ impl Layout {
             };
             *changed.get_mut(field.0 as usize).ok_or_else(unknown)? = Some(value.borrow());
         }
-        let mut encoder = Encoder::new(dictionary, self, old_image.len(), Vec::new());
+        let mut encoder = Encoder::new(dictionary, self, to);
         for ((slot, field), value) in self.slots.iter().zip(&class.fields).zip(changed) {
             match value {
                 Some(value) if slot.ty == Type::Autoid => {
@@ -92,6 +168,7 @@ impl Layout {
                     }
                     encoder.copy(slot, old_image);
                 }
+                Some(value) if encoder.simple_field(slot, value) => {}
                 Some(value) => encoder.field(slot, field, value, &site.child(&field.name))?,
                 None => encoder.copy(slot, old_image),
             }
@@ -99,6 +176,11 @@ impl Layout {
         encoder.finish(&site)
     }
 
+    fn with_patches(&self, dictionary: &Dictionary, image: Vec<u8>) -> EncodedRecord {
+        EncodedRecord { patches: self.patches(dictionary, &image), image }
+    }
+
+    #[inline]
     fn class_def<'d>(&self, dictionary: &'d Dictionary) -> &'d ClassDef {
         let class = &dictionary.classes[self.class.0 as usize];
         assert_eq!(class.fields.len(), self.slots.len(), "a layout of another dictionary");
@@ -106,25 +188,72 @@ impl Layout {
     }
 }
 
-/// An image under construction: slots come in order, so the variable part only grows.
+/// Shows the bytes of a common value that its type accepts as it is. All other values, wrong ones
+/// included, take the way through [`Plain`].
+#[inline(always)]
+fn simple<R>(ty: &Type, value: &Value, show: impl FnOnce(&[u8]) -> R) -> Option<R> {
+    let (number, bytes) = match (ty, value) {
+        (Type::Unsigned(bytes), Value::Unsigned(number)) => {
+            (number.leading_zeros() >= 64 - 8 * u32::from(*bytes)).then_some((*number, *bytes))?
+        }
+        (Type::Signed(bytes), Value::Signed(number)) => {
+            let sign = number >> (8 * bytes - 1);
+            matches!(sign, -1 | 0).then_some((*number as u64, *bytes))?
+        }
+        (Type::Boolean, Value::Boolean(value)) => (u64::from(*value), 1),
+        (Type::Double, Value::Double(value)) if !value.is_nan() => (value.to_bits(), 8),
+        (Type::DateTime, Value::DateTime(time_ns)) => (*time_ns as u64, 8),
+        _ => {
+            let (bytes, limit) = match (ty, value) {
+                (Type::String, Value::Text(text)) => (text.as_bytes(), None),
+                (Type::Char(limit), Value::Text(text)) => (text.as_bytes(), Some(*limit)),
+                (Type::Blob, Value::Bytes(bytes)) => (&bytes[..], None),
+                (Type::Binary(limit), Value::Bytes(bytes)) => (&bytes[..], *limit),
+                _ => return None,
+            };
+            let limit = limit.map_or(MAX_VARIABLE_BYTES, |limit| limit as usize);
+            return (bytes.len() <= limit).then(|| show(bytes));
+        }
+    };
+    Some(show(&number.to_le_bytes()[..bytes.into()]))
+}
+
+/// An image under construction at the end of a buffer: slots come in order, so the variable part
+/// only grows. An unfinished image is removed again.
 struct Encoder<'a> {
     dictionary: &'a Dictionary,
     layout: &'a Layout,
-    image: Vec<u8>,
+    image: &'a mut Vec<u8>,
+    /// The length of the buffer without the image.
+    start: usize,
+}
+
+impl Drop for Encoder<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        self.image.truncate(self.start);
+    }
 }
 
 impl<'a> Encoder<'a> {
-    /// `likely_bytes`: how long the image will be, as far as one knows.
-    fn new(
-        dictionary: &'a Dictionary,
-        layout: &'a Layout,
-        likely_bytes: usize,
-        mut image: Vec<u8>,
-    ) -> Self {
-        image.clear();
-        image.reserve((layout.header_bytes() + 128).max(likely_bytes + 16));
-        image.resize(layout.header_bytes(), 0);
-        Encoder { dictionary, layout, image }
+    #[inline]
+    fn new(dictionary: &'a Dictionary, layout: &'a Layout, image: &'a mut Vec<u8>) -> Self {
+        let start = image.len();
+        image.resize(start + layout.header_bytes(), 0);
+        Encoder { dictionary, layout, image, start }
+    }
+
+    /// [`Encoder::field`] of a value that is [`simple`]; false for any other.
+    #[inline(always)]
+    fn simple_field(&mut self, slot: &Slot, value: &Value) -> bool {
+        let put = |bytes: &[u8]| match slot.place {
+            Place::Variable(number) => {
+                self.image.extend_from_slice(bytes);
+                self.end_variable(number);
+            }
+            _ => self.put_fixed(slot, bytes),
+        };
+        simple(&slot.ty, value, put).is_some()
     }
 
     fn field(
@@ -175,7 +304,7 @@ impl<'a> Encoder<'a> {
         site: &Site<'_>,
     ) -> Result<(), ValueError> {
         if matches!(field.ty, Type::Vector(_) | Type::Array(..)) {
-            item::encode(self.dictionary, &field.ty, value, site, &mut self.image)?;
+            item::encode(self.dictionary, &field.ty, value, site, self.image)?;
         } else {
             let plain = Plain::from_value(self.dictionary, &field.ty, value, site)?;
             let bytes = plain.variable_image();
@@ -207,7 +336,7 @@ impl<'a> Encoder<'a> {
     /// Takes a field as it stands in another image.
     fn copy(&mut self, slot: &Slot, from: &[u8]) {
         let fixed = slot.extent.fixed.start as usize..slot.extent.fixed.end as usize;
-        self.image[fixed.clone()].copy_from_slice(&from[fixed]);
+        self.image[self.start..][fixed.clone()].copy_from_slice(&from[fixed]);
         for bit in slot.extent.null_bits.clone() {
             if from[bit as usize / 8] >> (bit % 8) & 1 == 1 {
                 self.set_null(bit);
@@ -219,30 +348,38 @@ impl<'a> Encoder<'a> {
         }
     }
 
+    #[inline(always)]
     fn put_fixed(&mut self, slot: &Slot, bytes: &[u8]) {
         let fixed = slot.extent.fixed.start as usize..slot.extent.fixed.end as usize;
-        self.image[fixed].copy_from_slice(bytes);
+        self.image[self.start..][fixed].copy_from_slice(bytes);
     }
 
     fn set_null(&mut self, bit: u32) {
-        self.image[bit as usize / 8] |= 1 << (bit % 8);
+        self.image[self.start + bit as usize / 8] |= 1 << (bit % 8);
     }
 
     /// Notes that a variable field ends where the image ends now. An end over the limit of a
     /// record may be cut short: `finish` refuses the record by its length.
+    #[inline]
     fn end_variable(&mut self, number: u32) {
-        let end = (self.image.len() - self.layout.header_bytes()) as u32;
-        let at = self.layout.ends_offset() + 4 * number as usize;
+        let end = self.variable_bytes() as u32;
+        let at = self.start + self.layout.ends_offset() + 4 * number as usize;
         self.image[at..at + 4].copy_from_slice(&end.to_le_bytes());
     }
 
-    fn finish(self, site: &Site<'_>) -> Result<EncodedRecord, ValueError> {
-        let got_bytes = self.image.len() - self.layout.header_bytes();
+    #[inline]
+    fn variable_bytes(&self) -> usize {
+        self.image.len() - self.start - self.layout.header_bytes()
+    }
+
+    #[inline]
+    fn finish(mut self, site: &Site<'_>) -> Result<(), ValueError> {
+        let got_bytes = self.variable_bytes();
         if got_bytes > MAX_VARIABLE_BYTES {
             let expected = format!("a record of {MAX_VARIABLE_BYTES} bytes");
             return Err(ValueError::TooLong { place: site.path(), expected, got_bytes });
         }
-        let patches = self.layout.patches(self.dictionary, &self.image);
-        Ok(EncodedRecord { image: self.image, patches })
+        self.start = self.image.len();
+        Ok(())
     }
 }

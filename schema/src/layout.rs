@@ -166,15 +166,24 @@ impl Layout {
     /// provisional reference, one for an autoid not given out yet.
     ///
     /// `image` has passed [`Layout::check`] or was encoded here; any other may panic.
+    #[inline]
     pub fn patches(&self, dictionary: &Dictionary, image: &[u8]) -> Vec<Patch> {
+        if self.has_patches { self.find_patches(dictionary, image) } else { Vec::new() }
+    }
+
+    fn find_patches(&self, dictionary: &Dictionary, image: &[u8]) -> Vec<Patch> {
         let mut patches = Vec::new();
-        if self.has_patches {
-            for slot in &self.slots {
-                self.collect_patches(dictionary, slot, image, &mut patches);
-            }
-            patches.sort_by_key(|patch| patch.offset);
+        for slot in &self.slots {
+            self.collect_patches(dictionary, slot, image, &mut patches);
         }
+        patches.sort_by_key(|patch| patch.offset);
         patches
+    }
+
+    /// False if the class has neither references nor an autoid, so that no image needs a patch.
+    #[inline]
+    pub fn may_need_patches(&self) -> bool {
+        self.has_patches
     }
 
     /// True if two records of the class hold the same in a field: equal values have equal bytes, so
