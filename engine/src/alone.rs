@@ -5,10 +5,14 @@
 //! next one has a name, nobody can ask twice, and its name says where it is: its sequence is its
 //! index.
 
+use std::sync::atomic::Ordering;
+
 use quorate_schema::Dictionary;
 
 use crate::database::Shared;
-use crate::store::{Given, Root};
+use crate::open_writers::OpenWriter;
+use crate::store::Given;
+use crate::transaction::Pinned;
 use crate::write_set::WriteSet;
 use crate::{Index, Outcome, ReadSet, Refusal, TransactionId};
 
@@ -21,30 +25,46 @@ pub(crate) fn outcome(id: TransactionId, visible: Index) -> Outcome {
     if is_there { Outcome::Committed(Index(id.sequence)) } else { Outcome::Unknown }
 }
 
-/// Names, certifies, applies and publishes a write set that was made here. What was read of local
-/// classes is certified with the rest. `read` is the root of the snapshot, of this `dictionary`.
+/// Names, certifies, applies and publishes a write set that was made here. Reads of local classes
+/// are certified with the rest. The transaction's snapshot, which is of this `dictionary`, ends
+/// once it is certified, so that publishing can free its memory.
+///
+/// The footprint is made only if another commit came since the snapshot, or another transaction is
+/// open that may conflict with this one.
 pub(crate) fn commit(
     shared: &Shared,
     dictionary: &Dictionary,
     mut write_set: WriteSet<'_>,
-    (read, reads, local_reads): (&Root, &ReadSet, &ReadSet),
+    (reads, local_reads): (&ReadSet, &ReadSet),
+    (snapshot, open_writer): (Pinned<'_>, Option<OpenWriter<'_>>),
 ) -> Result<(Index, TransactionId, Vec<Given>), Refusal> {
-    let mut footprint = write_set.footprint_in(dictionary, shared.key_points);
+    let read = &snapshot.meta;
+    let footprint_of = |set: &WriteSet<'_>| set.footprint_in(dictionary, shared.key_points);
+    // Other writers need not wait for it.
+    let is_overtaken = shared.visible.load(Ordering::Relaxed) != read.index.0;
+    let mut footprint = is_overtaken.then(|| footprint_of(&write_set));
     let mut writer = shared.writer.lock();
     writer.expect_dictionary(read)?;
     let index = writer.root().index.next();
     let id = TransactionId { origin: ORIGIN, sequence: index.0 };
     (write_set.id, write_set.low_water) = (id, id.sequence);
-    (footprint.id, footprint.low_water) = (id, id.sequence);
-    let WriteSet { snapshot, isolation, .. } = write_set;
     if !local_reads.is_empty() {
         writer.check_local_reads(read, local_reads)?;
     }
-    writer.decide_at_once(snapshot, isolation, &footprint, reads)?;
+    if writer.root().index == write_set.snapshot {
+        writer.expect_room(write_set.byte_delta)?;
+    } else {
+        let footprint = footprint.get_or_insert_with(|| footprint_of(&write_set));
+        writer.decide_at_once(write_set.snapshot, write_set.isolation, footprint, reads)?;
+    }
+    drop((snapshot, open_writer));
     writer.make_room(&write_set)?;
     let given = writer
-        .apply(dictionary, index, &write_set, &footprint)
-        .expect("what was certified under this lock fits the state");
+        .apply_unobserved(dictionary, index, &write_set)
+        .expect("a write set that was certified under this lock fits the state");
     shared.publish(&mut writer);
+    if !shared.forget_history(&mut writer, || true) {
+        writer.observe_alone(&footprint.unwrap_or_else(|| footprint_of(&write_set)));
+    }
     Ok((index, id, given))
 }

@@ -292,6 +292,14 @@ impl Applier {
         shared.publish(&mut shared.writer.lock());
     }
 
+    /// Frees the history of a database alone if everything is published, no read-write transaction
+    /// is open, and then `is_idle` says that no submission waits to be certified or applied.
+    /// Commits wait while `is_idle` runs. In a cluster it does nothing.
+    pub fn forget_unneeded_history(&self, is_idle: impl FnOnce() -> bool) {
+        let shared = &self.database.shared;
+        shared.forget_history(&mut shared.writer.lock(), is_idle);
+    }
+
     /// The oldest snapshot at which a transaction that writes can have read.
     pub fn floor(&self) -> Index {
         self.database.shared.writer.lock().floor()

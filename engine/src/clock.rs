@@ -13,24 +13,54 @@ pub(crate) fn deadline(timeout: Duration) -> Option<Instant> {
     Instant::now().checked_add(timeout)
 }
 
+/// How far the coarse clock may be behind: many ticks of the slowest kernel.
+const COARSE_LAG: Duration = Duration::from_millis(250);
+
 /// Since when a transaction is open, and how long it may be.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Age {
     began: Instant,
     limit_ms: u64,
+    /// Before this time of the coarse clock the limit is far off, and the exact clock is not read.
+    young_until_ns: u64,
 }
 
 impl Age {
     /// The age of a transaction that begins now; None if there is no limit.
     pub(crate) fn limited(limit_ms: u64) -> Option<Age> {
-        (limit_ms > 0).then(|| Age { began: Instant::now(), limit_ms })
+        (limit_ms > 0).then(|| {
+            let young_ms = limit_ms.saturating_sub(COARSE_LAG.as_millis() as u64);
+            let young_until =
+                |now_ns: u64| now_ns.saturating_add(young_ms.saturating_mul(1_000_000));
+            Age {
+                young_until_ns: coarse_ns().map_or(0, young_until),
+                began: Instant::now(),
+                limit_ms,
+            }
+        })
     }
 
     /// Refuses a transaction that is older than it may be.
+    #[inline]
     pub(crate) fn check(self) -> Result<(), CommitError> {
-        if self.began.elapsed() <= Duration::from_millis(self.limit_ms) {
+        let is_young = coarse_ns().is_some_and(|now_ns| now_ns < self.young_until_ns);
+        if is_young || self.began.elapsed() <= Duration::from_millis(self.limit_ms) {
             return Ok(());
         }
         Err(CommitError::Expired { limit_ms: self.limit_ms })
     }
+}
+
+/// The time of the kernel's last tick. Reading it does not wait for loads from memory, as reading
+/// the exact clock does.
+#[cfg(target_os = "linux")]
+#[inline]
+fn coarse_ns() -> Option<u64> {
+    let now = nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().ok()?;
+    Some(now.tv_sec() as u64 * 1_000_000_000 + now.tv_nsec() as u64)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn coarse_ns() -> Option<u64> {
+    None
 }

@@ -36,6 +36,7 @@ impl Connection {
     }
 
     /// Begins a transaction on the newest visible state. Never blocks.
+    #[inline]
     pub fn begin(
         &mut self,
         access: Access,
@@ -47,8 +48,8 @@ impl Connection {
         if let Some(path) = &self.database.shared.commit_path {
             path.admit(access)?;
         }
-        let snapshot = Pinned::Session(self.reading.pin());
-        Ok(Transaction::new(&self.database.shared, snapshot, access, isolation))
+        let Connection { database, reading, .. } = self;
+        Ok(Transaction::new(&database.shared, || Pinned::Session(reading.pin()), access, isolation))
     }
 
     /// Runs `body` in a read-write transaction and commits it.

@@ -11,6 +11,7 @@ use crate::dictionaries::Dictionaries;
 use crate::digest::KeyPoints;
 use crate::events::Delivery;
 use crate::guest::Chosen;
+use crate::open_writers::{OpenWriter, OpenWriters};
 use crate::pending::Pending;
 use crate::room::Room;
 use crate::statistics::Counters;
@@ -77,6 +78,8 @@ pub(crate) struct Shared {
     pub(crate) writer: Mutex<Writer>,
     pub(crate) commit_path: Option<Arc<dyn CommitPath>>,
     pub(crate) key_points: KeyPoints,
+    /// None in a cluster, where transactions of other nodes need the history too.
+    pub(crate) open_writers: Option<OpenWriters>,
     pub(crate) pending: Pending,
     /// Calls observers.
     pub(crate) delivery: Arc<Delivery>,
@@ -143,6 +146,7 @@ impl Database {
             reserved_bytes,
             commit_path,
             key_points,
+            open_writers: is_alone.then(OpenWriters::default),
             pending: Pending::default(),
             counters: Counters::default(),
             installed: AtomicU64::new(0),
@@ -288,6 +292,29 @@ impl Shared {
         self.visible.store(index.0, Ordering::Release);
         // Only now: who hears of a change and begins a transaction must see it.
         writer.tell(index);
+    }
+
+    /// Counts a read-write transaction that is about to pin its snapshot.
+    #[inline]
+    pub(crate) fn open_writer(&self) -> Option<OpenWriter<'_>> {
+        self.open_writers.as_ref().map(OpenWriters::enter)
+    }
+
+    /// Forgets the history that no transaction can ask for, if `is_idle` says that no submission is
+    /// under way. `writer` is this database's.
+    pub(crate) fn forget_history(
+        &self,
+        writer: &mut Writer,
+        is_idle: impl FnOnce() -> bool,
+    ) -> bool {
+        let is_published = writer.root().index.0 == self.visible.load(Ordering::Acquire);
+        let is_unneeded = is_published
+            && self.open_writers.as_ref().is_some_and(|open| open.are_none())
+            && is_idle();
+        if is_unneeded {
+            writer.drop_history();
+        }
+        is_unneeded
     }
 
     pub(crate) fn is_closed(&self) -> bool {

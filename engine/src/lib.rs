@@ -35,6 +35,7 @@ mod image;
 mod keys;
 mod lookup;
 mod names;
+mod open_writers;
 mod outcome;
 mod params;
 mod pending;

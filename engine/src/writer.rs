@@ -13,6 +13,7 @@ use std::sync::Arc;
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary};
 use quorate_store::{Memory, Region, Versions};
+use smallvec::SmallVec;
 
 use crate::certify::{self, Base, Budget, Generation, History, Request};
 use crate::dictionaries::DictionaryId;
@@ -46,6 +47,8 @@ pub(crate) struct Writer {
     renewed: Index,
     /// The tail of who has none: what is certified is applied at once.
     no_tail: Tail,
+    /// True while the tables change, and after a panic in there: then they must never be shown.
+    is_applying: bool,
     /// Who hears of changes.
     pub(crate) feed: Feed,
     /// The guests that copy the state.
@@ -103,6 +106,7 @@ impl Writer {
             room,
             renewed: Index(0),
             no_tail: Tail::new(Index(1)),
+            is_applying: false,
             feed,
             taps: Taps::default(),
         })
@@ -135,6 +139,7 @@ impl Writer {
 
     /// Shows the newest state to those who begin to read; gives its index.
     pub(crate) fn publish(&mut self) -> Index {
+        assert!(!self.is_applying, "a write set was applied in part");
         self.store.publish(self.root);
         self.taps.published(self.root.index);
         self.root.index
@@ -200,7 +205,7 @@ impl Writer {
     ) -> Result<(), Refusal> {
         let request = Request { snapshot, isolation, footprint, reads };
         self.certify_against(&self.no_tail, request)?;
-        self.expect_memory(footprint)
+        self.expect_memory(footprint.byte_delta)
     }
 
     /// Certification without asking whether the transaction is known.
@@ -213,12 +218,21 @@ impl Writer {
         reads: &ReadSet,
     ) -> Result<(), Refusal> {
         self.certify_against(tail, Request { snapshot, isolation, footprint, reads })?;
-        self.expect_memory(footprint)
+        self.expect_memory(footprint.byte_delta)
+    }
+
+    /// [`Writer::decide_at_once`] of a transaction that read the newest state, and so has no rival.
+    pub(crate) fn expect_room(&mut self, byte_delta: i64) -> Result<(), Refusal> {
+        certify::check_budget(&self.base, &self.no_tail, byte_delta, self.budget())?;
+        self.expect_memory(byte_delta)
+    }
+
+    fn budget(&self) -> Budget {
+        Budget { used_bytes: self.root.used_bytes, allowed_bytes: self.allowed_bytes() }
     }
 
     fn certify_against(&self, tail: &Tail, request: Request<'_>) -> Result<(), Refusal> {
-        let budget =
-            Budget { used_bytes: self.root.used_bytes, allowed_bytes: self.allowed_bytes() };
+        let budget = self.budget();
         #[cfg(feature = "planted-bugs")]
         return self.certify_wrongly(tail, request, budget);
         #[cfg(not(feature = "planted-bugs"))]
@@ -232,15 +246,15 @@ impl Writer {
 
     /// Old versions that are still read take memory too, and so do other databases of the process:
     /// with too much of them nothing may grow.
-    fn expect_memory(&mut self, footprint: &Footprint) -> Result<(), Refusal> {
+    fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         let others_bytes = quorate_store::opened_bytes().saturating_sub(self.store.opened_bytes());
         let memory_bytes = self.room.memory_bytes(self.root.used_bytes, others_bytes);
         let mut allowed_bytes = memory_bytes;
-        if footprint.byte_delta == 0 {
+        if byte_delta == 0 {
             // It changes what is there, and only the old versions grow: they may double it.
             allowed_bytes = allowed_bytes.saturating_mul(2);
         }
-        if footprint.byte_delta < 0 || self.store.memory().used_bytes <= allowed_bytes {
+        if byte_delta < 0 || self.store.memory().used_bytes <= allowed_bytes {
             return Ok(());
         }
         // Some of them may not be read any more, and nobody frees them while all are refused.
@@ -249,9 +263,9 @@ impl Writer {
             return Ok(());
         }
         if self.taps.release_images() {
-            return self.expect_memory(footprint);
+            return self.expect_memory(byte_delta);
         }
-        let needed_bytes = footprint.byte_delta.unsigned_abs();
+        let needed_bytes = byte_delta.unsigned_abs();
         Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes: memory_bytes })
     }
 
@@ -286,7 +300,7 @@ impl Writer {
         write_set: &WriteSet<'_>,
         footprint: &Footprint,
     ) -> Result<Vec<Given>, Malformed> {
-        let given = self.change(dictionary, index, write_set)?;
+        let given = self.apply_unobserved(dictionary, index, write_set)?;
         self.base.observe(index, footprint);
         Ok(given)
     }
@@ -298,13 +312,25 @@ impl Writer {
         dictionary: &Dictionary,
         write_set: &WriteSet<'_>,
     ) -> Result<(), Malformed> {
-        self.change(dictionary, self.root.index.next(), write_set).map(drop)
+        self.apply_unobserved(dictionary, self.root.index.next(), write_set).map(drop)
     }
 
     /// From now on transactions that began before now cannot be certified.
     pub(crate) fn forget_history(&mut self) {
         self.taps.replaced();
+        self.drop_history();
+    }
+
+    /// As [`Writer::forget_history`], while taps go on.
+    pub(crate) fn drop_history(&mut self) {
         self.base.restart(self.root.index);
+    }
+
+    /// Remembers the newest write set in a database that orders its commits itself. There every
+    /// transaction pins its snapshot until it is certified, so none is older than the oldest version.
+    pub(crate) fn observe_alone(&mut self, footprint: &Footprint) {
+        self.base.observe(self.root.index, footprint);
+        self.base.forget_before(self.store.oldest().index);
     }
 
     /// Asks for the memory that applying all of these will read.
@@ -312,7 +338,8 @@ impl Writer {
         store::look_ahead(self.store.region(REPLICATED), dictionary, write_sets);
     }
 
-    fn change(
+    /// As [`Writer::apply`]; the history must be brought up to date before the lock is released.
+    pub(crate) fn apply_unobserved(
         &mut self,
         dictionary: &Dictionary,
         index: Index,
@@ -330,7 +357,10 @@ impl Writer {
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
         let region = self.store.region_mut(REPLICATED);
         let mut step = Step::new(region, dictionary, index.0, mistakes);
-        let given = step.run(write_set)?;
+        assert!(!std::mem::replace(&mut self.is_applying, true), "a write set was applied in part");
+        let given = step.run(write_set);
+        self.is_applying = false;
+        let given = given?;
         self.root.digest = self.root.digest.wrapping_add(step.digest);
         let region = self.store.region(REPLICATED);
         self.feed.stage(at, write_set, noted, &given, region);
@@ -367,7 +397,7 @@ impl Writer {
         let changed = write_set.changes.iter().map(|change| (change.class, &change.added[..]));
         let inserted = write_set.inserts.iter().map(|insert| (insert.class, &insert.added[..]));
         let added = write_set.additions.iter().map(|addition| (addition.class, &[][..]));
-        let mut changes: Vec<(usize, u64)> = Vec::with_capacity(4);
+        let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
         // Who adds to a record writes all of it anew.
         let reader = self.store.region(region).reader();
         let old_bytes = |addition: &Addition| {
@@ -463,7 +493,7 @@ impl Writer {
         let local_index = self.local_base.last().next();
         certify::certify(&self.local_base, &self.no_tail, request, budget)?;
         self.check_replicated_reads(submission, &footprint)?;
-        self.expect_memory(&footprint)?;
+        self.expect_memory(footprint.byte_delta)?;
         let given = self.apply_local(dictionary, local_index, &write_set)?;
         self.local_base.observe(local_index, &footprint);
         Ok(given)

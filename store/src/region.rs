@@ -17,8 +17,8 @@
 //! Indexes by hash give candidates: their user compares the records. The hash is keyed by a seed
 //! that only this region knows, so nobody can choose keys that collide.
 
-mod cluster;
 mod bulk;
+mod cluster;
 
 use std::io;
 use std::mem::take;

@@ -28,8 +28,8 @@
 mod beside;
 mod bundles;
 mod listed;
-mod runs;
 mod quick;
+mod runs;
 
 use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};

@@ -191,8 +191,19 @@ impl Base {
     /// more.
     pub(crate) fn restart(&mut self, index: Index) {
         assert!(index >= self.last, "a restart at {index}, before {}", self.last);
-        let open = Open { start: index, ..Open::default() };
-        *self = Base { last: index, open, ..Base::new(self.limit_bytes) };
+        if !(self.closed.is_empty() && self.open.points.is_empty() && self.open.noted == 0) {
+            *self = Base::new(self.limit_bytes);
+        }
+        (self.last, self.open.start, self.last_adder) = (index, index, Index(0));
+    }
+
+    /// Drops the closed generations that no snapshot from `oldest` on looks at. Only for a database
+    /// alone: in a cluster the floor must depend on the log only.
+    pub(crate) fn forget_before(&mut self, oldest: Index) {
+        while let Some(over) = self.closed.front().filter(|generation| generation.end <= oldest) {
+            self.closed_bytes -= over.bytes();
+            self.closed.pop_front();
+        }
     }
 
     /// True if `point` was written after `snapshot`, which is not below the floor.

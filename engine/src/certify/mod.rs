@@ -197,7 +197,12 @@ pub(crate) fn check_reads(
 }
 
 /// A transaction that shrinks is always admitted: deleting must work when the segment is full.
-fn check_budget(base: &Base, tail: &Tail, byte_delta: i64, budget: Budget) -> Result<(), Refusal> {
+pub(crate) fn check_budget(
+    base: &Base,
+    tail: &Tail,
+    byte_delta: i64,
+    budget: Budget,
+) -> Result<(), Refusal> {
     if byte_delta <= 0 {
         return Ok(());
     }

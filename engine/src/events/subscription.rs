@@ -140,7 +140,7 @@ impl Lagged {
         self.queue.clear();
         let snapshot = Pinned::Held(self.shared.newest());
         drop(writer);
-        Transaction::new(&self.shared, snapshot, Access::ReadOnly, Isolation::Snapshot)
+        Transaction::new(&self.shared, || snapshot, Access::ReadOnly, Isolation::Snapshot)
     }
 }
 

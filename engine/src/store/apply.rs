@@ -15,6 +15,7 @@ use std::borrow::Cow;
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassDef, ClassId, Dictionary, IndexKind, Key, Patch, PatchWhat, RecordRef};
 use quorate_store::{Region, Stored};
+use smallvec::SmallVec;
 
 use super::ClassView;
 use crate::digest::{free_digest, record_digest};
@@ -45,6 +46,8 @@ const SIDE_BY_SIDE: usize = 16;
 /// Fewer than that are quicker one after the other.
 const WORTH_IT: usize = 4;
 
+const KEY_HELD: &str = "a key that its unique index has already";
+
 fn refused(what: &'static str) -> Malformed {
     Malformed { what, offset: 0 }
 }
@@ -64,7 +67,7 @@ pub(crate) struct Step<'r, 'd> {
 }
 
 /// Asks for what the indexes will read when new records of many small write sets go in. Those with
-/// more do so themselves: see [`Step::look_ahead`].
+/// more do so themselves: see [`Step::insert_run`].
 pub(crate) fn look_ahead(region: &Region, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
     let small = write_sets.iter().filter(|write_set| write_set.inserts.len() < WORTH_IT);
     let inserts: Vec<&Insert<'_>> = small.flat_map(|write_set| &*write_set.inserts).collect();
@@ -98,8 +101,12 @@ impl<'r, 'd> Step<'r, 'd> {
 
     /// Applies `write_set`; on an error the region is as it was.
     pub(crate) fn run(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
+        if write_set.is_own {
+            // It was made from this state, so nothing will have to be taken back.
+            self.is_own = cfg!(not(debug_assertions));
+            return Ok(self.apply(write_set).expect("a write set made here fits the state"));
+        }
         self.region.begin();
-        self.is_own = write_set.is_own && cfg!(not(debug_assertions));
         let applied = self.apply(write_set);
         if applied.is_ok() {
             self.region.commit();
@@ -121,16 +128,19 @@ impl<'r, 'd> Step<'r, 'd> {
         for change in &write_set.changes {
             self.give_up(change)?;
         }
-        let given: Vec<Given> =
-            write_set.inserts.iter().map(|insert| self.give_numbers(insert.class)).collect();
+        let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
+        let mut given = Vec::with_capacity(write_set.inserts.len());
+        runs().for_each(|run| self.give_numbers(run[0].class, run.len(), &mut given));
         for change in &write_set.changes {
             self.update(change, &given)?;
         }
-        let groups = write_set.inserts.chunks(SIDE_BY_SIDE).zip(given.chunks(SIDE_BY_SIDE));
-        for (inserts, own) in groups {
-            self.look_ahead(inserts);
-            for (insert, own) in inserts.iter().zip(own) {
-                self.insert(insert, own, &given)?;
+        let mut rest = &given[..];
+        for run in runs() {
+            let own = rest.split_off(..run.len()).expect("each insert got its numbers");
+            if run.len() < WORTH_IT || self.region.is_clustered(run[0].class.0 as usize) {
+                self.insert_each(run, own, &given)?;
+            } else {
+                self.insert_run(run, own, &given)?;
             }
         }
         for addition in &write_set.additions {
@@ -140,15 +150,6 @@ impl<'r, 'd> Step<'r, 'd> {
             return Err(refused("a byte delta that is not the sum of its changes"));
         }
         Ok(given)
-    }
-
-    /// Asks for what the indexes will read when these records go in, of all of them at once.
-    fn look_ahead(&self, inserts: &[Insert<'_>]) {
-        let Some(class) = inserts.first().map(|insert| insert.class) else { return };
-        if inserts.iter().all(|insert| insert.class == class) {
-            let inserts: Vec<&Insert<'_>> = inserts.iter().collect();
-            prefetch_keys(self.view(class), self.class(class), &inserts);
-        }
     }
 
     /// Step 1 of one change: its keys leave, and if it is a delete, its record.
@@ -180,19 +181,29 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(())
     }
 
-    /// Step 2 of one insert.
-    fn give_numbers(&mut self, class: ClassId) -> Given {
-        let table = class.0 as usize;
-        let autoid = self.class(class).autoid.map(|_| self.region.take_autoid(table));
+    /// Step 2 of `count` inserts into one class.
+    fn give_numbers(&mut self, class: ClassId, count: usize, given: &mut Vec<Given>) {
+        let (table, creation) = (class.0 as usize, self.creation);
+        let has_autoid = self.class(class).autoid.is_some();
+        let reused = self.view(class).free_places();
+        given.extend((0..count as u64).map(|done| {
+            let autoid = has_autoid.then(|| self.region.take_autoid(table));
+            let id =
+                if done < reused { self.reuse_place(class) } else { self.region.take_place(table) };
+            Given { class, id, creation, autoid }
+        }));
+    }
+
+    fn reuse_place(&mut self, class: ClassId) -> u64 {
         let mut id = self.take_place(class);
         if self.mistakes.newest_free_passed_over && self.view(class).free_places() > 0 {
             let other = self.take_place(class);
             let position = self.view(class).free_places();
             self.digest = self.digest.wrapping_add(free_digest(class, position, id));
-            self.region.push_free(table, id);
+            self.region.push_free(class.0 as usize, id);
             id = other;
         }
-        Given { class, id, creation: self.creation, autoid }
+        id
     }
 
     fn take_place(&mut self, class: ClassId) -> u64 {
@@ -211,7 +222,8 @@ impl<'r, 'd> Step<'r, 'd> {
         for (removed, key) in change.removed.iter().zip(&change.added) {
             self.put_key(change.class, removed.position, change.id, key, given, None)?;
         }
-        self.put_record(change.class, change.id, change.creation, &image);
+        self.count_record(change.class, change.id, change.creation, &image);
+        self.region.update_record(change.class.0 as usize, change.id, change.creation, &image);
         Ok(())
     }
 
@@ -226,7 +238,84 @@ impl<'r, 'd> Step<'r, 'd> {
         for (position, key) in insert.added.iter().enumerate() {
             self.put_key(insert.class, position, own.id, key, given, own.autoid)?;
         }
-        self.put_record(insert.class, own.id, own.creation, &image);
+        self.count_record(insert.class, own.id, own.creation, &image);
+        self.region.put_record(insert.class.0 as usize, own.id, own.creation, &image);
+        Ok(())
+    }
+
+    /// Step 3 of inserts into one class, record by record.
+    fn insert_each(
+        &mut self,
+        run: &[Insert<'_>],
+        own: &[Given],
+        given: &[Given],
+    ) -> Result<(), Malformed> {
+        let class = run[0].class;
+        for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
+            let ahead: SmallVec<[&Insert<'_>; SIDE_BY_SIDE]> = inserts.iter().collect();
+            prefetch_keys(self.view(class), self.class(class), &ahead);
+            inserts
+                .iter()
+                .zip(own)
+                .try_for_each(|(insert, own)| self.insert(insert, own, given))?;
+        }
+        Ok(())
+    }
+
+    /// Step 3 of many inserts into one class: whole pages first, then index by index. The records
+    /// come first, since a hash index tells keys apart by them.
+    fn insert_run(
+        &mut self,
+        run: &[Insert<'_>],
+        own: &[Given],
+        given: &[Given],
+    ) -> Result<(), Malformed> {
+        let (class, table) = (self.class(run[0].class), run[0].class.0 as usize);
+        let rows = run.iter().zip(own);
+        let mut column: Vec<(Cow<'_, [u8]>, u64)> = Vec::with_capacity(run.len());
+        column.extend(rows.clone().map(|(insert, own)| {
+            let image = patched(&insert.image, &insert.patches, given, own.autoid);
+            self.count_record(class.id, own.id, own.creation, &image);
+            (image, own.id)
+        }));
+        self.region.put_new_records(table, self.creation, &column);
+        for (position, index) in class.indexes.iter().enumerate() {
+            // A unique index with a nullable part has to look for each key by itself.
+            let is_single = ClassView::is_single(self.dictionary, index);
+            if index.kind == IndexKind::Hash || index.unique && !is_single {
+                self.put_keys(position, run, own, given)?;
+                continue;
+            }
+            column.clear();
+            column.extend(rows.clone().map(|(insert, own)| {
+                let Key { bytes, patches, .. } = &insert.added[position];
+                self.byte_delta += entry_bytes(bytes);
+                (patched(bytes, patches, given, own.autoid), own.id)
+            }));
+            if !self.region.try_add_entries(table, position, &column) {
+                return Err(refused(KEY_HELD));
+            }
+        }
+        Ok(())
+    }
+
+    /// [`Step::put_key`] for one index of a run of inserts.
+    fn put_keys(
+        &mut self,
+        position: usize,
+        run: &[Insert<'_>],
+        own: &[Given],
+        given: &[Given],
+    ) -> Result<(), Malformed> {
+        for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
+            let keys = inserts.iter().map(|insert| &insert.added[position].bytes[..]);
+            let keys: SmallVec<[&[u8]; SIDE_BY_SIDE]> = keys.collect();
+            self.view(run[0].class).prefetch_keys(position, &keys);
+            for (insert, own) in inserts.iter().zip(own) {
+                let key = &insert.added[position];
+                self.put_key(insert.class, position, own.id, key, given, own.autoid)?;
+            }
+        }
         Ok(())
     }
 
@@ -237,13 +326,16 @@ impl<'r, 'd> Step<'r, 'd> {
             Some(old) if old.creation == addition.creation => old,
             _ => return Err(refused("an addition to a record that is not there")),
         };
-        let new = operated(self.dictionary, class, old.image, &addition.operations)
+        let changes = operated(self.dictionary, class, old.image, &addition.operations)
             .ok_or(refused("an addition to null"))?;
+        let new = self.dictionary.layout(class.id).update(self.dictionary, old.image, &changes);
+        let new = new.expect("sums are clamped to the range of their field");
         let digest = record_digest(class.id, addition.id, old.creation, old.image);
         let old_bytes = record_bytes(old.image);
         self.byte_delta -= old_bytes;
         self.digest = self.digest.wrapping_sub(digest);
-        self.put_record(class.id, addition.id, addition.creation, &new.image);
+        self.count_record(class.id, addition.id, addition.creation, &new.image);
+        self.region.update_record(class.id.0 as usize, addition.id, addition.creation, &new.image);
         Ok(())
     }
 
@@ -258,7 +350,7 @@ impl<'r, 'd> Step<'r, 'd> {
     ) -> Result<(), Malformed> {
         let index = &self.class(class).indexes[position];
         let bytes = patched(&key.bytes, &key.patches, given, autoid);
-        let (table, held) = (class.0 as usize, refused("a key that its unique index has already"));
+        let (table, held) = (class.0 as usize, refused(KEY_HELD));
         if index.kind == IndexKind::Tree && ClassView::is_single(self.dictionary, index) {
             // Its place is where another one would be, so it is looked for once.
             if !self.region.try_add_entry(table, position, &bytes, id) {
@@ -277,11 +369,12 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(())
     }
 
-    fn put_record(&mut self, class: ClassId, id: u64, creation: u64, image: &[u8]) {
+    /// Adds a record that is about to be stored to the sums.
+    #[inline]
+    fn count_record(&mut self, class: ClassId, id: u64, creation: u64, image: &[u8]) {
         self.byte_delta += record_bytes(image);
         let digest = record_digest(class, id, creation, image);
         self.digest = self.digest.wrapping_add(digest);
-        self.region.put_record(class.0 as usize, id, creation, image);
     }
 
     fn view(&self, class: ClassId) -> ClassView<'_> {
@@ -325,6 +418,7 @@ fn check_keys(
 }
 
 /// `bytes` with all numbers put in that were not known before.
+#[inline]
 fn patched<'b>(
     bytes: &'b [u8],
     patches: &[Patch],

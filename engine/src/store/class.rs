@@ -34,6 +34,12 @@ impl<'s> ClassView<'s> {
         self.place(handle.id).filter(|record| record.creation == handle.creation)
     }
 
+    /// Prefetches the memory that a change of the record in a place will copy.
+    #[inline]
+    pub(crate) fn prefetch_change(&self, id: u64) {
+        self.reader.prefetch_change(self.table(), id);
+    }
+
     /// The first record from a place on.
     pub(crate) fn record_from(&self, id: u64) -> Option<(u64, Stored<'s>)> {
         self.reader.record_from(self.table(), id)

@@ -70,7 +70,9 @@ impl<'d> Simple<'d> {
         for addition in &write_set.additions {
             let old = next.image(addition.class, addition.id, addition.creation)?;
             let class = next.class(addition.class);
-            let image = operated(next.dictionary, class, old, &addition.operations)?.image;
+            let changes = operated(next.dictionary, class, old, &addition.operations)?;
+            let layout = next.dictionary.layout(class.id);
+            let image = layout.update(next.dictionary, old, &changes).ok()?.image;
             next.put(addition.class, addition.id, addition.creation, image);
         }
         let grown = next.used_bytes() as i64 - self.used_bytes() as i64;

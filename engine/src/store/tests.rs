@@ -14,9 +14,9 @@ use super::simple::Simple;
 use super::{
     ClassView, HeldSnapshot, Mistakes, REPLICATED, Root, Step, check, class_in, empty_region,
 };
-use crate::keys::{key_of, record_bytes, total_bytes};
+use crate::keys::{key_of, total_bytes};
 use crate::write_set::{
-    Addition, Draft, DraftChange, Insert, Kind, Operation, Operator, RemovedKey, WriteSet, operated,
+    Addition, Draft, DraftChange, Insert, Kind, Operation, Operator, RemovedKey, WriteSet,
 };
 use crate::{Index, Isolation};
 
@@ -278,9 +278,6 @@ impl Draft<'_> {
         let new = match write {
             Write::Add(_, field, operator, operand) => {
                 let operations = vec![Operation::new(*field, *operator, (*operand).into())];
-                if let Some(new) = operated(dictionary, class, old, &operations) {
-                    self.byte_delta += record_bytes(&new.image) - record_bytes(old);
-                }
                 self.additions.push(Addition { class: class.id, id, creation, operations });
                 return;
             }

@@ -61,12 +61,12 @@ impl Transaction<'_> {
             return Err(Error::Gone(handle));
         };
         let operation = Operation::new(id, operator, operand);
-        let Some(encoded) = operated(self.dictionary(), class, &stored, &[operation]) else {
+        let Some(changes) = operated(self.dictionary(), class, &stored, &[operation]) else {
             self.note_record(handle);
             let (class, field) = named();
             return Err(Error::NullAddend { class, field });
         };
-        let new = self.own(class, encoded, handle.creation);
+        let new = self.updated(class, handle, &stored, &changes)?;
         let mut state = self.state.borrow_mut();
         let overlay = &mut state.overlay;
         overlay.kind = Some(kind_of(class));

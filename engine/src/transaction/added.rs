@@ -8,13 +8,11 @@
 //! takes quadratic time.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
+use std::hash::BuildHasherDefault;
 use std::ops::{Bound, RangeBounds};
-use std::sync::LazyLock;
-
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::ascending::Ascending;
+use super::hashed::{Hashed, hash};
 use super::overlay::{EntryKey, RecordKey};
 use crate::store::KeyBytes;
 
@@ -106,30 +104,6 @@ impl Added {
         }
         let (found, record) = &self.waiting[*self.places.get(&hash(key))?];
         (**found == *key).then_some(*record)
-    }
-}
-
-/// Seeded, so that users cannot choose keys that crowd one bucket. No result depends on the seed.
-fn hash(key: &[u8]) -> u64 {
-    static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
-    xxh3_64_with_seed(key, *SEED)
-}
-
-/// A hasher for numbers that are hashes already.
-#[derive(Debug, Default)]
-struct Hashed(u64);
-
-impl Hasher for Hashed {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = xxh3_64_with_seed(bytes, self.0);
-    }
-
-    fn write_u64(&mut self, number: u64) {
-        self.0 = number;
     }
 }
 

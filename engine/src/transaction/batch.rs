@@ -35,9 +35,9 @@ pub enum Failed<E> {
 
 impl<'a> Batch<'a> {
     pub(crate) fn new(shared: &'a Arc<Shared>) -> Batch<'a> {
-        let snapshot = Pinned::Held(shared.newest());
+        let pin = || Pinned::Held(shared.newest());
         let (access, isolation) = (Access::ReadWrite, Isolation::Serializable);
-        let mut transaction = Transaction::new(shared, snapshot, access, isolation);
+        let mut transaction = Transaction::new(shared, pin, access, isolation);
         transaction.age = None; // bodies have limits of their own
         transaction.write_replicated_only();
         Batch { transaction }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use quorate_schema::{ClassId, Dictionary, PatchWhat};
 
 use super::handle::Underway;
-use super::overlay::{Changed, Overlay, Own};
+use super::overlay::{Changed, Overlay};
 use super::{State, Transaction};
 use crate::certify::RESERVE_ATTEMPTS;
 use crate::clock::Age;
@@ -98,22 +98,21 @@ impl Transaction<'_> {
     ///
     /// What is known without others, as from [`Transaction::commit`]: nothing was submitted.
     pub fn commit_async(self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
-        let state = std::mem::take(&mut *self.state.borrow_mut());
+        let (state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
-            let committed = self.committed(&state, self.snapshot().into(), None, None);
-            return Ok(CommitHandle::done(committed));
+            return Ok(CommitHandle::done(committed(&state, self.snapshot().into(), None, None)));
         }
         let result = self.commit_writes(state, options);
         match &result {
-            Err(_) => self.shared.counters.count(&result),
-            Ok(handle) if handle.is_done() => self.shared.counters.count(&result),
+            Err(_) => counters.count(&result),
+            Ok(handle) if handle.is_done() => counters.count(&result),
             Ok(_) => {} // counted with its outcome
         }
         result
     }
 
     fn commit_writes(
-        &self,
+        self,
         mut state: State,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
@@ -150,18 +149,24 @@ impl Transaction<'_> {
 
     /// Commits where nobody else orders anything: no bytes are made that nobody would read.
     fn commit_alone(
-        &self,
+        self,
         state: &State,
         draft: &Draft<'_>,
         options: CommitOptions,
     ) -> Result<Committed, CommitError> {
-        let write_set = draft.write_set(self.dictionary());
-        let read = (&self.snapshot.meta, &state.reads, &state.local_reads);
-        let done = alone::commit(self.shared, self.dictionary(), write_set, read);
+        let Transaction { shared, dictionary, snapshot, open_writer, .. } = self;
+        let reads = (&state.reads, &state.local_reads);
+        let done = alone::commit(
+            shared,
+            dictionary,
+            draft.write_set(dictionary),
+            reads,
+            (snapshot, open_writer),
+        );
         let (index, id, given) = done.map_err(Refusal::into_commit_error)?;
         let all = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
         let acknowledged = Acknowledged { index, applied_by: all };
-        Ok(self.committed(state, acknowledged, Some(id), Some(given)))
+        Ok(committed(state, acknowledged, Some(id), Some(given)))
     }
 
     fn commit_replicated(
@@ -231,25 +236,13 @@ impl Transaction<'_> {
             local_reads: state.local_reads.clone(),
         };
         let mut writer = shared.writer.lock();
-        let committed = writer.commit_local(self.dictionary(), &submission, shared.key_points);
+        let applied = writer.commit_local(self.dictionary(), &submission, shared.key_points);
         // If it lost to something that is applied and does not show yet, that is to show, too.
         shared.publish(&mut writer);
-        let given = committed.map_err(Refusal::into_commit_error)?;
+        let given = applied.map_err(Refusal::into_commit_error)?;
         let index = writer.root().index;
         drop(writer);
-        Ok(self.committed(state, index.into(), None, Some(given)))
-    }
-
-    fn committed(
-        &self,
-        state: &State,
-        acknowledged: Acknowledged,
-        id: Option<TransactionId>,
-        given: Option<Vec<Given>>,
-    ) -> Committed {
-        let numbers = numbers(&state.overlay);
-        let Acknowledged { index, applied_by } = acknowledged;
-        Committed { index, id, applied_by, numbers, given }
+        Ok(committed(state, index.into(), None, Some(given)))
     }
 
     pub(super) fn draft<'o>(&self, overlay: &'o Overlay) -> Draft<'o> {
@@ -262,37 +255,53 @@ impl Transaction<'_> {
             byte_delta: 0,
             dependencies: overlay.dependencies.clone(),
             changes: Vec::with_capacity(overlay.changed.len()),
-            inserts: Vec::with_capacity(overlay.inserted.len()),
+            inserts: Vec::with_capacity(places.len()),
             additions: Vec::new(),
         };
         draft.dependencies.sort_unstable();
         draft.dependencies.dedup();
-        for ((class, id), changed) in &overlay.changed {
+        overlay.changed.in_order(|((class, id), changed)| {
             if let Some(operations) = &changed.added {
                 let (creation, operations) = (changed.creation, operations.clone());
                 draft.additions.push(Addition { class: *class, id: *id, creation, operations });
-                continue;
+                return;
             }
             let old = self.table(&dictionary.classes()[class.0 as usize]).place(*id);
-            let old = old.expect("what was changed is in the snapshot").image;
+            let old = old.expect("a changed record is in the snapshot").image;
             let change = draft_change(dictionary, (*class, *id), old, changed, &places, &mut draft);
             draft.changes.push(change);
-        }
-        for (_, own) in overlay.inserted.iter() {
-            let keys = own.keys.as_deref().expect("new records have keys of their own");
-            let entries = keys.iter().map(|key| entry_bytes(&key.bytes));
-            draft.byte_delta += record_bytes(&own.image) + entries.sum::<i64>();
-            let image = numbered(dictionary, own, &places);
-            let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
-            draft.inserts.push(Insert::new(dictionary, own.class, image, keys));
+        });
+        if !places.is_empty() {
+            overlay.new_records().for_each(|(class, image, keys)| {
+                let entries = keys.iter().map(|key| entry_bytes(&key.bytes));
+                draft.byte_delta += record_bytes(image) + entries.sum::<i64>();
+                let image = numbered(dictionary, class, image, &places);
+                let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
+                draft.inserts.push(Insert::new(dictionary, class, image, keys));
+            });
         }
         draft
     }
 }
 
+#[inline]
+fn committed(
+    state: &State,
+    Acknowledged { index, applied_by }: Acknowledged,
+    id: Option<TransactionId>,
+    given: Option<Vec<Given>>,
+) -> Committed {
+    Committed { index, id, applied_by, numbers: numbers(&state.overlay), given }
+}
+
 /// The provisional numbers of the inserted records, in order.
+#[inline]
 fn numbers(overlay: &Overlay) -> Vec<u64> {
-    overlay.inserted.iter().map(|(number, _)| *number).collect()
+    let mut numbers = Vec::with_capacity(overlay.inserted_count());
+    if overlay.inserted_count() > 0 {
+        numbers.extend(overlay.inserted_numbers());
+    }
+    numbers
 }
 
 fn draft_change<'o>(
@@ -321,15 +330,21 @@ fn draft_change<'o>(
         let has_null = old_key.has_null;
         removed.push(RemovedKey { position, key: old_key.bytes, has_null });
     }
-    let image = changed.new.as_ref().map(|new| numbered(dictionary, new, places));
+    let image = changed.new.as_ref().map(|new| numbered(dictionary, class, &new.image, places));
     draft.byte_delta += image.as_ref().map_or(0, |image| record_bytes(image));
     DraftChange { class, id, creation: changed.creation, image, removed }
 }
 
 /// The image of an own record, naming other own records by their places in the write set.
-fn numbered<'o>(dictionary: &Dictionary, own: &'o Own, places: &[u64]) -> Cow<'o, [u8]> {
-    let mut image = Cow::Borrowed(&*own.image);
-    for patch in dictionary.layout(own.class).patches(dictionary, &own.image) {
+#[inline]
+fn numbered<'o>(
+    dictionary: &Dictionary,
+    class: ClassId,
+    own: &'o [u8],
+    places: &[u64],
+) -> Cow<'o, [u8]> {
+    let mut image = Cow::Borrowed(own);
+    for patch in dictionary.layout(class).patches(dictionary, own) {
         if let PatchWhat::RecordId(number) = patch.what {
             let place = places.binary_search(&number);
             let place = place.expect("references to deleted own records are cleared");

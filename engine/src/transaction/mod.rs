@@ -14,6 +14,8 @@
 // only within a group. Reading and writing come first.
 mod find;
 mod read;
+
+mod insert;
 mod write;
 
 // Cursors, and the same operations by derived types.
@@ -29,9 +31,13 @@ mod add;
 mod added;
 mod ascending;
 mod batch;
+mod changes;
 mod handle;
+mod hashed;
+mod load;
 mod overlay;
 mod record;
+mod references;
 mod removed;
 mod trail;
 mod undo;
@@ -57,6 +63,7 @@ use crate::database::Shared;
 use crate::dictionaries::Known;
 use crate::lookup::unknown_index;
 use crate::names::nearest;
+use crate::open_writers::OpenWriter;
 use crate::store::{HeldSnapshot, Root, Snapshot};
 use crate::write_set::Kind;
 use crate::{Access, Error, Index, Isolation, ReadSet};
@@ -76,6 +83,8 @@ pub struct Transaction<'c> {
     dictionary: &'c Dictionary,
     known: &'c Known,
     snapshot: Pinned<'c>,
+    /// Keeps the history that its commit is certified against; a read-only one needs none.
+    open_writer: Option<OpenWriter<'c>>,
     access: Access,
     isolation: Isolation,
     persistence: Persistence,
@@ -126,16 +135,20 @@ struct State {
 }
 
 impl<'c> Transaction<'c> {
+    #[inline]
     pub(crate) fn new(
         shared: &'c Arc<Shared>,
-        snapshot: Pinned<'c>,
+        pin: impl FnOnce() -> Pinned<'c>,
         access: Access,
         isolation: Isolation,
     ) -> Transaction<'c> {
-        let age = match access {
-            Access::ReadOnly => None,
-            Access::ReadWrite => Age::limited(shared.params.transaction_limit_ms),
+        let (age, open_writer) = match access {
+            Access::ReadOnly => (None, None),
+            Access::ReadWrite => {
+                (Age::limited(shared.params.transaction_limit_ms), shared.open_writer())
+            }
         };
+        let snapshot = pin(); // only now: see `open_writers`
         let (persistence, state) = (Persistence::default(), RefCell::default());
         let known = shared.dictionaries.of(snapshot.meta.dictionary);
         let dictionary = &*known.dictionary;
@@ -144,6 +157,7 @@ impl<'c> Transaction<'c> {
             dictionary,
             known,
             snapshot,
+            open_writer,
             access,
             isolation,
             persistence,

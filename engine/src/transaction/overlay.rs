@@ -5,18 +5,24 @@
 //! * for each index, snapshot entries - `removed` + `added` are exactly the entries of the records
 //!   as the transaction sees them; `removed` holds only entries of the snapshot, and no entry is
 //!   both removed and added;
-//! * records and entries change only through the methods here, which tell the undo log.
+//! * records and entries change only through the methods here, which tell the undo log;
+//! * the load counts as part of `inserted` and `added`. Its records are newer than all in
+//!   `inserted` and older than all marks, and no other own entry is in their indexes. The methods
+//!   here unpack it before they read or change either.
 
-use std::collections::btree_map::Entry;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref, DerefMut};
 use std::sync::Arc;
 
-use quorate_schema::{ClassId, IndexId, Key};
+use quorate_schema::{ClassId, IndexId, Key, Reference};
 use smallvec::SmallVec;
 
 use super::added::Added;
 use super::ascending::Ascending;
+use super::changes::Changes;
+use super::insert::Group;
+use super::load::{KEPT_BYTES, Load};
 use super::removed::Removed;
 use super::undo::{Step, UndoLog};
 use crate::Handle;
@@ -68,6 +74,14 @@ pub(super) struct Own {
     pub(super) serial: u64,
 }
 
+impl Own {
+    /// A new record.
+    pub(super) fn inserted(class: ClassId, image: Arc<[u8]>, keys: &[Key]) -> Own {
+        let keys = Some(keys.iter().cloned().collect());
+        Own { class, creation: Reference::PROVISIONAL, image, keys, serial: 0 }
+    }
+}
+
 /// A record of the snapshot that was written.
 #[derive(Debug)]
 pub(super) struct Changed {
@@ -96,9 +110,9 @@ pub(super) struct Overlay {
     /// The kind of classes that may be written, if only one may.
     pub(super) only: Option<Kind>,
     pub(super) next_number: u64,
-    pub(super) inserted: Ascending<u64, Own>,
-    /// In boxes, so that a node of the map is small: most transactions write few records.
-    pub(super) changed: BTreeMap<(ClassId, u64), Box<Changed>>,
+    inserted: Ascending<u64, Own>,
+    pub(super) load: Load,
+    pub(super) changed: Changes,
     pub(super) dependencies: Vec<u64>,
     /// Which own records refer to which new ones, or did once: the number of the new one comes
     /// first.
@@ -106,6 +120,9 @@ pub(super) struct Overlay {
     added: BTreeMap<IndexId, Added>,
     removed: BTreeMap<IndexId, Removed>,
     pub(super) undo: UndoLog,
+    /// Memory in which new records and new versions are encoded.
+    pub(super) group: Group,
+    pub(super) buffer: Vec<u8>,
 }
 
 /// The overlay of a transaction, which most that only read never need.
@@ -117,13 +134,22 @@ static NOTHING_WRITTEN: Overlay = Overlay {
     only: None,
     next_number: 0,
     inserted: Ascending::new(),
-    changed: BTreeMap::new(),
+    load: Load::new(),
+    changed: Changes::new(),
     dependencies: Vec::new(),
     referrers: BTreeSet::new(),
     added: BTreeMap::new(),
     removed: BTreeMap::new(),
     undo: UndoLog::new(),
+    group: Group::new(),
+    buffer: Vec::new(),
 };
+
+thread_local! {
+    /// The emptied overlay of this thread's last transaction. Its buffers spare the next one its
+    /// allocations, and keep the allocator from returning large ones to the system at each commit.
+    static SPARE: Cell<Option<Box<Overlay>>> = const { Cell::new(None) };
+}
 
 impl Writes {
     /// True if nothing was ever written; then the transaction sees its snapshot.
@@ -168,7 +194,26 @@ impl Writes {
     }
 
     fn added_to(&mut self, index: IndexId) -> Option<&mut Added> {
-        self.0.as_mut()?.added.get_mut(&index)
+        let overlay = self.0.as_mut()?;
+        overlay.unpack_load_of(index);
+        overlay.added.get_mut(&index)
+    }
+
+    /// The new records by their provisional numbers, if one of them may be of this class.
+    pub(super) fn inserted_of(&mut self, class: ClassId) -> &Ascending<u64, Own> {
+        if let Some(overlay) = self.0.as_mut().filter(|overlay| overlay.load.class == class) {
+            overlay.unpack_load();
+        }
+        &self.inserted
+    }
+}
+
+impl Drop for Writes {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(overlay) = self.0.take() {
+            overlay.recycle();
+        }
     }
 }
 
@@ -182,19 +227,126 @@ impl Deref for Writes {
 }
 
 impl DerefMut for Writes {
+    #[inline]
     fn deref_mut(&mut self) -> &mut Overlay {
-        self.0.get_or_insert_default()
+        self.0.get_or_insert_with(Overlay::spare)
     }
 }
 
 impl Overlay {
+    /// An empty overlay.
+    fn spare() -> Box<Overlay> {
+        SPARE.try_with(Cell::take).ok().flatten().unwrap_or_default()
+    }
+
+    /// Empties it, and keeps it for this thread's next transaction.
+    fn recycle(mut self: Box<Self>) {
+        let Overlay { load, changed, buffer, .. } = &mut *self;
+        load.clear();
+        changed.clear();
+        if buffer.capacity() > KEPT_BYTES {
+            *buffer = Vec::new();
+        }
+        // Each field is named, so that the compiler notices a new one.
+        let Overlay {
+            kind,
+            only,
+            next_number,
+            inserted,
+            dependencies,
+            referrers,
+            added,
+            removed,
+            undo,
+            load: _,
+            changed: _,
+            group: _,
+            buffer: _,
+        } = &mut *self;
+        (*kind, *only, *next_number) = (None, None, 0);
+        (*inserted, *dependencies, *undo) = (Ascending::new(), Vec::new(), UndoLog::new());
+        if !(referrers.is_empty() && added.is_empty() && removed.is_empty()) {
+            (*referrers, *added, *removed) = Default::default();
+        }
+        // A thread that is ending has no next transaction.
+        let _ = SPARE.try_with(|spare| spare.set(Some(self)));
+    }
+
     /// True if a commit would change nothing.
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.inserted.is_empty() && self.changed.is_empty()
+        self.changed.is_empty() && self.load.is_empty() && self.inserted.is_empty()
+    }
+
+    /// How many records are new.
+    pub(super) fn inserted_count(&self) -> usize {
+        self.inserted.len() + self.load.records.len()
+    }
+
+    /// The provisional numbers of the new records, in order.
+    pub(super) fn inserted_numbers(&self) -> impl Iterator<Item = u64> {
+        let loaded = self.load.first..self.load.first + self.load.records.len() as u64;
+        self.inserted.iter().map(|(number, _)| *number).chain(loaded)
+    }
+
+    /// The class, image and keys of each new record, in order.
+    pub(super) fn new_records(&self) -> impl Iterator<Item = (ClassId, &[u8], &[Key])> {
+        let unpacked = self.inserted.iter().map(|(_, own)| {
+            let keys = own.keys.as_deref().expect("new records have keys of their own");
+            (own.class, &*own.image, keys)
+        });
+        let class = self.load.class;
+        unpacked.chain(self.load.iter().map(move |(_, image, keys)| (class, image, keys)))
+    }
+
+    /// The image of a new record.
+    pub(super) fn new_image(&self, class: ClassId, number: u64) -> Option<Arc<[u8]>> {
+        match self.inserted.get(&number) {
+            Some(own) => (own.class == class).then(|| Arc::clone(&own.image)),
+            None => self.load.image(class, number).map(Arc::from),
+        }
+    }
+
+    /// Makes ordinary new records of those in the load. No rollback reaches back before them.
+    pub(super) fn unpack_load(&mut self) {
+        let Overlay { load, inserted, added, .. } = self;
+        for (number, image, keys) in load.iter() {
+            for (index, key) in load.indexes.clone().zip(keys) {
+                let entry = (KeyBytes::from(&key.bytes[..]), RecordKey::Provisional(number));
+                added.entry(IndexId(index)).or_default().insert(entry);
+            }
+            let is_new = inserted.insert(number, Own::inserted(load.class, image.into(), keys));
+            assert!(is_new, "the provisional number {number} was given twice");
+        }
+        load.clear();
+    }
+
+    #[inline]
+    fn unpack_load_of(&mut self, index: IndexId) {
+        if self.load.touches(index) {
+            self.unpack_load();
+        }
+    }
+
+    /// Unpacks the load if it has this record.
+    #[inline]
+    fn unpack_load_with(&mut self, class: ClassId, record: RecordKey) {
+        if let RecordKey::Provisional(number) = record
+            && self.load.image(class, number).is_some()
+        {
+            self.unpack_load();
+        }
     }
 
     /// True if the transaction sees an index as its snapshot has it.
+    #[inline]
     pub(super) fn leaves(&self, index: IndexId) -> bool {
+        !self.load.touches(index) && self.has_only_loaded(index)
+    }
+
+    /// True if nothing but the load changes an index.
+    #[inline]
+    pub(super) fn has_only_loaded(&self, index: IndexId) -> bool {
         let has_added = || self.added.get(&index).is_some_and(|added| !added.is_empty());
         (self.added.is_empty() || !has_added()) && !self.has_removed(index)
     }
@@ -207,25 +359,30 @@ impl Overlay {
 
     /// Adds a new record.
     pub(super) fn insert(&mut self, number: u64, new: Own) {
+        assert!(
+            self.load.is_empty(),
+            "record {number} would stand before the older ones of a load"
+        );
         self.inserted.insert(number, new);
         self.undo.note(|| Step::Inserted(number));
     }
 
     /// Puts a new version in the place of a record. A version without keys has those of the version
     /// before. `addition` is the operation that made it, unless an update did.
+    #[inline]
     pub(super) fn replace(&mut self, record: RecordKey, mut new: Own, addition: Option<Operation>) {
         new.serial = self.undo.serial();
+        self.unpack_load_with(new.class, record);
         let own = match record {
             RecordKey::Provisional(number) => self.inserted.get_mut(&number),
-            RecordKey::Committed(id) => match self.changed.entry((new.class, id)) {
-                Entry::Vacant(place) => {
+            RecordKey::Committed(id) => match self.changed.get_mut(&(new.class, id)) {
+                None => {
                     self.undo.note(|| Step::FirstWritten(new.class, id));
                     let (creation, added) = (new.creation, addition.map(|first| vec![first]));
-                    place.insert(Box::new(Changed { creation, new: Some(new), added }));
+                    self.changed.push((new.class, id), Changed { creation, new: Some(new), added });
                     return;
                 }
-                Entry::Occupied(place) => {
-                    let changed = place.into_mut();
+                Some(changed) => {
                     changed.follow_additions((new.class, id), addition, &mut self.undo);
                     changed.new.as_mut()
                 }
@@ -247,13 +404,15 @@ impl Overlay {
     /// Deletes a record, but not its entries.
     pub(super) fn delete(&mut self, handle: Handle) {
         let (Handle { class, id, creation }, record) = (handle, RecordKey::of(handle));
+        self.unpack_load_with(class, record);
         let old = match record {
             RecordKey::Provisional(number) => self.inserted.remove(&number),
             RecordKey::Committed(_) => {
-                let changed = self.changed.entry((class, id)).or_insert_with(|| {
+                let Some(changed) = self.changed.get_mut(&(class, id)) else {
                     self.undo.note(|| Step::FirstWritten(class, id));
-                    Box::new(Changed { creation, new: None, added: None })
-                });
+                    let deleted = Changed { creation, new: None, added: None };
+                    return self.changed.push((class, id), deleted);
+                };
                 changed.follow_additions((class, id), None, &mut self.undo);
                 changed.new.take()
             }
@@ -264,12 +423,16 @@ impl Overlay {
     }
 
     /// Notes that a record refers to new ones, which have these numbers.
+    #[inline]
     pub(super) fn refer(&mut self, class: ClassId, record: RecordKey, targets: Vec<u64>) {
-        self.referrers.extend(targets.into_iter().map(|target| (target, class, record)));
+        for target in targets {
+            self.referrers.insert((target, class, record));
+        }
     }
 
     /// The own records that refer to a new one, or did once.
-    pub(super) fn referrers(&self, target: u64) -> impl Iterator<Item = (Handle, &Own)> {
+    pub(super) fn referrers(&mut self, target: u64) -> impl Iterator<Item = (Handle, &Own)> {
+        self.unpack_load();
         let from = (target, ClassId(0), RecordKey::MIN);
         let all = self.referrers.range(from..).take_while(move |(number, ..)| *number == target);
         all.filter_map(|(_, class, record)| {
@@ -306,7 +469,8 @@ impl Overlay {
             Step::EntryRemoved(index, entry) => self.put_in(index, entry),
             Step::Inserted(number) => drop(self.inserted.remove(&number).expect(THERE)),
             Step::FirstWritten(class, id) => {
-                let changed = self.changed.remove(&(class, id)).expect(THERE);
+                let (record, changed) = self.changed.pop().expect(THERE);
+                assert_eq!(record, (class, id), "first writes are taken back out of order");
                 return changed.added.map(|_| Learned::RecordThere(class, id));
             }
             Step::Replaced { record, mut old, gave_keys } => {
@@ -340,12 +504,14 @@ impl Overlay {
     }
 
     fn put_in(&mut self, index: IndexId, entry: EntryKey) {
+        self.unpack_load_of(index);
         if !self.removed.get_mut(&index).is_some_and(|removed| removed.restore(&entry)) {
             self.added.entry(index).or_default().insert(entry);
         }
     }
 
     fn take_out(&mut self, index: IndexId, entry: &EntryKey) -> bool {
+        self.unpack_load_of(index);
         if self.added.get_mut(&index).is_some_and(|added| added.remove(entry)) {
             return true;
         }

@@ -75,8 +75,7 @@ impl<'c> Transaction<'c> {
         let state = self.state.borrow();
         let overlay = &state.overlay;
         if handle.is_provisional() {
-            let own = overlay.inserted.get(&handle.id)?;
-            return (own.class == handle.class).then(|| Image::Own(own.image.clone()));
+            return overlay.new_image(handle.class, handle.id).map(Image::Own);
         }
         if !overlay.changed.is_empty()
             && let Some(changed) = overlay.changed.get(&(handle.class, handle.id))

@@ -87,7 +87,7 @@ impl Transaction<'_> {
     /// How many records a commit would insert, change or delete now.
     pub fn writes(&self) -> usize {
         let overlay = &self.state.borrow().overlay;
-        overlay.inserted.len() + overlay.changed.len()
+        overlay.inserted_count() + overlay.changed.len()
     }
 
     fn depth_of(&self, savepoint: &Savepoint) -> Result<usize, Error> {

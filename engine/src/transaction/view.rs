@@ -152,8 +152,7 @@ impl<'c> Transaction<'c> {
         class: &ClassDef,
         from: Bound<RecordKey>,
     ) -> Option<RecordKey> {
-        let state = self.state.borrow();
-        let overlay = &state.overlay;
+        let overlay = &mut self.state.borrow_mut().overlay;
         let least = match from {
             Bound::Included(RecordKey::Committed(id)) => Some(id),
             Bound::Excluded(RecordKey::Committed(id)) => Some(id + 1),
@@ -170,14 +169,13 @@ impl<'c> Transaction<'c> {
             Bound::Excluded(RecordKey::Provisional(number)) => Bound::Excluded(number),
             _ => Bound::Unbounded,
         };
-        let own = overlay.inserted.from(&low).find(|(_, own)| own.class == class.id);
+        let own = overlay.inserted_of(class.id).from(&low).find(|(_, own)| own.class == class.id);
         own.map(|(number, _)| RecordKey::Provisional(*number))
     }
 
     /// The last record of a class up to `to`.
     pub(super) fn last_record(&self, class: &ClassDef, to: Bound<RecordKey>) -> Option<RecordKey> {
-        let state = self.state.borrow();
-        let overlay = &state.overlay;
+        let overlay = &mut self.state.borrow_mut().overlay;
         let high = match to {
             Bound::Included(RecordKey::Provisional(number)) => Some(Bound::Included(number)),
             Bound::Excluded(RecordKey::Provisional(number)) => Some(Bound::Excluded(number)),
@@ -185,7 +183,8 @@ impl<'c> Transaction<'c> {
             Bound::Included(_) | Bound::Excluded(_) => None,
         };
         let is_of_class = |(_, own): &(&u64, &Own)| own.class == class.id;
-        let own = high.and_then(|high| overlay.inserted.up_to(&high).find(is_of_class));
+        let inserted = overlay.inserted_of(class.id);
+        let own = high.and_then(|high| inserted.up_to(&high).find(is_of_class));
         if let Some((number, _)) = own {
             return Some(RecordKey::Provisional(*number));
         }

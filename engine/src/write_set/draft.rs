@@ -199,6 +199,7 @@ impl DraftChange<'_> {
 
 impl<'a> Insert<'a> {
     /// `keys` has one for each index; none if they must be made from the image.
+    #[inline]
     pub(crate) fn new(
         dictionary: &Dictionary,
         class: ClassId,

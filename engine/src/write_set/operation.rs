@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_schema::{ClassDef, Dictionary, EncodedRecord, FieldId, RecordRef, Type, Value};
+use quorate_schema::{ClassDef, Dictionary, FieldId, RecordRef, Type, Value};
 
 /// What is done to a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,13 +72,14 @@ pub(crate) fn refusal(class: &ClassDef, field: FieldId) -> Option<&'static str> 
     parts.any(|part| part.path.first() == Some(&field)).then_some("is part of an index")
 }
 
-/// The record in `image` after `operations` on fields without [`refusal`]; None if one is null.
+/// The new values of the fields, which have no [`refusal`], after `operations` on the record in
+/// `image`; None if one of them is null.
 pub(crate) fn operated(
     dictionary: &Dictionary,
     class: &ClassDef,
     image: &[u8],
     operations: &[Operation],
-) -> Option<EncodedRecord> {
+) -> Option<Vec<(FieldId, Value)>> {
     let record = RecordRef::new(dictionary, class, image);
     let mut numbers: BTreeMap<FieldId, i128> = BTreeMap::new();
     for operation in operations {
@@ -97,8 +98,7 @@ pub(crate) fn operated(
         Type::Signed(_) => (field, Value::Signed(number.try_into().expect(in_range))),
         _ => (field, Value::Unsigned(number.try_into().expect(in_range))),
     };
-    let changes: Vec<(FieldId, Value)> = numbers.into_iter().map(value).collect();
-    Some(dictionary.layout(class.id).update(dictionary, image, &changes).expect(in_range))
+    Some(numbers.into_iter().map(value).collect())
 }
 
 /// The least and the greatest number of an integer type.

@@ -76,6 +76,10 @@ impl Region {
         const AT_ONCE: usize = 256;
         let index = self.index_of(table, position);
         assert!(self.indexes[index].shape.is_ordered, "an index by hash has no leaves");
+        if self.indexes[index].clusters.is_some() {
+            let add = |(key, id): &(K, u64)| self.try_add_entry(table, position, key.as_ref(), *id);
+            return entries.iter().all(add);
+        }
         entries.chunks(AT_ONCE).all(|entries| self.add_some(index, entries))
     }
 

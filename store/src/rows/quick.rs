@@ -23,7 +23,8 @@ impl Rows {
     ) -> bool {
         let rows = images.map(|image| rounded(ROW_HEADER_BYTES + image.len()));
         let row_bytes = rows.into_iter().fold(0, usize::max);
-        if !first.is_multiple_of(PLACES as u64)
+        if self.bundles.are_used()
+            || !first.is_multiple_of(PLACES as u64)
             || row_bytes > ROW_HEADER_BYTES + INLINE_MAX
             || is_too_long(row_bytes, PLACES, rows.iter().sum())
             || !self.spot(space.segment(), first).page.is_none()

@@ -1,0 +1,47 @@
+//! Counts the open read-write transactions, so that history is kept only while one may need it.
+//!
+//! ```text
+//!   transaction                     writer
+//!   count += 1                      publish the new version
+//!   --- fence, in its pin ---       --- fence ---
+//!   read the newest version         count == 0? then forget the history
+//! ```
+//!
+//! Whichever fence comes first: either the writer sees the count, or the transaction reads the new
+//! version and never asks about older writes. Forgetting raises the floor, so even a mistake here
+//! would refuse a commit as too old, and could not hide a conflict.
+
+use std::sync::atomic::{AtomicUsize, Ordering, fence};
+
+/// See the module. It has cache lines of its own, since read-only transactions read its neighbours.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+pub(crate) struct OpenWriters(AtomicUsize);
+
+/// One of the transactions counted, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct OpenWriter<'w>(&'w OpenWriters);
+
+impl OpenWriters {
+    /// Counts a transaction that has not pinned its snapshot yet.
+    #[inline]
+    pub(crate) fn enter(&self) -> OpenWriter<'_> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        OpenWriter(self)
+    }
+
+    /// False if a transaction may read a version older than the one just published.
+    #[inline]
+    pub(crate) fn are_none(&self) -> bool {
+        fence(Ordering::SeqCst);
+        self.0.load(Ordering::Acquire) == 0
+    }
+}
+
+impl Drop for OpenWriter<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        // Released, so that a writer that sees this also sees the submission made before.
+        self.0.0.fetch_sub(1, Ordering::Release);
+    }
+}

@@ -1,0 +1,327 @@
+//! Inserting: new records are encoded in groups, and join the overlay's load if they can.
+//!
+//! A group joins the load if no savepoint is set, the transaction has no other entries in the
+//! indexes of the class, and its unique keys are certainly free. Otherwise each record is checked
+//! and inserted by itself, which also finds the exact error.
+
+use std::borrow::{Borrow, Cow};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use quorate_schema::{
+    ClassDef, FieldDef, IndexDef, IndexKind, Key, PatchWhat, RecordRef, Reference, Value,
+    ValueError,
+};
+use smallvec::SmallVec;
+
+use super::load::{NewRecords, is_before};
+use super::overlay::{Own, RecordKey};
+use super::references::new_targets;
+use super::write::PerField;
+use super::{Transaction, kind_of};
+use crate::store::{ClassView, KeyBytes};
+use crate::{Error, Handle};
+
+/// How many rows of [`Transaction::insert_many`] are checked together.
+const GROUP: usize = 64;
+
+/// Each transaction has 2^24 provisional numbers before it uses those of the next.
+const NUMBERS_BITS: u32 = 24;
+
+/// Records that are encoded and not yet inserted.
+#[derive(Debug, Default)]
+pub(super) struct Group {
+    records: NewRecords,
+    /// One for each record if the class can refer to others; else none.
+    links: Vec<Links>,
+}
+
+/// The references of a new record.
+#[derive(Debug, Default)]
+struct Links {
+    /// The points of the committed records that it refers to.
+    targets: Vec<u64>,
+    /// The numbers of the new records that it refers to.
+    refers_to: Vec<u64>,
+}
+
+impl Group {
+    pub(super) const fn new() -> Group {
+        Group { records: NewRecords::new(), links: Vec::new() }
+    }
+}
+
+impl<'c> Transaction<'c> {
+    /// Inserts a record of the named class from named values; fields not named get their default.
+    /// Gives a provisional handle.
+    ///
+    /// Errors: [`Error::ReadOnlyTransaction`], [`Error::MixedTransaction`], unknown names, values
+    /// that do not fit, [`Error::UniqueViolation`], [`Error::Gone`] for a reference to a record
+    /// that is not there, [`CommitError::Expired`](crate::CommitError::Expired) once the
+    /// transaction is too old to commit. Nothing is inserted then.
+    pub fn insert_values(&self, class: &str, values: &[(&str, Value)]) -> Result<Handle, Error> {
+        let class = self.class(class)?;
+        let dictionary = self.dictionary();
+        let given = self.fields(class, values)?;
+        let value = |(position, field): (usize, &FieldDef)| {
+            // The last of several values for one field counts.
+            let given = given.iter().rfind(|(field, _)| field.0 as usize == position);
+            given.map_or_else(
+                || Cow::Owned(dictionary.initial_value(field)),
+                |(_, value)| Cow::Borrowed(*value),
+            )
+        };
+        let all: PerField<Cow<'_, Value>> = class.fields.iter().enumerate().map(value).collect();
+        self.insert_all(class, &all)
+    }
+
+    /// Inserts many records of one class, each given by the values of the named fields: as
+    /// [`Transaction::insert_values`] for each, but faster, because the indexes look up the keys of
+    /// many records at once.
+    ///
+    /// Errors as [`Transaction::insert_values`], of the first row that has one: the rows before it
+    /// are inserted then, and none after it.
+    pub fn insert_many<R: AsRef<[Value]>>(
+        &self,
+        class: &str,
+        fields: &[&str],
+        rows: impl IntoIterator<Item = R>,
+    ) -> Result<Vec<Handle>, Error> {
+        let class = self.class(class)?;
+        // For each field its position in a row, or its default. The last position counts.
+        let mut sources: Vec<Result<usize, Value>> =
+            self.dictionary().initial_values(class).into_iter().map(Err).collect();
+        for (position, field) in fields.iter().enumerate() {
+            sources[self.field(class, field)?.0 as usize] = Ok(position);
+        }
+        let mut rows = rows.into_iter().fuse();
+        // The hint may be wrong, so it reserves little.
+        let mut handles = Vec::with_capacity(rows.size_hint().0.min(1 << 16));
+        // The code that makes a row may delete a record. So references are checked only after all
+        // rows of a group are made.
+        let may_refer = self.dictionary().layout(class.id).may_need_patches();
+        let mut taken: Vec<R> = Vec::new();
+        loop {
+            taken.extend(rows.by_ref().take(if may_refer { GROUP } else { 1 }));
+            if taken.is_empty() {
+                return Ok(handles);
+            }
+            self.expect_time()?;
+            let encode = |group: &mut Group| {
+                taken.drain(..).chain(&mut rows).take(GROUP).try_for_each(|row| {
+                    self.encode_row(class, (&sources, fields.len()), row.as_ref(), group)
+                })
+            };
+            handles.extend(self.insert_group(class, encode)?.map(|number| handle(class, number)));
+        }
+    }
+
+    #[inline]
+    fn encode_row(
+        &self,
+        class: &ClassDef,
+        (sources, expected): (&[Result<usize, Value>], usize),
+        row: &[Value],
+        group: &mut Group,
+    ) -> Result<(), Error> {
+        if row.len() != expected {
+            let (place, got) = (class.name.clone(), row.len());
+            return Err(ValueError::WrongLength { place, expected, got }.into());
+        }
+        let values = sources.iter().map(|source| match source {
+            Ok(position) => &row[*position],
+            Err(default) => default,
+        });
+        self.encode(class, values, group)
+    }
+
+    pub(super) fn insert_all<V: Borrow<Value>>(
+        &self,
+        class: &'c ClassDef,
+        values: &[V],
+    ) -> Result<Handle, Error> {
+        self.expect_time()?;
+        let encode = |group: &mut Group| self.encode(class, values.iter().map(V::borrow), group);
+        Ok(handle(class, self.insert_group(class, encode)?.start))
+    }
+
+    /// Inserts the records that `encode` adds to a group, also those before an error of its own.
+    /// Gives their provisional numbers.
+    fn insert_group(
+        &self,
+        class: &'c ClassDef,
+        encode: impl FnOnce(&mut Group) -> Result<(), Error>,
+    ) -> Result<std::ops::Range<u64>, Error> {
+        // It is taken out, since rows are the program's code and may use the transaction.
+        let mut group = std::mem::take(&mut self.state.borrow_mut().overlay.group);
+        let encoded = encode(&mut group);
+        if group.records.len() == 0 {
+            return encoded.map(|()| 0..0);
+        }
+        self.expect_writable(class)?;
+        let first = self.next_number();
+        let numbers = first..first + group.records.len() as u64;
+        if self.may_load(class, &group.records) {
+            let overlay = &mut *self.state.borrow_mut().overlay;
+            overlay.load.take(class, first, &mut group.records);
+            (overlay.next_number, overlay.kind) = (numbers.end, Some(kind_of(class)));
+            for (number, Links { targets, refers_to }) in (first..).zip(group.links.drain(..)) {
+                overlay.dependencies.extend(targets);
+                overlay.refer(class.id, RecordKey::Provisional(number), refers_to);
+            }
+        } else {
+            self.insert_each(class, &mut group)?;
+        }
+        group.records.clear();
+        self.state.borrow_mut().overlay.group = group;
+        encoded.map(|()| numbers)
+    }
+
+    /// Adds a record of these values, one for each field, to a group; after an error nothing.
+    #[inline]
+    fn encode<'v>(
+        &self,
+        class: &ClassDef,
+        values: impl ExactSizeIterator<Item = &'v Value>,
+        group: &mut Group,
+    ) -> Result<(), Error> {
+        let (dictionary, records) = (self.dictionary(), &mut group.records);
+        let (layout, start) = (dictionary.layout(class.id), records.images.len());
+        if layout.may_need_patches() {
+            let values: PerField<&Value> = values.collect();
+            let links = self.encode_links(class, &values, &mut records.images);
+            group.links.push(links.inspect_err(|_| records.images.truncate(start))?);
+        } else {
+            layout.encode_to(dictionary, values, &mut records.images)?;
+        }
+        let record = RecordRef::new(dictionary, class, &records.images[start..]);
+        records.keys.extend(class.indexes.iter().map(|index| dictionary.key(index, record)));
+        records.ends.push(records.images.len());
+        Ok(())
+    }
+
+    /// Appends the image of a record that may hold references, and checks them.
+    fn encode_links(
+        &self,
+        class: &ClassDef,
+        values: &[&Value],
+        images: &mut Vec<u8>,
+    ) -> Result<Links, Error> {
+        let types = class.fields.iter().map(|field| &field.ty);
+        let filled = self.without_nulls_in_lists(types.zip(values));
+        let mut values = PerField::from_slice(values);
+        filled.iter().for_each(|(position, value)| values[*position] = value);
+        let (dictionary, start) = (self.dictionary(), images.len());
+        let layout = dictionary.layout(class.id);
+        layout.encode_to(dictionary, values.iter().copied(), images)?;
+        self.expect_writable(class)?;
+        let refers_to = new_targets(&layout.patches(dictionary, &images[start..]));
+        Ok(Links { targets: self.new_targets(class, &values)?, refers_to })
+    }
+
+    /// See the module. If it is false, the load is unpacked.
+    fn may_load(&self, class: &ClassDef, new: &NewRecords) -> bool {
+        let overlay = &mut *self.state.borrow_mut().overlay;
+        if overlay.load.class != class.id {
+            overlay.unpack_load();
+        }
+        let (table, indexes) = (self.table(class), class.indexes.len());
+        let may = overlay.undo.marks.is_empty()
+            && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
+            && class.indexes.iter().enumerate().all(|(position, index)| {
+                !needs_check(class, index)
+                    || overlay.load.admits(new, position, indexes)
+                        && self.are_free(table, (index, position), new, indexes)
+            });
+        if !may {
+            overlay.unpack_load();
+        }
+        may
+    }
+
+    /// True if the snapshot certainly has none of the new keys of one unique index.
+    fn are_free(
+        &self,
+        table: ClassView<'_>,
+        (index, position): (&IndexDef, usize),
+        new: &NewRecords,
+        indexes: usize,
+    ) -> bool {
+        let keys = new.keys.iter().skip(position).step_by(indexes);
+        let keys = keys.filter(|key| !is_always_free(key)).map(|key| &key.bytes[..]);
+        let keys: SmallVec<[&[u8]; GROUP]> = keys.collect();
+        if index.kind == IndexKind::Tree && keys.len() > 1 {
+            let mut entries = table.ordered(position);
+            let greatest = if entries.last() { entries.key() } else { return true };
+            if keys.iter().all(|key| is_before(greatest, key)) {
+                return true;
+            }
+        }
+        if keys.len() > 1 && ClassView::is_single(self.dictionary(), index) {
+            let mut found = [None; GROUP];
+            table.first_candidates(position, &keys, &mut found[..keys.len()]);
+            return found.iter().all(Option::is_none);
+        }
+        keys.iter()
+            .all(|key| table.ids_of(self.dictionary(), index, position, key).next().is_none())
+    }
+
+    /// Checks and inserts the records of a group one by one, up to the first that is refused.
+    fn insert_each(&self, class: &'c ClassDef, group: &mut Group) -> Result<(), Error> {
+        let (records, indexes) = (&group.records, class.indexes.len());
+        for position in (0..indexes).filter(|_| records.len() > 1) {
+            let keys = records.keys.iter().skip(position).step_by(indexes);
+            let keys: Vec<&[u8]> = keys.map(|key| &key.bytes[..]).collect();
+            self.table(class).prefetch_keys(position, &keys);
+        }
+        let mut links = group.links.drain(..);
+        for row in 0..records.len() {
+            let (number, keys) = (self.next_number(), records.keys(row, indexes));
+            let record = RecordKey::Provisional(number);
+            self.check_unique(class, keys, &[], record)?;
+            let overlay = &mut *self.state.borrow_mut().overlay;
+            for (index, key) in class.indexes.iter().zip(keys) {
+                overlay.add(index.id, KeyBytes::from(&key.bytes[..]), record);
+            }
+            let Links { targets, refers_to } = links.next().unwrap_or_default();
+            overlay.dependencies.extend(targets);
+            overlay.refer(class.id, record, refers_to);
+            (overlay.next_number, overlay.kind) = (number + 1, Some(kind_of(class)));
+            overlay.insert(number, Own::inserted(class.id, Arc::from(records.image(row)), keys));
+        }
+        Ok(())
+    }
+
+    /// The provisional number for the next insert. Transactions count from different numbers, so
+    /// that the provisional handle of one finds nothing in another.
+    fn next_number(&self) -> u64 {
+        let mut state = self.state.borrow_mut();
+        let overlay = &mut state.overlay;
+        if overlay.next_number == 0 {
+            let serial = self.shared.serials.fetch_add(1, Ordering::Relaxed);
+            overlay.next_number = (serial << NUMBERS_BITS) & (u64::MAX >> 1);
+        }
+        overlay.next_number
+    }
+}
+
+fn handle(class: &ClassDef, number: u64) -> Handle {
+    Handle { class: class.id, id: number, creation: Reference::PROVISIONAL }
+}
+
+/// True if a unique index takes this key whatever else it holds.
+#[inline]
+pub(super) fn is_always_free(key: &Key) -> bool {
+    key.has_null || key.patches.iter().any(|patch| patch.what == PatchWhat::Autoid)
+}
+
+/// False if an index is not unique, or is a tree whose keys a unique hash index checks sooner.
+fn needs_check(class: &ClassDef, index: &IndexDef) -> bool {
+    let is_twin = |other: &IndexDef| {
+        let paths = other.parts.iter().map(|part| &part.path);
+        other.unique
+            && other.kind == IndexKind::Hash
+            && paths.eq(index.parts.iter().map(|part| &part.path))
+    };
+    index.unique && (index.kind == IndexKind::Hash || !class.indexes.iter().any(is_twin))
+}

@@ -1,0 +1,179 @@
+//! A load: the newest inserts of a transaction, all of one class, kept in two flat buffers.
+//!
+//! Most transactions never read the records that they insert. So these records become objects with
+//! index entries of their own only when the transaction looks at them (`Overlay::unpack_load`).
+//!
+//! A load only filters for unique keys: a key that it may have seen goes the ordinary way, which
+//! decides. Invariant: the records have consecutive provisional numbers.
+
+use std::collections::HashSet;
+use std::hash::BuildHasherDefault;
+use std::ops::Range;
+
+use quorate_schema::{ClassDef, ClassId, IndexId, Key};
+
+use super::hashed::{Hashed, hash};
+
+/// A buffer that took more than this is not kept for the next transaction.
+pub(super) const KEPT_BYTES: usize = 2 << 20;
+
+/// New records of one class: their images one after another, and their keys likewise.
+#[derive(Debug, Default)]
+pub(super) struct NewRecords {
+    pub(super) images: Vec<u8>,
+    /// Where each image ends.
+    pub(super) ends: Vec<usize>,
+    /// For each record one key per index.
+    pub(super) keys: Vec<Key>,
+}
+
+impl NewRecords {
+    pub(super) const fn new() -> NewRecords {
+        NewRecords { images: Vec::new(), ends: Vec::new(), keys: Vec::new() }
+    }
+
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    #[inline]
+    pub(super) fn image(&self, row: usize) -> &[u8] {
+        let start = row.checked_sub(1).map_or(0, |before| self.ends[before]);
+        &self.images[start..self.ends[row]]
+    }
+
+    /// The keys of a record whose class has `indexes` indexes.
+    #[inline]
+    pub(super) fn keys(&self, row: usize, indexes: usize) -> &[Key] {
+        &self.keys[row * indexes..][..indexes]
+    }
+
+    pub(super) fn clear(&mut self) {
+        if self.images.capacity() + self.keys.capacity() * size_of::<Key>() > KEPT_BYTES {
+            *self = NewRecords::new();
+        }
+        self.images.clear();
+        self.ends.clear();
+        self.keys.clear();
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Load {
+    pub(super) class: ClassId,
+    /// The ids of the indexes of the class; none while the load is empty.
+    pub(super) indexes: Range<u32>,
+    /// The provisional number of the first record.
+    pub(super) first: u64,
+    pub(super) records: NewRecords,
+    /// By the position of the index.
+    seen: Vec<Seen>,
+}
+
+/// The keys of a load in one unique index.
+#[derive(Debug, Default)]
+struct Seen {
+    /// Empty as long as the keys ascend: then a greater one is new.
+    hashes: HashSet<u64, BuildHasherDefault<Hashed>>,
+}
+
+impl Default for Load {
+    fn default() -> Load {
+        Load::new()
+    }
+}
+
+impl Load {
+    pub(super) const fn new() -> Load {
+        let records = NewRecords::new();
+        Load { class: ClassId(0), indexes: 0..0, first: 0, records, seen: Vec::new() }
+    }
+
+    #[inline]
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.ends.is_empty()
+    }
+
+    /// True if the load has entries for this index.
+    #[inline]
+    pub(super) fn touches(&self, index: IndexId) -> bool {
+        self.indexes.contains(&index.0)
+    }
+
+    /// The image of the record with this provisional number.
+    pub(super) fn image(&self, class: ClassId, number: u64) -> Option<&[u8]> {
+        let row = usize::try_from(number.checked_sub(self.first)?).ok()?;
+        (class == self.class && row < self.records.len()).then(|| self.records.image(row))
+    }
+
+    /// Each record with its provisional number and keys.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &[u8], &[Key])> {
+        let (records, indexes) = (&self.records, self.indexes.len());
+        let row =
+            move |row| (self.first + row as u64, records.image(row), records.keys(row, indexes));
+        (0..records.len()).map(row)
+    }
+
+    /// Notes the keys of `new` in one unique index. False if one of them may be there twice; the
+    /// load must be unpacked then.
+    pub(super) fn admits(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
+        if self.seen.len() <= position {
+            self.seen.resize_with(position + 1, Seen::default);
+        }
+        let hashes = &mut self.seen[position].hashes;
+        let old = self.records.keys.iter().skip(position).step_by(indexes);
+        let new = new.keys.iter().skip(position).step_by(indexes);
+        if hashes.is_empty() {
+            let keys = old.clone().next_back().into_iter().chain(new.clone());
+            if keys.is_sorted_by(|a, b| is_before(&a.bytes, &b.bytes)) {
+                return true;
+            }
+            hashes.extend(old.map(|key| hash(&key.bytes)));
+        }
+        // A key with a null part equals no other one, and an autoid is yet to be given out.
+        let mut unique = new.filter(|key| !super::insert::is_always_free(key));
+        let are_new = unique.all(|key| hashes.insert(hash(&key.bytes)));
+        // The set also says that the keys stopped ascending, so it must not stay empty.
+        hashes.insert(0);
+        are_new
+    }
+
+    /// Moves all of `new` behind the records here. `number` is that of the first of them.
+    pub(super) fn take(&mut self, class: &ClassDef, number: u64, new: &mut NewRecords) {
+        if self.is_empty() {
+            let first_index = class.indexes.first().map_or(0, |index| index.id.0);
+            self.indexes = first_index..first_index + class.indexes.len() as u32;
+            (self.class, self.first) = (class.id, number);
+        }
+        let records = &mut self.records;
+        assert_eq!((self.class, self.first + records.len() as u64), (class.id, number));
+        let start = records.images.len();
+        if start == 0 && new.images.len() > records.images.capacity() {
+            std::mem::swap(&mut records.images, &mut new.images); // a large record is not copied
+        }
+        records.images.append(&mut new.images);
+        records.ends.extend(new.ends.drain(..).map(|end| start + end));
+        records.keys.append(&mut new.keys);
+    }
+
+    pub(super) fn clear(&mut self) {
+        const KEPT_HASHES: usize = 8192;
+        self.indexes = 0..0;
+        self.records.clear();
+        if self.seen.iter().any(|seen| seen.hashes.capacity() > KEPT_HASHES) {
+            self.seen.clear();
+        }
+        self.seen.iter_mut().for_each(|seen| seen.hashes.clear());
+    }
+}
+
+/// `a < b`. Most keys differ in their first eight bytes, which are compared as one number.
+#[inline]
+pub(super) fn is_before(a: &[u8], b: &[u8]) -> bool {
+    match (a.first_chunk(), b.first_chunk()) {
+        (Some(a), Some(b)) if a != b => u64::from_be_bytes(*a) < u64::from_be_bytes(*b),
+        _ => a < b,
+    }
+}

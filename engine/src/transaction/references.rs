@@ -1,0 +1,164 @@
+//! References in the values that a transaction writes: finding them, and checking their targets.
+
+use std::borrow::Borrow;
+use std::collections::BTreeSet;
+
+use quorate_schema::{ClassDef, ClassId, FieldDef, Patch, PatchWhat, Reference, Type, Value};
+
+use super::Transaction;
+use crate::digest::record_point;
+use crate::{Error, Handle};
+
+impl Transaction<'_> {
+    /// True if a value of this type can hold references.
+    pub(super) fn may_refer(&self, ty: &Type) -> bool {
+        match ty {
+            Type::Ref(_) => true,
+            Type::Vector(item) | Type::Array(item, _) => self.may_refer(item),
+            Type::Struct(id) => {
+                let fields = &self.dictionary().structs()[id.0 as usize].fields;
+                fields.iter().any(|field| self.may_refer(&field.ty))
+            }
+            _ => false,
+        }
+    }
+
+    /// Those of the values, by position, that have null for a reference in a list, with
+    /// [`Handle::NOTHING`] there instead: programs, and the defaults of arrays, may say it so.
+    pub(super) fn without_nulls_in_lists<'v, V: Borrow<Value> + 'v>(
+        &self,
+        values: impl Iterator<Item = (&'v Type, &'v V)>,
+    ) -> Vec<(usize, Value)> {
+        let changed = values.enumerate().filter_map(|(position, (ty, value))| {
+            let value = self.without_nulls(ty, value.borrow())?;
+            Some((position, value))
+        });
+        changed.collect()
+    }
+
+    /// None if the value can stay.
+    fn without_nulls(&self, ty: &Type, value: &Value) -> Option<Value> {
+        let changed: Vec<(usize, Value)> = match (ty, value) {
+            (Type::Vector(item) | Type::Array(item, _), Value::List(values)) => {
+                if !self.may_refer(item) {
+                    return None;
+                }
+                let is_reference = matches!(**item, Type::Ref(_));
+                let without = |value: &Value| match value {
+                    Value::Null if is_reference => Some(Value::Ref(Handle::NOTHING)),
+                    value => self.without_nulls(item, value),
+                };
+                let items = values.iter().enumerate();
+                items.filter_map(|(at, value)| Some((at, without(value)?))).collect()
+            }
+            (Type::Struct(id), Value::Struct(values)) => {
+                let fields = &self.dictionary().structs()[id.0 as usize].fields;
+                self.without_nulls_in_lists(fields.iter().map(|field| &field.ty).zip(values))
+            }
+            _ => return None,
+        };
+        if changed.is_empty() {
+            return None;
+        }
+        let mut value = value.clone();
+        if let Value::List(values) | Value::Struct(values) = &mut value {
+            changed.into_iter().for_each(|(at, changed)| values[at] = changed);
+        }
+        Some(value)
+    }
+
+    pub(super) fn new_targets<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        values: &[V],
+    ) -> Result<Vec<u64>, Error> {
+        let mut points = Vec::new();
+        let refer = |(field, _): &(&FieldDef, &V)| self.may_refer(&field.ty);
+        for (field, value) in class.fields.iter().zip(values).filter(refer) {
+            points.extend(self.new_targets_of(&field.ty, value.borrow(), &[])?);
+        }
+        Ok(points)
+    }
+
+    /// The points of the committed records that `value` refers to and `known` does not. Each target
+    /// must be there: a new reference to a record that is not is refused.
+    pub(super) fn new_targets_of(
+        &self,
+        ty: &Type,
+        value: &Value,
+        known: &[Value],
+    ) -> Result<Vec<u64>, Error> {
+        let mut targets = BTreeSet::new();
+        self.references(ty, value, false, &mut targets);
+        let mut old = BTreeSet::new();
+        known.iter().for_each(|value| self.references(ty, value, false, &mut old));
+        let mut points = Vec::new();
+        for (class, reference) in targets.difference(&old) {
+            let target = Handle::from_reference(*class, *reference);
+            let class = self.class_of(target)?;
+            if self.image(class, target).is_none() {
+                self.note_record(target);
+                return Err(Error::Gone(target));
+            }
+            if !target.is_provisional() {
+                let point = record_point(class.id, reference.id);
+                points.push(point);
+                if class.local && self.is_certified() {
+                    self.state.borrow_mut().local_targets.push(point);
+                }
+            }
+        }
+        Ok(points)
+    }
+
+    /// The records that `value` refers to. An item of a list may refer to nothing, a field has null
+    /// for that.
+    fn references(
+        &self,
+        ty: &Type,
+        value: &Value,
+        in_list: bool,
+        into: &mut BTreeSet<(ClassId, Reference)>,
+    ) {
+        match (ty, value) {
+            (Type::Ref(_), Value::Ref(reference)) if in_list && *reference == Handle::NOTHING => {}
+            (Type::Ref(class), Value::Ref(reference)) => {
+                into.insert((*class, *reference));
+            }
+            (Type::Vector(item) | Type::Array(item, _), Value::List(values)) => {
+                values.iter().for_each(|value| self.references(item, value, true, into));
+            }
+            (Type::Struct(id), Value::Struct(values)) => {
+                let fields = &self.dictionary().structs()[id.0 as usize].fields;
+                for (field, value) in fields.iter().zip(values) {
+                    self.references(&field.ty, value, false, into);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The numbers of the new records that a record with these patches refers to.
+pub(super) fn new_targets(patches: &[Patch]) -> Vec<u64> {
+    let target = |patch: &Patch| match patch.what {
+        PatchWhat::RecordId(number) => Some(number),
+        _ => None,
+    };
+    patches.iter().filter_map(target).collect()
+}
+
+/// `value` without references to `target`.
+pub(super) fn without(value: Value, target: Reference, in_list: bool) -> Value {
+    match value {
+        Value::Ref(reference) if reference == target && in_list => Value::Ref(Handle::NOTHING),
+        Value::Ref(reference) if reference == target => Value::Null,
+        Value::Struct(values) => {
+            Value::Struct(values.into_iter().map(|value| without(value, target, false)).collect())
+        }
+        Value::List(values) => {
+            Value::List(values.into_iter().map(|value| without(value, target, true)).collect())
+        }
+        other => other,
+    }
+}
