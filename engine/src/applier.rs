@@ -172,7 +172,8 @@ impl Applier {
     /// As [`Applier::apply`], of a write set from a [`Tap`] with chosen classes.
     pub fn apply_part(&self, index: Index, part: &[u8]) -> Result<(), Malformed> {
         let mut write_set = WriteSet::decode(part, self.dictionary())?;
-        write_set.byte_delta = self.database.shared.writer.lock().byte_delta(&write_set);
+        write_set.byte_delta =
+            self.database.shared.writer.lock().byte_delta(self.dictionary(), &write_set);
         self.apply_decoded(index, part, &write_set)
     }
 
@@ -346,9 +347,9 @@ impl Applier {
     /// What is known of transactions by their ids, and the history that certification looks at, are
     /// not in it.
     pub fn digest(&self, beside: &[u8]) -> u128 {
-        let writer = self.database.shared.writer.lock();
-        let root = writer.root();
+        let mut writer = self.database.shared.writer.lock();
         let state = writer.state_hash(self.dictionary());
+        let root = writer.root();
         told_digest(state, root.index.0, root.used_bytes, beside)
     }
 

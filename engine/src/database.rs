@@ -15,7 +15,7 @@ use crate::open_writers::{OpenWriter, OpenWriters};
 use crate::pending::Pending;
 use crate::room::Room;
 use crate::statistics::Counters;
-use crate::store::{self, HeldSnapshot, REPLICATED, Root};
+use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
 use crate::transact;
 use crate::writer::Writer;
 use crate::{
@@ -76,6 +76,9 @@ pub(crate) struct Shared {
     /// The index of the newest published version.
     pub(crate) visible: AtomicU64,
     pub(crate) writer: Mutex<Writer>,
+    /// The large records whose digests the newest version's root lacks. It is locked after the
+    /// writer, and while a version is published that changes it.
+    unhashed: Mutex<Vec<RecordId>>,
     pub(crate) commit_path: Option<Arc<dyn CommitPath>>,
     pub(crate) key_points: KeyPoints,
     /// None in a cluster, where transactions of other nodes need the history too.
@@ -140,6 +143,7 @@ impl Database {
             delivery: Arc::clone(writer.feed.delivery()),
             visible: AtomicU64::new(0),
             writer: Mutex::new(writer),
+            unhashed: Mutex::default(),
             dictionaries: Dictionaries::new(dictionary),
             chosen: Chosen::default(),
             params,
@@ -218,9 +222,9 @@ impl Database {
     /// A 128-bit hash of all replicated records, free places and counters at the visible index.
     /// Databases with equal indexes in one order of commits have equal hashes.
     pub fn state_hash(&self) -> u128 {
-        let version = self.shared.newest();
-        let dictionary = &self.shared.dictionaries.of(version.meta.dictionary).dictionary;
-        store::state_hash(dictionary, &version.meta, version.reader(REPLICATED))
+        let (version, root) = self.shared.newest_with_digest();
+        let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
+        store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
 
     /// What became of a transaction, as far as the visible state knows. Asks nobody, but may wait
@@ -259,8 +263,8 @@ impl Database {
     /// records, unique keys are unique, all sums are right. Takes time linear in the data and
     /// blocks nobody.
     pub fn check(&self) -> Result<(), Damage> {
-        let version = self.shared.newest();
-        store::check(&version, &self.shared.dictionaries.of(version.meta.dictionary).dictionary)
+        let (version, root) = self.shared.newest_with_digest();
+        store::check(&version, &root, &self.shared.dictionaries.of(root.dictionary).dictionary)
     }
 
     /// Closes the database: no connection can be made any more, and nobody hears of later changes.
@@ -287,7 +291,14 @@ impl Database {
 impl Shared {
     /// Shows what `writer`, which is this database's, has applied.
     pub(crate) fn publish(&self, writer: &mut Writer) {
-        let index = writer.publish();
+        let index = match writer.large.take_news() {
+            Some(records) => {
+                let mut unhashed = self.unhashed.lock();
+                *unhashed = records;
+                writer.publish()
+            }
+            None => writer.publish(),
+        };
         self.dictionaries.show(writer.root().dictionary);
         self.visible.store(index.0, Ordering::Release);
         // Only now: who hears of a change and begins a transaction must see it.
@@ -311,6 +322,8 @@ impl Shared {
         let is_unneeded = is_published
             && self.open_writers.as_ref().is_some_and(|open| open.are_none())
             && is_idle();
+        #[cfg(feature = "planted-bugs")]
+        let is_unneeded = is_unneeded || self.params.has_bug(crate::Bug::HistoryDroppedEarly);
         if is_unneeded {
             writer.drop_history();
         }
@@ -319,6 +332,18 @@ impl Shared {
 
     pub(crate) fn is_closed(&self) -> bool {
         self.connections.load(Ordering::Acquire) == CLOSED
+    }
+
+    /// The newest version, and its root with the digests of all records.
+    fn newest_with_digest(&self) -> (HeldSnapshot, Root) {
+        let unhashed = self.unhashed.lock();
+        let (version, records) = (self.newest(), unhashed.clone());
+        drop(unhashed);
+        let digests =
+            records.into_iter().map(|one| store::digest_of(one, version.reader(REPLICATED)));
+        let root =
+            Root { digest: digests.fold(version.meta.digest, u128::wrapping_add), ..version.meta };
+        (version, root)
     }
 
     /// The newest version, for as long as it is wanted.

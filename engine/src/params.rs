@@ -172,4 +172,10 @@ pub enum Bug {
     AddersForgotten,
     /// A subscriber whose queue is full is not told that it missed something.
     LagsUntold,
+    /// A load does not check its unique keys.
+    LoadUnchecked,
+    /// A database alone forgets its history although a writer is open.
+    HistoryDroppedEarly,
+    /// A large record keeps a long value although the update gives another one.
+    WrittenValueKept,
 }

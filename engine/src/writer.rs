@@ -23,8 +23,8 @@ use crate::guest::{self, Taps};
 use crate::image::evolve_local;
 use crate::outcome::ExactlyOnce;
 use crate::room::Room;
-use crate::store::{self, Given, HeldSnapshot, Mistakes, REPLICATED, Root, Step};
-use crate::write_set::{Addition, WriteSet};
+use crate::store::{self, Given, HeldSnapshot, LargeDigests, Mistakes, REPLICATED, Root, Step};
+use crate::write_set::WriteSet;
 use crate::{
     DatabaseParams, Footprint, ImageError, Index, Isolation, Outcome, ReadSet, Refusal, Settled,
     Submission, Tail, TransactionId,
@@ -43,6 +43,7 @@ pub(crate) struct Writer {
     #[cfg(feature = "planted-bugs")]
     params: DatabaseParams,
     pub(crate) room: Room,
+    pub(crate) large: LargeDigests,
     /// Where the newest dictionary took over.
     renewed: Index,
     /// The tail of who has none: what is certified is applied at once.
@@ -104,6 +105,7 @@ impl Writer {
             #[cfg(feature = "planted-bugs")]
             params,
             room,
+            large: LargeDigests::default(),
             renewed: Index(0),
             no_tail: Tail::new(Index(1)),
             is_applying: false,
@@ -133,8 +135,14 @@ impl Writer {
     }
 
     /// The state hash of the newest state.
-    pub(crate) fn state_hash(&self, dictionary: &Dictionary) -> u128 {
+    pub(crate) fn state_hash(&mut self, dictionary: &Dictionary) -> u128 {
+        self.hash_large_records();
         store::state_hash(dictionary, &self.root, self.store.region(REPLICATED).reader())
+    }
+
+    fn hash_large_records(&mut self) {
+        let digest = self.large.settle(self.store.region(REPLICATED).reader());
+        self.root.digest = self.root.digest.wrapping_add(digest);
     }
 
     /// Shows the newest state to those who begin to read; gives its index.
@@ -357,12 +365,15 @@ impl Writer {
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
         let region = self.store.region_mut(REPLICATED);
         let mut step = Step::new(region, dictionary, index.0, mistakes);
+        step.large = Some(&self.large);
         assert!(!std::mem::replace(&mut self.is_applying, true), "a write set was applied in part");
         let given = step.run(write_set);
         self.is_applying = false;
         let given = given?;
-        self.root.digest = self.root.digest.wrapping_add(step.digest);
+        let Step { digest, touched, .. } = step;
         let region = self.store.region(REPLICATED);
+        let digest = digest.wrapping_add(self.large.note(touched, region.reader()));
+        self.root.digest = self.root.digest.wrapping_add(digest);
         self.feed.stage(at, write_set, noted, &given, region);
         self.root.index = index;
         self.root.used_bytes = used_bytes;
@@ -379,12 +390,14 @@ impl Writer {
         write_set: &WriteSet<'_>,
     ) -> Result<(), Malformed> {
         let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next());
-        Step::new(region, dictionary, index.0, Mistakes::default()).try_out(write_set)
+        let mut step = Step::new(region, dictionary, index.0, Mistakes::default());
+        step.large = Some(&self.large);
+        step.try_out(write_set)
     }
 
     /// The growth of the bytes used here by the part of a write set that a guest chose.
-    pub(crate) fn byte_delta(&self, part: &WriteSet<'_>) -> i64 {
-        guest::byte_delta(self.store.region(REPLICATED).reader(), part)
+    pub(crate) fn byte_delta(&self, dictionary: &Dictionary, part: &WriteSet<'_>) -> i64 {
+        guest::byte_delta(dictionary, self.store.region(REPLICATED).reader(), part)
     }
 
     /// Makes sure that there is memory for a write set on replicated classes, before anything
@@ -398,14 +411,15 @@ impl Writer {
         let inserted = write_set.inserts.iter().map(|insert| (insert.class, &insert.added[..]));
         let added = write_set.additions.iter().map(|addition| (addition.class, &[][..]));
         let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
-        // Who adds to a record writes all of it anew.
+        // An addition and a patch write all of the record anew.
         let reader = self.store.region(region).reader();
-        let old_bytes = |addition: &Addition| {
-            let old = reader.record(addition.class.0 as usize, addition.id);
-            old.map_or(0, |old| old.image.len() as u64)
+        let old_bytes = |(ClassId(class), id): (ClassId, u64)| {
+            reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
         };
-        let mut bytes =
-            write_set.encoded_bytes + write_set.additions.iter().map(old_bytes).sum::<u64>();
+        let patches = write_set.changes.iter().filter(|change| !change.kept.is_empty());
+        let rewritten = write_set.additions.iter().map(|addition| (addition.class, addition.id));
+        let rewritten = rewritten.chain(patches.map(|change| (change.class, change.id)));
+        let mut bytes = write_set.encoded_bytes + rewritten.map(old_bytes).sum::<u64>();
         // Long keys are kept beside the nodes, and may divide two of them as well.
         for (ClassId(class), keys) in changed.chain(inserted).chain(added) {
             bytes += keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
@@ -539,6 +553,7 @@ impl Writer {
 
     /// The newest state with its history, held as it is.
     pub(crate) fn hold(&mut self) -> Held {
+        self.hash_large_records();
         Held {
             version: self.store.hold(self.root),
             exactly_once: self.exactly_once.clone(),
@@ -559,6 +574,7 @@ impl Writer {
         let Root { local_index, used_local_bytes, dictionary, .. } = self.root;
         self.root = Root { local_index, used_local_bytes, dictionary, ..root };
         self.exactly_once = exactly_once;
+        self.large.clear();
         self.base = self.base.restored(history);
         assert_eq!(self.base.last(), root.index, "an image whose history ends elsewhere");
         drop(self.store.replace(REPLICATED, region));

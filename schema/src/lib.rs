@@ -36,6 +36,7 @@ mod place;
 mod plain;
 mod record;
 mod reduced;
+mod slim;
 pub mod typed;
 mod value;
 mod words;
@@ -54,5 +55,6 @@ pub use key::{Key, KeyBuffer, KeyForm, KeyPart, KeyValue, KeyValues, ShortKey, p
 pub use layout::{Layout, MAX_VARIABLE_BYTES, Patch, PatchWhat};
 pub use quorate_schema_derive::{Class, Enum, Struct, View};
 pub use record::RecordRef;
+pub use slim::Splice;
 pub use typed::{Class, DictionaryBuilder, Ref, View};
 pub use value::{Reference, Value};

@@ -31,6 +31,8 @@ mod listed;
 mod quick;
 mod runs;
 
+use std::ops::Range;
+
 use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
@@ -333,6 +335,36 @@ impl Rows {
         }
         let outer = space.create_from([&[0; BIRTH_BYTES], image]);
         self.write(space, id, creation, length | OUTER, &outer.0.to_ne_bytes());
+    }
+
+    /// Gives a record that has an object a new one: `new`, with bytes of the old image before some
+    /// of its offsets, which ascend. The old object stays.
+    pub(crate) fn splice(
+        &mut self,
+        space: &mut Space,
+        id: u64,
+        new: &[u8],
+        splices: &[(usize, Range<usize>)],
+    ) {
+        let row = self.row(space.segment(), id).expect("the record is there");
+        let (old, _) = outer_of(row).expect("the record has an object");
+        let (creation, old_length, _) = row_header(row);
+        let length = new.len() + splices.iter().map(|(_, place)| place.len()).sum::<usize>();
+        assert!(length < OUTER as usize, "a record is shorter than 2 GiB");
+        let outer = space.create_bytes((BIRTH_BYTES + length).div_ceil(UNIT_BYTES) as u32);
+        let (mut done, mut end) = (0, BIRTH_BYTES);
+        for (offset, place) in splices.iter().chain([&(new.len(), 0..0)]) {
+            assert!(place.start <= place.end && place.end <= old_length, "{place:?} is outside");
+            let piece = &new[done..*offset];
+            // SAFETY: the object was made just now, and is as long as all pieces.
+            let bytes = unsafe { space.edit_bytes(outer, end + piece.len()) };
+            bytes[end..].copy_from_slice(piece);
+            let (from, to) = ((old, BIRTH_BYTES + place.start), (outer, end + piece.len()));
+            // SAFETY: the place is inside of the old object, which is live; for the new see above.
+            unsafe { space.copy_bytes(from, to, place.len()) };
+            (done, end) = (*offset, to.1 + place.len());
+        }
+        self.write(space, id, creation, length as u32 | OUTER, &outer.0.to_ne_bytes());
     }
 
     /// Puts back what [`Rows::row`] gave, while no change since was kept: there is room.

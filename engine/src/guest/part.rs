@@ -12,7 +12,9 @@ use quorate_store::Reader;
 
 use crate::keys::{entry_bytes, record_bytes};
 use crate::store::{ClassView, Given};
-use crate::write_set::{Change, Draft, DraftChange, Insert, Kind, RemovedKey, WriteSet, stamp};
+use crate::write_set::{
+    Change, Draft, DraftChange, Insert, Kind, RemovedKey, WriteSet, kept, stamp,
+};
 
 /// The part of an applied write set, whose inserts were `given` these numbers; `None` if it changes
 /// no chosen class. `chosen` goes by class id.
@@ -35,6 +37,7 @@ pub(super) fn of(
         isolation: whole.isolation,
         snapshot: whole.snapshot,
         byte_delta: 0,
+        kept_bytes: 0,
         dependencies: Vec::new(),
         changes: changes.map(|change| numbers.change(change)).collect(),
         inserts: inserts.map(|insert| numbers.insert(insert)).collect(),
@@ -49,13 +52,15 @@ pub(super) fn of(
 }
 
 /// The growth of the bytes used, if a part is applied to these tables.
-pub(crate) fn byte_delta(tables: Reader<'_>, part: &WriteSet<'_>) -> i64 {
+pub(crate) fn byte_delta(dictionary: &Dictionary, tables: Reader<'_>, part: &WriteSet<'_>) -> i64 {
     let keys = |keys: &[Key]| keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
     let change = |change: &Change<'_>| {
         let old = ClassView::new(tables, change.class).place(change.id);
         let removed = change.removed.iter().map(|removed| entry_bytes(removed.key));
         let before = old.map_or(0, |old| record_bytes(old.image)) + removed.sum::<i64>();
-        change.image.map_or(0, record_bytes) + keys(&change.added) - before
+        let class = &dictionary.classes()[change.class.0 as usize];
+        let kept = old.map_or(0, |old| kept::bytes(dictionary, class, &change.kept, old.image));
+        change.image.map_or(0, record_bytes) + kept as i64 + keys(&change.added) - before
     };
     let insert = |insert: &Insert<'_>| record_bytes(&insert.image) + keys(&insert.added);
     part.changes.iter().map(change).sum::<i64>() + part.inserts.iter().map(insert).sum::<i64>()
@@ -80,6 +85,7 @@ impl Numbers<'_> {
             id: change.id,
             creation: change.creation,
             image: change.image.map(|image| self.image(image, &change.patches)),
+            kept: change.kept.clone(),
             removed: removed.collect(),
         }
     }

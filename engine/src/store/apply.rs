@@ -13,14 +13,17 @@
 use std::borrow::Cow;
 
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{ClassDef, ClassId, Dictionary, IndexKind, Key, Patch, PatchWhat, RecordRef};
+use quorate_schema::{
+    ClassDef, ClassId, Dictionary, FieldId, IndexKind, Key, Patch, PatchWhat, RecordRef,
+};
 use quorate_store::{Region, Stored};
 use smallvec::SmallVec;
 
 use super::ClassView;
+use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::write_set::{Addition, Change, Insert, WriteSet, operated};
+use crate::write_set::{Addition, Change, Insert, WriteSet, kept, operated};
 
 /// The lasting numbers of one inserted record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +65,19 @@ pub(crate) struct Step<'r, 'd> {
     /// What it adds to the digest of the state.
     pub(crate) digest: u128,
     pub(crate) byte_delta: i64,
+    /// With these, large records are left out of `digest`, and named in `touched` instead.
+    pub(crate) large: Option<&'r LargeDigests>,
+    pub(crate) touched: Touched,
     /// See [`WriteSet::is_own`].
     is_own: bool,
+}
+
+/// The share in the sums of an image that is replaced or deleted.
+struct Leaving {
+    bytes: i64,
+    digest: u128,
+    /// The record, if [`LargeDigests`] has it.
+    known: Option<RecordId>,
 }
 
 /// Asks for what the indexes will read when new records of many small write sets go in. Those with
@@ -96,7 +110,18 @@ impl<'r, 'd> Step<'r, 'd> {
         mistakes: Mistakes,
     ) -> Self {
         assert!(creation > 0, "0 is the empty database, no transaction");
-        Step { region, dictionary, creation, mistakes, digest: 0, byte_delta: 0, is_own: false }
+        let (large, touched) = (None, Touched::default());
+        Step {
+            region,
+            dictionary,
+            creation,
+            mistakes,
+            digest: 0,
+            byte_delta: 0,
+            large,
+            touched,
+            is_own: false,
+        }
     }
 
     /// Applies `write_set`; on an error the region is as it was.
@@ -162,9 +187,8 @@ impl<'r, 'd> Step<'r, 'd> {
         if !self.is_own {
             check_keys(self.dictionary, class, change, old)?;
         }
-        let mut digest = record_digest(class.id, change.id, old.creation, old.image);
-        let old_bytes = record_bytes(old.image);
-        self.byte_delta -= old_bytes;
+        let leaving = self.leaving(class.id, change.id, old);
+        self.count_out(leaving);
         for removed in &change.removed {
             let was_there =
                 self.region.remove_entry(table, removed.position, removed.key, change.id);
@@ -174,10 +198,9 @@ impl<'r, 'd> Step<'r, 'd> {
         if change.image.is_none() {
             self.region.remove_record(table, change.id);
             let position = self.view(change.class).free_places();
-            digest = digest.wrapping_sub(free_digest(class.id, position, change.id));
+            self.digest = self.digest.wrapping_add(free_digest(class.id, position, change.id));
             self.region.push_free(table, change.id);
         }
-        self.digest = self.digest.wrapping_sub(digest);
         Ok(())
     }
 
@@ -222,8 +245,38 @@ impl<'r, 'd> Step<'r, 'd> {
         for (removed, key) in change.removed.iter().zip(&change.added) {
             self.put_key(change.class, removed.position, change.id, key, given, None)?;
         }
-        self.count_record(change.class, change.id, change.creation, &image);
-        self.region.update_record(change.class.0 as usize, change.id, change.creation, &image);
+        self.rewrite((change.class, change.id, change.creation), image, &change.kept)
+    }
+
+    /// Stores the new image of a record, which is slim if fields are kept.
+    #[inline]
+    fn rewrite(
+        &mut self,
+        (class, id, creation): (ClassId, u64, u64),
+        image: Cow<'_, [u8]>,
+        kept: &[FieldId],
+    ) -> Result<(), Malformed> {
+        let table = class.0 as usize;
+        if kept.is_empty() {
+            self.count_record(class, id, creation, &image);
+            self.region.update_record(table, id, creation, &image);
+            return Ok(());
+        }
+        let there = "the record was looked at in this step";
+        let (mut slim, old) = (image.into_owned(), self.view(class).place(id).expect(there));
+        let splices = self.dictionary.layout(class).fill(&mut slim, kept, old.image);
+        let splices = splices.ok_or(refused("a patch that does not fit its record"))?;
+        if !self.region.splice_record(table, id, &slim, &splices) {
+            let whole =
+                kept::spliced(&slim, &splices, self.view(class).place(id).expect(there).image);
+            self.region.update_record(table, id, creation, &whole);
+        }
+        let new = self.view(class).place(id).expect(there).image;
+        let (bytes, length) = (record_bytes(new), new.len());
+        self.byte_delta += bytes;
+        if !self.skips_digest((class, id), length) {
+            self.digest = self.digest.wrapping_add(digest_of((class, id), self.region.reader()));
+        }
         Ok(())
     }
 
@@ -328,15 +381,15 @@ impl<'r, 'd> Step<'r, 'd> {
         };
         let changes = operated(self.dictionary, class, old.image, &addition.operations)
             .ok_or(refused("an addition to null"))?;
+        let kept = kept::long_fields(self.dictionary, class, old.image);
+        let empty = kept.iter().map(|field| (*field, kept::empty(class, *field)));
+        let changes: Vec<_> =
+            changes.iter().map(|(field, sum)| (*field, sum)).chain(empty).collect();
         let new = self.dictionary.layout(class.id).update(self.dictionary, old.image, &changes);
         let new = new.expect("sums are clamped to the range of their field");
-        let digest = record_digest(class.id, addition.id, old.creation, old.image);
-        let old_bytes = record_bytes(old.image);
-        self.byte_delta -= old_bytes;
-        self.digest = self.digest.wrapping_sub(digest);
-        self.count_record(class.id, addition.id, addition.creation, &new.image);
-        self.region.update_record(class.id.0 as usize, addition.id, addition.creation, &new.image);
-        Ok(())
+        let leaving = self.leaving(class.id, addition.id, old);
+        self.count_out(leaving);
+        self.rewrite((class.id, addition.id, addition.creation), new.image.into(), &kept)
     }
 
     fn put_key(
@@ -373,8 +426,39 @@ impl<'r, 'd> Step<'r, 'd> {
     #[inline]
     fn count_record(&mut self, class: ClassId, id: u64, creation: u64, image: &[u8]) {
         self.byte_delta += record_bytes(image);
-        let digest = record_digest(class, id, creation, image);
-        self.digest = self.digest.wrapping_add(digest);
+        if !self.skips_digest((class, id), image.len()) {
+            self.digest = self.digest.wrapping_add(record_digest(class, id, creation, image));
+        }
+    }
+
+    /// True if the digest of a new image is computed later, or never: local classes have none.
+    #[inline]
+    fn skips_digest(&mut self, record: RecordId, length: usize) -> bool {
+        let is_local = self.class(record.0).local;
+        let is_later = length >= LARGE_BYTES && self.large.is_some() && !is_local;
+        if is_later {
+            self.touched.written.push((record, length));
+        }
+        is_later || is_local
+    }
+
+    #[inline]
+    fn leaving(&self, class: ClassId, id: u64, old: Stored<'_>) -> Leaving {
+        let large = self.large.filter(|_| old.image.len() >= LARGE_BYTES);
+        let known = large.and_then(|large| large.share((class, id)));
+        let hashed = || record_digest(class, id, old.creation, old.image);
+        Leaving {
+            bytes: record_bytes(old.image),
+            digest: if self.class(class).local { 0 } else { known.unwrap_or_else(hashed) },
+            known: known.map(|_| (class, id)),
+        }
+    }
+
+    #[inline]
+    fn count_out(&mut self, Leaving { bytes, digest, known }: Leaving) {
+        self.byte_delta -= bytes;
+        self.digest = self.digest.wrapping_sub(digest);
+        self.touched.gone.extend(known);
     }
 
     fn view(&self, class: ClassId) -> ClassView<'_> {

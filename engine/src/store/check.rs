@@ -18,7 +18,12 @@ struct Sums {
 }
 
 /// Checks every invariant; takes time linear in the data, and blocks nobody.
-pub(crate) fn check(version: &Version<Root>, dictionary: &Dictionary) -> Result<(), Damage> {
+/// `root` is the version's, with the digests of all records in it.
+pub(crate) fn check(
+    version: &Version<Root>,
+    root: &Root,
+    dictionary: &Dictionary,
+) -> Result<(), Damage> {
     let mut replicated = Sums::default();
     let mut local = Sums::default();
     for class in dictionary.classes() {
@@ -29,7 +34,6 @@ pub(crate) fn check(version: &Version<Root>, dictionary: &Dictionary) -> Result<
         (0..class.indexes.len()).try_for_each(|at| check_index(dictionary, class, view, at))?;
         check_order(dictionary, class, version)?;
     }
-    let root = &version.meta;
     compare("digest", root.digest, replicated.digest)?;
     compare("bytes used", root.used_bytes.into(), replicated.bytes.into())?;
     compare("local bytes used", root.used_local_bytes.into(), local.bytes.into())

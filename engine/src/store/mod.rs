@@ -25,6 +25,7 @@ mod apply;
 mod check;
 mod class;
 mod key_bytes;
+mod large;
 #[cfg(test)]
 mod simple;
 #[cfg(test)]
@@ -42,6 +43,7 @@ pub(crate) use apply::{Given, Mistakes, Step, look_ahead};
 pub(crate) use check::check;
 pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;
+pub(crate) use large::{LargeDigests, RecordId, digest_of};
 
 /// Where the tables of replicated classes are.
 pub(crate) const REPLICATED: usize = 0;
@@ -57,7 +59,8 @@ pub(crate) struct Root {
     pub(crate) used_bytes: u64,
     /// What local classes use.
     pub(crate) used_local_bytes: u64,
-    /// The sum of the digests of all replicated records and free lists.
+    /// The sum of the digests of all replicated records and free lists, except the large records
+    /// that are not hashed yet: see `large`.
     pub(crate) digest: u128,
     /// What its tables are of.
     pub(crate) dictionary: DictionaryId,

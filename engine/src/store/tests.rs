@@ -190,7 +190,7 @@ impl<'d> World<'d> {
 
     fn check_held(&self, at: usize) {
         let (version, simple) = &self.held[at];
-        check(version, self.dictionary).unwrap();
+        check(version, &version.meta, self.dictionary).unwrap();
         let classes = self.dictionary.classes();
         compare(self.dictionary, simple, |class| class_in(version, &classes[class.0 as usize]));
     }
@@ -202,6 +202,7 @@ impl<'d> World<'d> {
             kind: Kind::Replicated,
             isolation: Isolation::Snapshot,
             snapshot: Index(0),
+            kept_bytes: 0,
             byte_delta: 0,
             dependencies: Vec::new(),
             changes: Vec::new(),
@@ -304,7 +305,14 @@ impl Draft<'_> {
         let bytes = |image: &Vec<u8>| total_bytes(dictionary, class, image);
         self.byte_delta += new.as_ref().map_or(0, bytes) - total_bytes(dictionary, class, old);
         let image = new.map(Cow::Owned);
-        self.changes.push(DraftChange { class: class.id, id, creation, image, removed });
+        self.changes.push(DraftChange {
+            class: class.id,
+            id,
+            creation,
+            image,
+            kept: Vec::new(),
+            removed,
+        });
     }
 }
 

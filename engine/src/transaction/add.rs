@@ -56,7 +56,7 @@ impl Transaction<'_> {
         }
         // That it works tells no more than certification holds anyway: the record is there. That
         // it does not is something read.
-        let Some(stored) = self.image(class, handle) else {
+        let Some((stored, kept)) = self.version(class, handle) else {
             self.note_record(handle);
             return Err(Error::Gone(handle));
         };
@@ -66,7 +66,7 @@ impl Transaction<'_> {
             let (class, field) = named();
             return Err(Error::NullAddend { class, field });
         };
-        let new = self.updated(class, handle, &stored, &changes)?;
+        let new = self.updated(class, handle, (&stored, kept), &changes)?;
         let mut state = self.state.borrow_mut();
         let overlay = &mut state.overlay;
         overlay.kind = Some(kind_of(class));

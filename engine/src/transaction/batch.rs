@@ -112,7 +112,7 @@ impl<'a> Batch<'a> {
             Vec::new()
         } else {
             let draft = self.transaction.draft(&state.overlay);
-            expect_at_most(draft.encoded_bytes(), MAX_WRITE_SET_BYTES)?;
+            expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
             let mut bytes = draft.encode();
             stamp(&mut bytes, id, low_water);
             bytes

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quorate_schema::{ClassId, Dictionary, PatchWhat};
+use quorate_schema::{ClassDef, ClassId, Dictionary, PatchWhat};
 
 use super::handle::Underway;
 use super::overlay::{Changed, Overlay};
@@ -13,7 +13,7 @@ use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
 use crate::write_set::{
     Addition, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES, RemovedKey,
-    stamp,
+    kept, stamp,
 };
 use crate::writer::LocalSubmission;
 use crate::{
@@ -126,7 +126,7 @@ impl Transaction<'_> {
         state.local_reads.normalise();
         let draft = self.draft(&state.overlay);
         let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
-        expect_at_most(draft.encoded_bytes(), MAX_WRITE_SET_BYTES)?;
+        expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
         expect_at_most(reads_bytes, MAX_READS_BYTES)?;
         match draft.kind {
             Kind::Replicated if self.shared.commit_path.is_none() => {
@@ -253,6 +253,7 @@ impl Transaction<'_> {
             isolation: self.isolation,
             snapshot: self.snapshot(),
             byte_delta: 0,
+            kept_bytes: 0,
             dependencies: overlay.dependencies.clone(),
             changes: Vec::with_capacity(overlay.changed.len()),
             inserts: Vec::with_capacity(places.len()),
@@ -266,9 +267,13 @@ impl Transaction<'_> {
                 draft.additions.push(Addition { class: *class, id: *id, creation, operations });
                 return;
             }
-            let old = self.table(&dictionary.classes()[class.0 as usize]).place(*id);
-            let old = old.expect("a changed record is in the snapshot").image;
-            let change = draft_change(dictionary, (*class, *id), old, changed, &places, &mut draft);
+            let class = &dictionary.classes()[class.0 as usize];
+            let old = self.committed_image(class, *id);
+            let mut change =
+                draft_change(dictionary, (class.id, *id), old, changed, &places, &mut draft);
+            if !change.kept.is_empty() {
+                self.fill_in(class, old, &mut change, &mut draft);
+            }
             draft.changes.push(change);
         });
         if !places.is_empty() {
@@ -281,6 +286,26 @@ impl Transaction<'_> {
             });
         }
         draft
+    }
+
+    /// Counts the kept fields of a change, and puts them into its image unless every reader of the
+    /// write set takes patches.
+    fn fill_in(
+        &self,
+        class: &ClassDef,
+        old: &[u8],
+        change: &mut DraftChange<'_>,
+        draft: &mut Draft<'_>,
+    ) {
+        let bytes = kept::bytes(self.dictionary(), class, &change.kept, old);
+        draft.byte_delta += bytes as i64;
+        let path = self.shared.commit_path.as_ref();
+        if class.local || path.is_none_or(|path| path.may_send_patches()) {
+            draft.kept_bytes += bytes;
+        } else if let Some(image) = &mut change.image {
+            let fields = std::mem::take(&mut change.kept);
+            *image = kept::whole((self.dictionary(), class), image, &fields, old).into();
+        }
     }
 }
 
@@ -332,7 +357,8 @@ fn draft_change<'o>(
     }
     let image = changed.new.as_ref().map(|new| numbered(dictionary, class, &new.image, places));
     draft.byte_delta += image.as_ref().map_or(0, |image| record_bytes(image));
-    DraftChange { class, id, creation: changed.creation, image, removed }
+    let kept = changed.new.as_ref().map_or_else(Vec::new, |new| new.kept_fields().to_vec());
+    DraftChange { class, id, creation: changed.creation, image, kept, removed }
 }
 
 /// The image of an own record, naming other own records by their places in the write set.

@@ -226,6 +226,10 @@ impl<'c> Transaction<'c> {
             overlay.unpack_load();
         }
         let (table, indexes) = (self.table(class), class.indexes.len());
+        #[cfg(feature = "planted-bugs")]
+        let needs_check = |class: &ClassDef, index: &IndexDef| {
+            needs_check(class, index) && !self.shared.params.has_bug(crate::Bug::LoadUnchecked)
+        };
         let may = overlay.undo.marks.is_empty()
             && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
             && class.indexes.iter().enumerate().all(|(position, index)| {

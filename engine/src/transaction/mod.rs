@@ -41,6 +41,7 @@ mod references;
 mod removed;
 mod trail;
 mod undo;
+mod versions;
 mod view;
 
 use std::cell::RefCell;

@@ -13,9 +13,9 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref, DerefMut};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use quorate_schema::{ClassId, IndexId, Key, Reference};
+use quorate_schema::{ClassId, FieldId, IndexId, Key, Reference};
 use smallvec::SmallVec;
 
 use super::added::Added;
@@ -67,7 +67,9 @@ pub(super) type Keys = SmallVec<[Key; 1]>;
 pub(super) struct Own {
     pub(super) class: ClassId,
     pub(super) creation: u64,
+    /// Slim if it has kept fields.
     pub(super) image: Arc<[u8]>,
+    pub(super) kept: Option<Box<Kept>>,
     /// None if they are those of the snapshot's record: no part of an index was written.
     pub(super) keys: Option<Keys>,
     /// The serial of the newest mark when this version replaced another; else 0.
@@ -78,8 +80,20 @@ impl Own {
     /// A new record.
     pub(super) fn inserted(class: ClassId, image: Arc<[u8]>, keys: &[Key]) -> Own {
         let keys = Some(keys.iter().cloned().collect());
-        Own { class, creation: Reference::PROVISIONAL, image, keys, serial: 0 }
+        Own { class, creation: Reference::PROVISIONAL, image, kept: None, keys, serial: 0 }
     }
+
+    pub(super) fn kept_fields(&self) -> &[FieldId] {
+        self.kept.as_ref().map_or(&[], |kept| &kept.fields)
+    }
+}
+
+/// The fields of an own version that stay as the snapshot has them.
+#[derive(Debug)]
+pub(super) struct Kept {
+    pub(super) fields: Vec<FieldId>,
+    /// The whole image, once the transaction has read it.
+    pub(super) whole: OnceLock<Arc<[u8]>>,
 }
 
 /// A record of the snapshot that was written.

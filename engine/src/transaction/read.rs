@@ -81,7 +81,7 @@ impl<'c> Transaction<'c> {
             && let Some(changed) = overlay.changed.get(&(handle.class, handle.id))
         {
             let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
-            return Some(Image::Own(own.image.clone()));
+            return Some(Image::Own(self.whole_image(class, handle.id, own)));
         }
         Some(Image::Snapshot(self.table(class).record(handle)?.image))
     }
@@ -115,7 +115,7 @@ impl<'c> Transaction<'c> {
         let changed = state.overlay.changed.get(&(class.id, id));
         let image = match changed.map(|changed| changed.new.as_ref()) {
             None => Image::Snapshot(stored.image),
-            Some(own) => Image::Own(own.expect("it is not deleted").image.clone()),
+            Some(own) => Image::Own(self.whole_image(class, id, own.expect("it is not deleted"))),
         };
         (handle, self.to_record(class, image))
     }

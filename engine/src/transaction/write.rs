@@ -6,7 +6,6 @@
 
 use std::borrow::Borrow;
 use std::ops::Bound;
-use std::sync::Arc;
 
 use quorate_schema::{ClassDef, FieldId, IndexDef, IndexPart, Key, RecordRef, Value};
 use smallvec::SmallVec;
@@ -58,7 +57,8 @@ impl<'c> Transaction<'c> {
         self.expect_writable(class)?;
         self.note_record(handle);
         let record = RecordKey::of(handle);
-        let current_keys = self.keys(class, &self.image(class, handle).ok_or(Error::Gone(handle))?);
+        let (image, _) = self.version(class, handle).ok_or(Error::Gone(handle))?;
+        let current_keys = self.keys(class, &image);
         let cleared = self.without_references_to(handle)?;
         // From here on nothing is refused.
         for replacement in cleared {
@@ -119,12 +119,12 @@ impl<'c> Transaction<'c> {
         changes: &[(FieldId, V)],
     ) -> Result<(Image<'_>, Replacement<'c>), Error> {
         self.note_record(handle);
-        let image = self.image(class, handle).ok_or(Error::Gone(handle))?;
+        let (image, kept) = self.version(class, handle).ok_or(Error::Gone(handle))?;
         if !handle.is_provisional() {
             self.table(class).prefetch_change(handle.id);
         }
         let (dictionary, layout) = (self.dictionary(), self.dictionary().layout(class.id));
-        let mut new = self.updated(class, handle, &image, changes)?;
+        let mut new = self.updated(class, handle, (&image, kept), changes)?;
         let is_changed = |part: &IndexPart| {
             let field = part.path[0];
             changes.iter().any(|(written, _)| *written == field)
@@ -178,22 +178,6 @@ impl<'c> Transaction<'c> {
             let point = self.shared.key_points.point(index.id, &key.bytes);
             state.reads_of(class).point(point);
         }
-    }
-
-    /// A version of the record with this image and these changes, without keys.
-    #[inline]
-    pub(super) fn updated<V: Borrow<Value>>(
-        &self,
-        class: &ClassDef,
-        handle: Handle,
-        image: &[u8],
-        changes: &[(FieldId, V)],
-    ) -> Result<Own, Error> {
-        let (dictionary, overlay) = (self.dictionary(), &mut *self.state.borrow_mut().overlay);
-        overlay.buffer.clear();
-        dictionary.layout(class.id).update_to(dictionary, image, changes, &mut overlay.buffer)?;
-        let image = Arc::from(&overlay.buffer[..]);
-        Ok(Own { class: class.id, creation: handle.creation, image, keys: None, serial: 0 })
     }
 
     fn keys(&self, class: &ClassDef, image: &[u8]) -> Keys {

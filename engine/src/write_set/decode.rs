@@ -14,13 +14,14 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, R
 use super::draft::OPERATION_BYTES;
 use super::{
     Addition, Change, Insert, Inserts, Kind, MAX_WRITE_SET_BYTES, Operation, Operator, Removed,
-    VERSION, WriteSet, refusal,
+    VERSION, VERSION_WITH_PATCHES, WriteSet, kept, refusal,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
 
 pub(super) const UPDATE: u8 = 1;
 pub(super) const DELETE: u8 = 2;
+pub(super) const PATCH: u8 = 3;
 
 pub(super) fn decode<'a>(
     bytes: &'a [u8],
@@ -43,6 +44,10 @@ pub(super) fn decode<'a>(
             return Err(from.malformed("changes out of order"));
         }
         write_set.changes.push(change);
+    }
+    let has_patches = write_set.changes.iter().any(|change| !change.kept.is_empty());
+    if has_patches != (bytes[0] == VERSION_WITH_PATCHES) {
+        return Err(Malformed { what: "a write set of another version", offset: 0 });
     }
     let inserts = (0..from.count(8)?).map(|_| insert(&mut from, dictionary, kind));
     write_set.inserts = Inserts::Own(inserts.collect::<Result<_, _>>()?);
@@ -77,7 +82,7 @@ pub(super) fn peek_snapshot(bytes: &[u8]) -> Result<Index, Malformed> {
 }
 
 fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malformed> {
-    if from.u8()? != VERSION {
+    if !matches!(from.u8()?, VERSION | VERSION_WITH_PATCHES) {
         return Err(from.malformed("a write set of another version"));
     }
     match (from.u8()?, kind) {
@@ -121,9 +126,13 @@ fn change<'a>(
     let id = from.u64()?;
     let creation = from.u64()?;
     let image = match operation {
-        UPDATE => Some(image(from, dictionary, class)?),
+        UPDATE | PATCH => Some(image(from, dictionary, class)?),
         DELETE => None,
         _ => return Err(from.malformed("an operation that does not exist")),
+    };
+    let kept = match image.filter(|_| operation == PATCH) {
+        Some(image) => kept_fields(from, dictionary, class, image)?,
+        None => Vec::new(),
     };
     let removed = removed_keys(from, class)?;
     if image.is_none() && removed.len() != class.indexes.len() {
@@ -139,7 +148,30 @@ fn change<'a>(
         let indexes = removed.iter().map(|removed| &class.indexes[removed.position]);
         added = indexes.map(|index| key_of(dictionary, index, image)).collect();
     }
-    Ok(Change { class: class.id, id, creation, image, patches, removed, added })
+    Ok(Change { class: class.id, id, creation, image, kept, patches, removed, added })
+}
+
+fn kept_fields(
+    from: &mut Reader<'_>,
+    dictionary: &Dictionary,
+    class: &ClassDef,
+    image: &[u8],
+) -> Result<Vec<FieldId>, Malformed> {
+    let mut fields: Vec<FieldId> = Vec::new();
+    for _ in 0..from.count(4)? {
+        let field = FieldId(from.u32()?);
+        if fields.last().is_some_and(|last| *last >= field)
+            || !kept::may_keep(class, field)
+            || dictionary.layout(class.id).plain_bytes(field, image) != Some(&[])
+        {
+            return Err(from.malformed("a field that cannot be kept"));
+        }
+        fields.push(field);
+    }
+    if fields.is_empty() {
+        return Err(from.malformed("a patch that keeps nothing"));
+    }
+    Ok(fields)
 }
 
 fn removed_keys<'a>(

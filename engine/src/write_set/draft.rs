@@ -3,9 +3,12 @@
 use std::borrow::Cow;
 
 use quorate_schema::bytes::Writer;
-use quorate_schema::{ClassId, Dictionary, Key, KeyBuffer};
+use quorate_schema::{ClassId, Dictionary, FieldId, Key, KeyBuffer};
 
-use super::{Addition, Change, Insert, Inserts, Kind, Operator, Removed, VERSION, WriteSet};
+use super::{
+    Addition, Change, Insert, Inserts, Kind, Operator, Removed, VERSION, VERSION_WITH_PATCHES,
+    WriteSet,
+};
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
 
@@ -16,6 +19,8 @@ pub(crate) struct Draft<'o> {
     pub(crate) isolation: Isolation,
     pub(crate) snapshot: Index,
     pub(crate) byte_delta: i64,
+    /// The length of all kept fields.
+    pub(crate) kept_bytes: usize,
     pub(crate) dependencies: Vec<u64>,
     /// In order of (class, id), each once.
     pub(crate) changes: Vec<DraftChange<'o>>,
@@ -32,6 +37,8 @@ pub(crate) struct DraftChange<'o> {
     pub(crate) creation: u64,
     /// The new image; none deletes.
     pub(crate) image: Option<Cow<'o, [u8]>>,
+    /// As in [`Change`].
+    pub(crate) kept: Vec<FieldId>,
     pub(crate) removed: Vec<RemovedKey>,
 }
 
@@ -56,6 +63,7 @@ impl Draft<'_> {
             isolation: Isolation::Snapshot,
             snapshot: Index(0),
             byte_delta: 0,
+            kept_bytes: 0,
             dependencies: Vec::new(),
             changes: Vec::new(),
             inserts: Vec::new(),
@@ -63,12 +71,18 @@ impl Draft<'_> {
         }
     }
 
+    /// The size that is limited: kept fields count, since every node copies them.
+    pub(crate) fn written_bytes(&self) -> usize {
+        self.encoded_bytes() + self.kept_bytes
+    }
+
     /// The size of the encoding, in bytes; exact.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let key = |removed: &RemovedKey| 4 + 1 + 4 + removed.key.len();
         let change = |change: &DraftChange<'_>| {
             let image = change.image.as_ref().map_or(0, |image| 4 + image.len());
-            1 + 4 + 8 + 8 + image + 4 + change.removed.iter().map(key).sum::<usize>()
+            let kept = if change.kept.is_empty() { 0 } else { 4 + 4 * change.kept.len() };
+            1 + 4 + 8 + 8 + image + kept + 4 + change.removed.iter().map(key).sum::<usize>()
         };
         let addition =
             |addition: &Addition| 4 + 8 + 8 + 4 + OPERATION_BYTES * addition.operations.len();
@@ -82,7 +96,8 @@ impl Draft<'_> {
     /// The bytes of the write set, valid but without a name: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(self.encoded_bytes());
-        to.u8(VERSION);
+        let has_patches = self.changes.iter().any(|change| !change.kept.is_empty());
+        to.u8(if has_patches { VERSION_WITH_PATCHES } else { VERSION });
         to.u8(match self.kind {
             Kind::Replicated => 0,
             Kind::Local => 1,
@@ -176,17 +191,26 @@ impl DraftChange<'_> {
                 .unwrap_or_default(),
             added: image.map(new_key).unwrap_or_default(),
             image,
+            kept: self.kept.clone(),
             removed,
         }
     }
 
     fn encode(&self, to: &mut Writer) {
-        to.u8(if self.image.is_some() { super::decode::UPDATE } else { super::decode::DELETE });
+        to.u8(match self.image {
+            Some(_) if self.kept.is_empty() => super::decode::UPDATE,
+            Some(_) => super::decode::PATCH,
+            None => super::decode::DELETE,
+        });
         to.u32(self.class.0);
         to.u64(self.id);
         to.u64(self.creation);
         if let Some(image) = &self.image {
             to.bytes(image);
+        }
+        if !self.kept.is_empty() {
+            put_count(to, self.kept.len());
+            self.kept.iter().for_each(|field| to.u32(field.0));
         }
         put_count(to, self.removed.len());
         for removed in &self.removed {

@@ -6,13 +6,15 @@
 //! dependencies  points of the targets of references newly stored
 //! changes       in order of (class, id), each record once:
 //!                 update: creation, the new image, the index keys it gives up
+//!                 patch:  an update with a slim image, and the fields that it keeps
 //!                 delete: creation, all its index keys
 //! inserts       class and image, numbered from 0; images name each other by these numbers
 //! additions     in order of (class, id), none of them among the changes: creation, and what is
 //!               done to which integer field, whatever it holds by then
 //! ```
 //!
-//! Images are whole and canonical. Keys given up are carried, because the certifier needs them and
+//! Images are canonical, and whole except in a patch (see `kept`).
+//! Keys given up are carried, because the certifier needs them and
 //! must not look into the store; keys taken are derived from the images, so they cannot
 //! contradict them. Numbers that only the applier knows (record ids, creation indexes, autoids)
 //! stand in images and keys as patches.
@@ -22,6 +24,7 @@
 
 mod decode;
 mod draft;
+pub(crate) mod kept;
 mod operation;
 mod submission;
 
@@ -29,7 +32,7 @@ use std::borrow::Cow;
 use std::ops::Deref;
 
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{ClassId, Dictionary, IndexDef, IndexKind, Key, Patch};
+use quorate_schema::{ClassId, Dictionary, FieldId, IndexDef, IndexKind, Key, Patch};
 
 use crate::certify::key_prefix;
 use crate::digest::{KeyPoints, membership_point, record_point};
@@ -45,6 +48,9 @@ pub const MAX_WRITE_SET_BYTES: usize = 128 << 20;
 
 /// The version of the encoding.
 const VERSION: u8 = 2;
+
+/// The version of a write set with a patch, which the first release cannot read.
+const VERSION_WITH_PATCHES: u8 = 3;
 
 /// Whether classes that all nodes share are written, or those of this node alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +84,8 @@ pub(crate) struct Change<'a> {
     pub(crate) id: u64,
     pub(crate) creation: u64,
     pub(crate) image: Option<&'a [u8]>,
+    /// The fields that are empty in the image, and stay as the record has them.
+    pub(crate) kept: Vec<FieldId>,
     pub(crate) patches: Vec<Patch>,
     /// In order of their positions; of a delete all.
     pub(crate) removed: Vec<Removed<'a>>,

@@ -1,8 +1,10 @@
 //! Quick ways to write many records or entries, and to overwrite one record. The result is that of
 //! the single calls, and a rollback takes it back like theirs.
 
+use std::ops::Range;
+
 use super::{Region, Step, keep};
-use crate::rows::Rows;
+use crate::rows::{Rows, outer_of};
 
 impl Region {
     /// [`Region::put_record`] for a record that is there and has this creation.
@@ -17,6 +19,31 @@ impl Region {
         if !tables[table].records.overwrite(space, id, image, note) {
             self.put_record(table, id, creation, image);
         }
+    }
+
+    /// Gives a long record a new image without another copy of it: `new`, with places of the old
+    /// image before some of its offsets, which ascend. False, and nothing changes, if the record has
+    /// no object of its own.
+    pub fn splice_record(
+        &mut self,
+        table: usize,
+        id: u64,
+        new: &[u8],
+        splices: &[(usize, Range<usize>)],
+    ) -> bool {
+        let Region { space, tables, undo, .. } = self;
+        let records = &mut tables[table].records;
+        let row = records.row(space.segment(), id);
+        let Some((row, (outer, units))) = row.zip(row.and_then(outer_of)) else { return false };
+        if undo.is_on {
+            let old = Some(keep(&mut undo.kept, row));
+            undo.steps.push(Step::Record { table, id, old, is_removed: false });
+        }
+        records.splice(space, id, new, splices);
+        if !undo.is_on {
+            space.retire(outer, units);
+        }
+        true
     }
 
     /// [`Region::put_record`] of each image into its empty place. Neighbours are written as whole

@@ -1,6 +1,6 @@
 //! A database whose commits are kept for the test, which applies them when it likes.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use quorate_engine::{
@@ -16,6 +16,7 @@ pub(crate) struct Capture {
     sequences: AtomicU64,
     /// The id and the low water mark of the next transaction, if they are not to be counted up.
     pub(crate) next: Mutex<Option<(TransactionId, u64)>>,
+    pub(crate) takes_patches: AtomicBool,
 }
 
 impl Capture {
@@ -45,6 +46,10 @@ impl CommitPath for Capture {
         let id = submission.id;
         *self.submitted.lock().unwrap() = Some(submission);
         Err(CommitError::InDoubt(id))
+    }
+
+    fn may_send_patches(&self) -> bool {
+        self.takes_patches.load(Ordering::Relaxed)
     }
 
     fn next_id(&self) -> (TransactionId, u64) {

@@ -1,0 +1,112 @@
+//! The digests of large records, which are computed when the state hash is asked for.
+//!
+//! A record's digest covers its whole image, and all releases must agree on it. So that an update
+//! of a small field does not hash a large record twice, the writer remembers the digest of each
+//! large record, and leaves those written last out of the sum until somebody needs it.
+//!
+//! Invariants: a record is in at most one of `known` and `unhashed`, and then it is live and large;
+//! the root's digest lacks exactly the digests of the records in `unhashed`.
+
+use std::collections::{HashMap, VecDeque};
+
+use quorate_schema::ClassId;
+use quorate_store::Reader;
+
+use super::ClassView;
+use crate::digest::record_digest;
+
+/// Hashing a shorter image takes less than a microsecond.
+pub(super) const LARGE_BYTES: usize = 16 << 10;
+
+/// Bounds on the work that a question for the state hash finds: about two milliseconds.
+const UNHASHED_MAX: usize = 512;
+const UNHASHED_MAX_BYTES: usize = 32 << 20;
+
+/// A replicated record, by its class and id.
+pub(crate) type RecordId = (ClassId, u64);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct LargeDigests {
+    known: HashMap<RecordId, u128>,
+    /// With the lengths of their images; the one written last comes last.
+    unhashed: VecDeque<(RecordId, usize)>,
+    unhashed_bytes: usize,
+    /// `unhashed` has other records than at the last [`LargeDigests::take_news`].
+    has_news: bool,
+}
+
+/// The large records that one write set replaced or deleted, and those that it wrote.
+#[derive(Debug, Default)]
+pub(crate) struct Touched {
+    pub(super) gone: Vec<RecordId>,
+    pub(super) written: Vec<(RecordId, usize)>,
+}
+
+impl LargeDigests {
+    /// The share of a large record in the root's digest, if that is known without hashing.
+    pub(super) fn share(&self, record: RecordId) -> Option<u128> {
+        let unhashed = || self.position(record).map(|_| 0);
+        self.known.get(&record).copied().or_else(unhashed)
+    }
+
+    fn position(&self, record: RecordId) -> Option<usize> {
+        self.unhashed.iter().rposition(|(other, _)| *other == record)
+    }
+
+    /// Notes a write set that is applied to `tables`. Gives an amount to add to the root's digest.
+    #[inline]
+    pub(crate) fn note(&mut self, touched: Touched, tables: Reader<'_>) -> u128 {
+        if touched.gone.is_empty() && touched.written.is_empty() {
+            return 0;
+        }
+        let mut left = Vec::new();
+        for record in touched.gone {
+            self.known.remove(&record);
+            if let Some((_, bytes)) = self.position(record).and_then(|at| self.unhashed.remove(at))
+            {
+                self.unhashed_bytes -= bytes;
+                left.push(record);
+            }
+        }
+        self.has_news |= !touched.written.iter().map(|(record, _)| record).eq(&left);
+        self.unhashed_bytes += touched.written.iter().map(|(_, bytes)| bytes).sum::<usize>();
+        self.unhashed.extend(touched.written);
+        self.hash_beyond(UNHASHED_MAX, tables)
+    }
+
+    /// Hashes all unhashed records. Gives the amount to add to the root's digest.
+    pub(crate) fn settle(&mut self, tables: Reader<'_>) -> u128 {
+        self.hash_beyond(0, tables)
+    }
+
+    fn hash_beyond(&mut self, most: usize, tables: Reader<'_>) -> u128 {
+        let mut sum = 0_u128;
+        while self.unhashed.len() > most || self.unhashed_bytes > UNHASHED_MAX_BYTES {
+            let (record, bytes) = self.unhashed.pop_front().expect("the bytes are of some record");
+            let digest = digest_of(record, tables);
+            assert!(self.known.insert(record, digest).is_none(), "{record:?} was hashed before");
+            (self.unhashed_bytes, self.has_news) = (self.unhashed_bytes - bytes, true);
+            sum = sum.wrapping_add(digest);
+        }
+        sum
+    }
+
+    /// Forgets all records: the tables and the root were replaced.
+    pub(crate) fn clear(&mut self) {
+        *self = LargeDigests { has_news: true, ..LargeDigests::default() };
+    }
+
+    /// The unhashed records, if they are others than at the last call.
+    #[inline]
+    pub(crate) fn take_news(&mut self) -> Option<Vec<RecordId>> {
+        let records = || self.unhashed.iter().map(|(record, _)| *record).collect();
+        std::mem::take(&mut self.has_news).then(records)
+    }
+}
+
+/// The digest of a live record.
+pub(crate) fn digest_of((class, id): RecordId, tables: Reader<'_>) -> u128 {
+    let record = ClassView::new(tables, class).place(id).expect("an unhashed record is live");
+    record_digest(class, id, record.creation, record.image)
+}

@@ -1,0 +1,106 @@
+//! New versions of records. The version of a large record is slim (see `write_set::kept`), and its
+//! whole image is put together only if the transaction reads it.
+
+use std::borrow::Borrow;
+use std::sync::{Arc, OnceLock};
+
+use quorate_schema::{ClassDef, FieldId, MAX_VARIABLE_BYTES, Value};
+
+use super::Transaction;
+use super::overlay::{Kept, Own};
+use super::record::Image;
+use crate::write_set::kept;
+use crate::{Error, Handle};
+
+impl Transaction<'_> {
+    /// The version of a record that the transaction sees, possibly slim, and the fields that its
+    /// next version may keep.
+    #[inline]
+    pub(super) fn version(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+    ) -> Option<(Image<'_>, Vec<FieldId>)> {
+        let overlay = &self.state.borrow().overlay;
+        if handle.is_provisional() {
+            return Some((Image::Own(overlay.new_image(class.id, handle.id)?), Vec::new()));
+        }
+        if let Some(changed) = overlay.changed.get(&(class.id, handle.id)) {
+            let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
+            return Some((Image::Own(Arc::clone(&own.image)), own.kept_fields().to_vec()));
+        }
+        let image = self.table(class).record(handle)?.image;
+        Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
+    }
+
+    /// The version after `changes`, without keys, of one that [`Transaction::version`] gave.
+    #[inline]
+    pub(super) fn updated<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+        (image, kept): (&[u8], Vec<FieldId>),
+        changes: &[(FieldId, V)],
+    ) -> Result<Own, Error> {
+        if !kept.is_empty() {
+            return self.slim_version(class, handle, (image, kept), changes);
+        }
+        self.encoded(class, handle, image, changes)
+    }
+
+    #[inline]
+    fn encoded<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+        image: &[u8],
+        changes: &[(FieldId, V)],
+    ) -> Result<Own, Error> {
+        let (dictionary, overlay) = (self.dictionary(), &mut *self.state.borrow_mut().overlay);
+        overlay.buffer.clear();
+        dictionary.layout(class.id).update_to(dictionary, image, changes, &mut overlay.buffer)?;
+        let (image, creation) = (Arc::from(&overlay.buffer[..]), handle.creation);
+        Ok(Own { class: class.id, creation, image, kept: None, keys: None, serial: 0 })
+    }
+
+    fn slim_version<V: Borrow<Value>>(
+        &self,
+        class: &ClassDef,
+        handle: Handle,
+        (image, mut fields): (&[u8], Vec<FieldId>),
+        changes: &[(FieldId, V)],
+    ) -> Result<Own, Error> {
+        let (dictionary, old) = (self.dictionary(), self.committed_image(class, handle.id));
+        let written = changes;
+        #[cfg(feature = "planted-bugs")]
+        let written =
+            &written[usize::from(self.shared.params.has_bug(crate::Bug::WrittenValueKept))..];
+        fields.retain(|field| kept::stays((dictionary, class), *field, old, written));
+        let given = changes.iter().map(|(field, value)| (*field, value.borrow()));
+        let empty = fields.iter().map(|field| (*field, kept::empty(class, *field)));
+        let slim = self.encoded(class, handle, image, &given.chain(empty).collect::<Vec<_>>())?;
+        let bytes = slim.image.len() + kept::bytes(dictionary, class, &fields, old);
+        if bytes > dictionary.layout(class.id).header_bytes() + MAX_VARIABLE_BYTES {
+            // Encoding the whole record gives the error.
+            let whole = self.image(class, handle).ok_or(Error::Gone(handle))?;
+            return self.encoded(class, handle, &whole, changes);
+        }
+        let kept = (!fields.is_empty()).then(|| Box::new(Kept { fields, whole: OnceLock::new() }));
+        Ok(Own { kept, ..slim })
+    }
+
+    /// The whole image of the own version of a committed record.
+    pub(super) fn whole_image(&self, class: &ClassDef, id: u64, own: &Own) -> Arc<[u8]> {
+        let Some(Kept { fields, whole }) = own.kept.as_deref() else {
+            return Arc::clone(&own.image);
+        };
+        let old = self.committed_image(class, id);
+        let fill = || kept::whole((self.dictionary(), class), &own.image, fields, old).into();
+        Arc::clone(whole.get_or_init(fill))
+    }
+
+    #[inline]
+    pub(super) fn committed_image(&self, class: &ClassDef, id: u64) -> &[u8] {
+        self.table(class).place(id).expect("a changed record is in the snapshot").image
+    }
+}
