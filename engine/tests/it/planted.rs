@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::support::world::World;
 use crate::support::{mirror, sums};
+use crate::{history, large_records, loads};
 use quorate_engine::{Bug, DatabaseParams};
 
 /// How many schedules a bug may survive.
@@ -65,6 +66,23 @@ fn events_lost_without_a_word_are_found() {
     let run = |seed: &u64| mirror::run(*seed, params.clone());
     let found = (1..=SEEDS).find(|seed| catch_unwind(AssertUnwindSafe(|| run(seed))).is_err());
     assert!(found.is_some(), "a subscriber missed something and nobody noticed");
+}
+
+fn is_found_by(bug: Bug, run: impl Fn(u64, &DatabaseParams) -> usize) {
+    let mut params = DatabaseParams::default();
+    params.bug = Some(bug);
+    let fails = |seed| catch_unwind(AssertUnwindSafe(|| run(seed, &params))).is_err();
+    assert!((1..=SEEDS).any(fails), "{bug:?} was not found in {SEEDS} runs");
+}
+
+#[test]
+fn mistakes_of_the_quick_ways_to_write_are_found() {
+    is_found_by(Bug::LoadUnchecked, loads::run);
+    is_found_by(Bug::WrittenValueKept, large_records::run);
+    is_found_by(Bug::HistoryDroppedEarly, |_, params| {
+        history::check(params);
+        0
+    });
 }
 
 #[test]
