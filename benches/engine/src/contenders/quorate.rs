@@ -2,11 +2,11 @@
 //! hash index beside it.
 
 use std::hint::black_box;
+use std::ops::ControlFlow;
 
-use quorate::schema::{FieldId, RecordRef};
 use quorate::{
-    Access, Connection, Database, DatabaseParams, Dictionary, Isolation, Lookup, Options, Record,
-    Transaction, Value as Field,
+    Access, Accessor, Connection, Database, DatabaseParams, Dictionary, Handle, Isolation, Lookup,
+    Options, Record, Transaction, Value as Field,
 };
 
 use crate::contender::{Contender, Session, SnapshotRead};
@@ -15,7 +15,6 @@ use crate::data::{self, Value};
 const CLASS: &str = "Record";
 const BY_KEY: &str = "by_key";
 const BY_HASH: &str = "by_hash";
-const VALUE: FieldId = FieldId(1);
 
 /// More than any run needs: nothing is taken before it is used.
 const SEGMENT_BYTES: u64 = 16 << 30;
@@ -36,6 +35,12 @@ struct Client {
     by_key: Lookup,
     /// The fastest index for whole keys: the hash index if there is one, else the tree.
     exact: Lookup,
+    fields: Fields,
+}
+
+struct Fields {
+    key: Accessor<u64>,
+    value: Accessor<&'static [u8]>,
 }
 
 impl Quorate {
@@ -66,7 +71,9 @@ impl Quorate {
         let lookup = |index| self.0.lookup(CLASS, index).expect("the names are right");
         let connection = self.0.connect().expect("there are few connections");
         let exact = lookup(if self.1 == Indexes::HashAndTree { BY_HASH } else { BY_KEY });
-        Client { connection, by_key: lookup(BY_KEY), exact }
+        let key = self.0.accessor(CLASS, "key").expect("the names are right");
+        let value = self.0.accessor(CLASS, "value").expect("the names are right");
+        Client { connection, by_key: lookup(BY_KEY), exact, fields: Fields { key, value } }
     }
 }
 
@@ -78,7 +85,7 @@ impl Contender for Quorate {
     fn hold_snapshot(&self, body: &mut dyn FnMut(&mut SnapshotRead<'_>)) {
         let mut client = self.connect();
         let snapshot = begin(&mut client.connection);
-        body(&mut |key| read(&snapshot, &client.by_key, key));
+        body(&mut |key| client.fields.read(&snapshot, &client.by_key, key));
     }
 }
 
@@ -94,20 +101,19 @@ impl Session for Client {
     }
 
     fn read(&mut self, key: u64) -> u64 {
-        read(&begin(&mut self.connection), &self.by_key, key)
+        self.fields.read(&begin(&mut self.connection), &self.by_key, key)
     }
 
     fn read_hashed(&mut self, key: u64) -> u64 {
-        read(&begin(&mut self.connection), &self.exact, key)
+        self.fields.read(&begin(&mut self.connection), &self.exact, key)
     }
 
     fn read_many(&mut self, keys: &[u64]) -> u64 {
         let transaction = begin(&mut self.connection);
-        let fields: Vec<[Field; 1]> = keys.iter().map(|key| [Field::Unsigned(*key)]).collect();
-        let found = transaction.look_up_many(&self.exact, &fields).expect("the keys are numbers");
+        let found = transaction.look_up_many_by(&self.exact, keys).expect("the keys are numbers");
         let touch = |(key, found): (&u64, Option<(_, Record<'_>)>)| {
             let (_, record) = found.expect("the record exists");
-            black_box(data::touch(*key, value_of(&record.view())))
+            black_box(data::touch(*key, self.fields.value(&record)))
         };
         keys.iter().zip(found).map(touch).sum()
     }
@@ -116,32 +122,28 @@ impl Session for Client {
         let transaction = begin(&mut self.connection);
         let mut cursor =
             transaction.cursor_of(&self.by_key).expect("the lookup is this database's");
-        let mut found = cursor.seek(&[Field::Unsigned(from)]).expect("the key is a number");
         let (mut records, mut sum) = (0, 0);
-        while let Some((_, record)) = found {
-            let view = record.view();
-            sum += data::touch(view.unsigned(FieldId(0)).expect("never null"), value_of(&view));
+        let walked = cursor.each_from(&[Field::Unsigned(from)], |_, record| {
+            let key = self.fields.key.read(&record).expect("never null");
+            sum += data::touch(key, self.fields.value(&record));
             records += 1;
-            if records == count {
-                break;
-            }
-            found = cursor.next();
-        }
+            if records == count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        let _ = walked.expect("the key is a number");
         (records, sum)
     }
 
     fn update(&mut self, records: &[(u64, Value)]) {
-        let exact = self.exact;
+        let exact = &self.exact;
         let update = |transaction: &Transaction<'_>| {
             if let [(key, value)] = records {
-                return put(transaction, &exact, *key, value);
+                let (handle, _) = transaction.look_up_by(exact, *key)?.expect("the record exists");
+                return put(transaction, handle, value);
             }
-            let keys: Vec<[Field; 1]> =
-                records.iter().map(|(key, _)| [Field::Unsigned(*key)]).collect();
-            let found = transaction.look_up_many(&exact, &keys)?;
+            let keys: Vec<u64> = records.iter().map(|(key, _)| *key).collect();
+            let found = transaction.look_up_many_by(exact, &keys)?;
             for (found, (_, value)) in found.into_iter().zip(records) {
-                let (handle, _) = found.expect("the record exists");
-                transaction.update_fields(handle, &[("value", Field::Bytes(value.to_vec()))])?;
+                put(transaction, found.expect("the record exists").0, value)?;
             }
             Ok(())
         };
@@ -149,16 +151,16 @@ impl Session for Client {
     }
 
     fn transfer(&mut self, from: u64, to: u64, amount: u64) {
-        let exact = self.exact;
         let transfer = |transaction: &Transaction<'_>| {
-            let balance = |key| -> Result<u64, quorate::Error> {
-                let found = transaction.look_up(&exact, &[Field::Unsigned(key)])?;
-                Ok(data::balance(value_of(&found.expect("the record exists").1.view())))
+            let account = |key: u64| -> Result<(Handle, u64), quorate::Error> {
+                let found = transaction.look_up_by(&self.exact, key)?;
+                let (handle, record) = found.expect("the record exists");
+                Ok((handle, data::balance(self.fields.value(&record))))
             };
-            let (source, target) = (balance(from)?, balance(to)?);
+            let ((payer, source), (payee, target)) = (account(from)?, account(to)?);
             if source >= amount {
-                put(transaction, &exact, from, &data::value(from, source - amount, amount))?;
-                put(transaction, &exact, to, &data::value(to, target + amount, amount))?;
+                put(transaction, payer, &data::value(from, source - amount, amount))?;
+                put(transaction, payee, &data::value(to, target + amount, amount))?;
             }
             Ok(())
         };
@@ -166,28 +168,24 @@ impl Session for Client {
     }
 }
 
+impl Fields {
+    #[inline]
+    fn read(&self, transaction: &Transaction<'_>, index: &Lookup, key: u64) -> u64 {
+        let found = transaction.look_up_by(index, key).expect("the key is a number");
+        let (_, record) = found.expect("the record exists");
+        black_box(data::touch(key, self.value(&record)))
+    }
+
+    #[inline]
+    fn value<'r>(&self, record: &'r Record<'_>) -> &'r [u8] {
+        self.value.read(record).expect("never null")
+    }
+}
+
 fn begin(connection: &mut Connection) -> Transaction<'_> {
     connection.begin(Access::ReadOnly, Isolation::Snapshot).expect("the database is open")
 }
 
-fn read(transaction: &Transaction<'_>, index: &Lookup, key: u64) -> u64 {
-    let key_fields = [Field::Unsigned(key)];
-    let found = transaction.look_up(index, &key_fields).expect("the key is a number");
-    let (_, record) = found.expect("the record exists");
-    black_box(data::touch(key, value_of(&record.view())))
-}
-
-fn value_of<'r>(record: &RecordRef<'r>) -> &'r [u8] {
-    record.bytes(VALUE).expect("never null")
-}
-
-fn put(
-    transaction: &Transaction<'_>,
-    exact: &Lookup,
-    key: u64,
-    value: &Value,
-) -> Result<(), quorate::Error> {
-    let found = transaction.look_up(exact, &[Field::Unsigned(key)])?;
-    let (handle, _) = found.expect("the record exists");
+fn put(transaction: &Transaction<'_>, handle: Handle, value: &Value) -> Result<(), quorate::Error> {
     transaction.update_fields(handle, &[("value", Field::Bytes(value.to_vec()))])
 }
