@@ -69,7 +69,7 @@ impl<'c> Transaction<'c> {
     /// a `&str`, a `&[u8]`, or a tuple such as `("LOWW", 3)`. See [`KeyValues`] for all types.
     ///
     /// Errors as [`Transaction::look_up`].
-    #[inline]
+    #[inline(always)]
     pub fn look_up_by(
         &self,
         lookup: &Lookup,
@@ -151,6 +151,7 @@ impl<'c> Transaction<'c> {
     }
 
     /// Not generic, so that the store's searches are inlined here and not in each program.
+    #[inline(never)]
     fn find_short(&self, lookup: &Lookup, form: &KeyForm, key: &ShortKey) -> Found<'_> {
         let class = &self.dictionary().classes()[lookup.class.0 as usize];
         let only_looks = self.only_looks();

@@ -44,6 +44,13 @@ impl Deref for ShortKey {
 }
 
 impl ShortKey {
+    /// Makes an empty key the first `bytes` bytes of a word whose other bytes are zero.
+    #[inline(always)]
+    fn set_word(&mut self, word: u64, bytes: usize) {
+        self.bytes[..WORD_BYTES].copy_from_slice(&word.to_be_bytes());
+        self.length = bytes;
+    }
+
     /// Appends the first `bytes` bytes of a word whose other bytes are zero.
     #[inline(always)]
     fn push_word(&mut self, word: u64, bytes: usize) -> Option<()> {
@@ -84,6 +91,8 @@ impl ShortKey {
 #[derive(Clone, Debug)]
 pub struct KeyForm {
     parts: Box<[PartForm]>,
+    /// The only part, if that is a number: the commonest key needs no loop.
+    number: Option<Number>,
 }
 
 impl Dictionary {
@@ -94,8 +103,9 @@ impl Dictionary {
     ///
     /// If `index` is not of this dictionary.
     pub fn key_form(&self, index: &IndexDef) -> Option<KeyForm> {
-        let parts = forms(self.layout(index.class), index).collect::<Option<_>>()?;
-        Some(KeyForm { parts })
+        let parts: Box<[_]> = forms(self.layout(index.class), index).collect::<Option<_>>()?;
+        let number = if let [PartForm::Number(number)] = *parts { Some(number) } else { None };
+        Some(KeyForm { parts, number })
     }
 }
 
@@ -105,20 +115,42 @@ impl KeyForm {
     #[inline(always)]
     pub fn put_values(&self, values: &(impl KeyValues + ?Sized), key: &mut ShortKey) -> bool {
         let length = values.key_length();
-        length == self.parts.len()
-            && (0..length).all(|at| self.parts[at].put_value(values.key_part_at(at), key).is_some())
+        if let (Some(number), 1) = (&self.number, length) {
+            let word = number.word(values.key_part_at(0));
+            return word.map(|word| key.set_word(word, number.bytes())).is_some();
+        }
+        if length != self.parts.len() {
+            return false;
+        }
+        // Inlined with the length of a tuple, the loop unrolls and each part knows its type.
+        for at in 0..length {
+            if self.parts[at].put_value(values.key_part_at(at), key).is_none() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Makes `key`, which is empty, the key of a checked image; such a key needs no patch. After
     /// false it means nothing, and [`Dictionary::key`] gives the key.
     #[inline]
     pub fn put_image(&self, image: &[u8], key: &mut ShortKey) -> bool {
+        if let Some(number) = &self.number {
+            return number.word_in(image).map(|word| key.set_word(word, number.bytes())).is_some();
+        }
         self.parts.iter().all(|part| part.put_image(image, key).is_some())
     }
 
     /// True if a checked image has the key that this form made.
-    #[inline]
+    #[inline(always)]
     pub fn is_key_of(&self, image: &[u8], key: &ShortKey) -> bool {
+        match &self.number {
+            Some(number) => number.word_in(image) == Some(first_word(&key.bytes)),
+            None => self.has_parts(image, key),
+        }
+    }
+
+    fn has_parts(&self, image: &[u8], key: &[u8]) -> bool {
         // A short key has no escapes and no patches, so an image that is declined has another key.
         has_key(self.parts.iter().copied().map(Some), image, key) == Some(true)
     }

@@ -222,19 +222,25 @@ impl Node {
 
     /// How many entries have a head less than `head`, with the one that has no key.
     ///
-    /// The steps are the same whatever the node holds, so no branch is mispredicted and the
-    /// processor can go on to the next lookup while this one waits for memory.
+    /// No branch depends on a head, so the processor can go on to the next lookup while this one
+    /// waits for memory. A node that is half full, as most are, takes three rounds, each of loads
+    /// that do not wait for each other.
     #[inline(always)]
     fn below(&self, head: u64) -> usize {
+        const HALF: usize = ENTRIES_MAX / 2;
         let count = self.count();
-        let mut low = 0;
-        for step in [32, 16, 8, 4, 2, 1] {
-            // Bytes behind the last entry are no heads: all ones count as not less.
-            let at = low + step - 1;
-            let other = select_unpredictable(at < count, self.entries[at].head, u64::MAX);
-            low = select_unpredictable(other < head, low + step, low);
+        if count <= HALF {
+            let low = self.entries[..count].partition_point(|entry| entry.head < head);
+            // The entry without a key has the head 0, so only the head 0 stops before it.
+            return low.max(self.first().min(count));
         }
-        low.max(self.first().min(count))
+        let is_less = |at: usize| usize::from(self.entries[at].head < head);
+        // The answer is among the first 32 places or the last 32, which may overlap.
+        let half = select_unpredictable(is_less(HALF) == 1, count - HALF, 0);
+        let eighth = half + 8 * (is_less(half + 7) + is_less(half + 15) + is_less(half + 23));
+        let last = &self.entries[eighth..eighth + 7];
+        let low = last.iter().fold(eighth, |low, entry| low + usize::from(entry.head < head));
+        low.max(self.first())
     }
 
     /// [`Node::rank`] of any key in any node.
