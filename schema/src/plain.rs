@@ -271,9 +271,11 @@ pub(crate) fn integer<'a>(ty: &Type, number: i128) -> Option<Plain<'a>> {
 
 #[inline]
 pub(crate) fn read_unsigned(image: &[u8]) -> u64 {
+    if let Some(bytes) = image.first_chunk() {
+        return u64::from_le_bytes(*bytes); // most numbers, before a table of jumps
+    }
     // Each width by itself: a copy of unknown length would be a call.
     match *image {
-        [a, b, c, d, e, f, g, h] => u64::from_le_bytes([a, b, c, d, e, f, g, h]),
         [a, b, c, d] => u32::from_le_bytes([a, b, c, d]).into(),
         [a, b] => u16::from_le_bytes([a, b]).into(),
         [a] => a.into(),

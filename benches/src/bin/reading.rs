@@ -7,6 +7,7 @@
 //! `reading [--quick] [--records N] [WORDS]`: `--quick` runs one round, and only rows whose names
 //! contain `WORDS` are measured.
 #![allow(clippy::print_stdout, reason = "a command talks to its user")]
+#![allow(clippy::duplicated_attributes, reason = "several indexes are `unique`")]
 
 use std::hint::black_box;
 use std::time::Instant;

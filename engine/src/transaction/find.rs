@@ -19,6 +19,9 @@ use crate::{Error, Handle, Lookup, keys};
 /// The answer to one lookup.
 type Found<'t> = Option<(Handle, Record<'t>)>;
 
+/// Appends the key at a position to a buffer.
+type PutKey<'p> = &'p dyn Fn(usize, &mut Vec<u8>) -> Result<(), ValueError>;
+
 impl<'c> Transaction<'c> {
     /// The first record with exactly this key in an index. For a unique index and no null among
     /// `values` that is the only one. Of several it is the one in the first place, which need not
@@ -262,7 +265,7 @@ impl<'c> Transaction<'c> {
         &'t self,
         lookup: &Lookup,
         count: usize,
-        put: &dyn Fn(usize, &mut Vec<u8>) -> Result<(), ValueError>,
+        put: PutKey<'_>,
         found: &mut Vec<Found<'t>>,
     ) -> Result<(), ValueError> {
         let place = self.place_of(lookup);

@@ -114,8 +114,10 @@ macro_rules! single {
 
 single! {
     [] bool => |value| KeyPart::Boolean(*value);
-    [] i8, i16, i32, i64 => |number| KeyPart::Signed(i64::from(*number));
-    [] u8, u16, u32, u64 => |number| KeyPart::Unsigned(u64::from(*number));
+    [] i8, i16, i32 => |number| KeyPart::Signed(i64::from(*number));
+    [] i64 => |number| KeyPart::Signed(*number);
+    [] u8, u16, u32 => |number| KeyPart::Unsigned(u64::from(*number));
+    [] u64 => |number| KeyPart::Unsigned(*number);
     [] f32 => |number| KeyPart::Float(*number);
     [] f64 => |number| KeyPart::Double(*number);
     [] str, String => |text| KeyPart::Text(text);
