@@ -62,11 +62,9 @@ pub(crate) fn membership_point(class: ClassId) -> u64 {
 
 /// What one record adds to the state hash.
 pub(crate) fn record_digest(class: ClassId, id: u64, creation: u64, image: &[u8]) -> u128 {
-    let mut name = [0; 24];
-    name[..4].copy_from_slice(&class.0.to_le_bytes());
-    name[4..12].copy_from_slice(&id.to_le_bytes());
-    name[12..20].copy_from_slice(&creation.to_le_bytes());
-    xxh3_128_with_seed(image, xxh3_64(&name))
+    // Class 4, id 8, creation 8 and four zeros, put together as the words that are hashed.
+    let words = [u64::from(class.0) | id << 32, id >> 32 | creation << 32, creation >> 32];
+    xxh3_128_with_seed(image, xxh3_64(words.map(u64::to_le_bytes).as_flattened()))
 }
 
 /// What one place in the free list of a class adds to the state hash.

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Malformed;
-use quorate_schema::{ClassId, Dictionary};
+use quorate_schema::{ClassId, Dictionary, Key};
 use quorate_store::{Memory, Region, Versions};
 use smallvec::SmallVec;
 
@@ -407,10 +407,6 @@ impl Writer {
     }
 
     fn make_room_in(&mut self, region: usize, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        let changed = write_set.changes.iter().map(|change| (change.class, &change.added[..]));
-        let inserted = write_set.inserts.iter().map(|insert| (insert.class, &insert.added[..]));
-        let added = write_set.additions.iter().map(|addition| (addition.class, &[][..]));
-        let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
         // An addition and a patch write all of the record anew.
         let reader = self.store.region(region).reader();
         let old_bytes = |(ClassId(class), id): (ClassId, u64)| {
@@ -421,13 +417,25 @@ impl Writer {
         let rewritten = rewritten.chain(patches.map(|change| (change.class, change.id)));
         let mut bytes = write_set.encoded_bytes + rewritten.map(old_bytes).sum::<u64>();
         // Long keys are kept beside the nodes, and may divide two of them as well.
-        for (ClassId(class), keys) in changed.chain(inserted).chain(added) {
-            bytes += keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
-            match changes.iter_mut().find(|(table, _)| *table == class as usize) {
-                Some((_, count)) => *count += 1,
-                None => changes.push((class as usize, 1)),
-            }
+        let key_bytes =
+            |keys: &[Key]| keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
+        let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
+        let mut count = |ClassId(class), records: usize| match changes
+            .iter_mut()
+            .find(|(table, _)| *table == class as usize)
+        {
+            Some((_, count)) => *count += records as u64,
+            None => changes.push((class as usize, records as u64)),
+        };
+        for change in &write_set.changes {
+            bytes += key_bytes(&change.added);
+            count(change.class, 1);
         }
+        for run in write_set.inserts.chunk_by(|a, b| a.class == b.class) {
+            bytes += run.iter().map(|insert| key_bytes(&insert.added)).sum::<u64>();
+            count(run[0].class, run.len());
+        }
+        write_set.additions.iter().for_each(|addition| count(addition.class, 1));
         if self.store.region_mut(region).ensure(&changes, bytes) {
             return Ok(());
         }

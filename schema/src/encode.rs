@@ -239,6 +239,9 @@ impl<'a> Encoder<'a> {
     #[inline]
     fn new(dictionary: &'a Dictionary, layout: &'a Layout, image: &'a mut Vec<u8>) -> Self {
         let start = image.len();
+        if layout.header_bytes() <= 32 {
+            image.extend_from_slice(&[0; 32]); // a constant length needs no call
+        }
         image.resize(start + layout.header_bytes(), 0);
         Encoder { dictionary, layout, image, start }
     }
@@ -351,7 +354,11 @@ impl<'a> Encoder<'a> {
     #[inline(always)]
     fn put_fixed(&mut self, slot: &Slot, bytes: &[u8]) {
         let fixed = slot.extent.fixed.start as usize..slot.extent.fixed.end as usize;
-        self.image[self.start..][fixed].copy_from_slice(bytes);
+        let place = &mut self.image[self.start..][fixed];
+        match <&[u8; 8]>::try_from(bytes) {
+            Ok(bytes) => place.copy_from_slice(bytes), // a constant length needs no call
+            Err(_) => place.copy_from_slice(bytes),
+        }
     }
 
     fn set_null(&mut self, bit: u32) {

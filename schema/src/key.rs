@@ -99,6 +99,26 @@ impl Dictionary {
         }
     }
 
+    /// Appends [`Dictionary::key`] to `keys`. The key of one integer is made where it stays.
+    ///
+    /// # Panics
+    ///
+    /// As [`Dictionary::key`].
+    #[inline]
+    pub fn push_key(&self, index: &IndexDef, record: RecordRef<'_>, keys: &mut Vec<Key>) {
+        let integer = match &index.parts[..] {
+            [part] if record.class().id == index.class => integer_part(record, part),
+            _ => None,
+        };
+        let Some((number, length)) = integer else { return keys.push(self.key(index, record)) };
+        keys.extend(std::iter::once_with(|| {
+            let mut bytes = [0; 24];
+            bytes[..8].copy_from_slice(&(number << (64 - 8 * length)).to_be_bytes());
+            let bytes = KeyBuffer::from_buf_and_len(bytes, length);
+            Key { bytes, patches: Vec::new(), has_null: false }
+        }));
+    }
+
     #[inline(never)]
     fn any_key(&self, index: &IndexDef, record: RecordRef<'_>) -> Key {
         let mut key = Key { bytes: KeyBuffer::new(), patches: Vec::new(), has_null: false };
@@ -306,7 +326,16 @@ impl Dictionary {
 /// nothing is done, if it is another one.
 #[inline]
 fn put_integer(record: RecordRef<'_>, part: &IndexPart, out: &mut impl Buffer) -> bool {
-    let Some((ty, image)) = record.sure_integer(part) else { return false };
+    let Some((number, length)) = integer_part(record, part) else { return false };
+    out.extend_from_slice(&number.to_be_bytes()[8 - length..]);
+    true
+}
+
+/// A part that is an integer and cannot be null: the number whose lowest bytes stand in a key, and
+/// how many they are.
+#[inline]
+fn integer_part(record: RecordRef<'_>, part: &IndexPart) -> Option<(u64, usize)> {
+    let (ty, image) = record.sure_integer(part)?;
     let mut number = read_unsigned(image);
     if let Type::Signed(_) = ty {
         number ^= 1 << (8 * image.len() - 1);
@@ -314,8 +343,7 @@ fn put_integer(record: RecordRef<'_>, part: &IndexPart, out: &mut impl Buffer) -
     if part.descending {
         number = !number;
     }
-    out.extend_from_slice(&number.to_be_bytes()[8 - image.len()..]);
-    true
+    Some((number, image.len()))
 }
 
 /// Appends one part; gives where its value starts.

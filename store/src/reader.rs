@@ -41,6 +41,12 @@ impl<'s> Reader<'s> {
         self.tables[table].records.get(self.segment, id)
     }
 
+    /// [`Reader::record`], quicker if the record is in the cache and slower if not.
+    #[inline]
+    pub fn record_again(&self, table: usize, id: u64) -> Option<Stored<'s>> {
+        self.tables[table].records.get_again(self.segment, id)
+    }
+
     /// Prefetches the memory that a change of this record will copy.
     #[inline]
     pub fn prefetch_change(&self, table: usize, id: u64) {

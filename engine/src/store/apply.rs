@@ -180,10 +180,12 @@ impl<'r, 'd> Step<'r, 'd> {
     /// Step 1 of one change: its keys leave, and if it is a delete, its record.
     fn give_up(&mut self, change: &Change<'_>) -> Result<(), Malformed> {
         let (class, table) = (self.class(change.class), change.class.0 as usize);
-        let old = match self.view(change.class).place(change.id) {
-            Some(old) if old.creation == change.creation => old,
-            _ => return Err(refused("a change of a record that is not there")),
-        };
+        let view = self.view(change.class);
+        let old =
+            match if self.is_own { view.place_again(change.id) } else { view.place(change.id) } {
+                Some(old) if old.creation == change.creation => old,
+                _ => return Err(refused("a change of a record that is not there")),
+            };
         if !self.is_own {
             check_keys(self.dictionary, class, change, old)?;
         }

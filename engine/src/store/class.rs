@@ -34,6 +34,12 @@ impl<'s> ClassView<'s> {
         self.place(handle.id).filter(|record| record.creation == handle.creation)
     }
 
+    /// [`ClassView::place`] of a record that was probably read a moment ago.
+    #[inline]
+    pub(crate) fn place_again(&self, id: u64) -> Option<Stored<'s>> {
+        self.reader.record_again(self.table(), id)
+    }
+
     /// Prefetches the memory that a change of the record in a place will copy.
     #[inline]
     pub(crate) fn prefetch_change(&self, id: u64) {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quorate_schema::{ClassDef, ClassId, Dictionary, PatchWhat};
+use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
 
 use super::handle::Underway;
 use super::overlay::{Changed, Overlay};
@@ -277,13 +277,7 @@ impl Transaction<'_> {
             draft.changes.push(change);
         });
         if !places.is_empty() {
-            overlay.new_records().for_each(|(class, image, keys)| {
-                let entries = keys.iter().map(|key| entry_bytes(&key.bytes));
-                draft.byte_delta += record_bytes(image) + entries.sum::<i64>();
-                let image = numbered(dictionary, class, image, &places);
-                let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
-                draft.inserts.push(Insert::new(dictionary, class, image, keys));
-            });
+            draft_inserts(dictionary, overlay, &places, &mut draft);
         }
         draft
     }
@@ -327,6 +321,43 @@ fn numbers(overlay: &Overlay) -> Vec<u64> {
         numbers.extend(overlay.inserted_numbers());
     }
     numbers
+}
+
+fn draft_inserts<'o>(
+    dictionary: &Dictionary,
+    overlay: &'o Overlay,
+    places: &[u64],
+    draft: &mut Draft<'o>,
+) {
+    let mut bytes = 0;
+    let mut count = |image: &[u8], keys: &[Key]| {
+        bytes += record_bytes(image) + keys.iter().map(|key| entry_bytes(&key.bytes)).sum::<i64>();
+    };
+    let numbered_insert = |class, image, keys| {
+        let image = numbered(dictionary, class, image, places);
+        let keys = matches!(image, Cow::Borrowed(_)).then_some(keys);
+        Insert::new(dictionary, class, image, keys)
+    };
+    for own in overlay.unpacked() {
+        let keys = own.keys.as_deref().expect("new records have keys of their own");
+        count(&own.image, keys);
+        draft.inserts.push(numbered_insert(own.class, &own.image, keys));
+    }
+    let (load, class) = (&overlay.load, overlay.load.class);
+    load.iter().for_each(|(_, image, keys)| count(image, keys));
+    if load.is_empty() || dictionary.layout(class).may_need_patches() {
+        draft
+            .inserts
+            .extend(load.iter().map(|(_, image, keys)| numbered_insert(class, image, keys)));
+    } else {
+        draft.inserts.extend(load.iter().map(|(_, image, keys)| Insert {
+            class,
+            image: image.into(),
+            patches: Vec::new(),
+            added: keys.into(),
+        }));
+    }
+    draft.byte_delta += bytes;
 }
 
 fn draft_change<'o>(

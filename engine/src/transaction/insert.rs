@@ -195,7 +195,10 @@ impl<'c> Transaction<'c> {
             layout.encode_to(dictionary, values, &mut records.images)?;
         }
         let record = RecordRef::new(dictionary, class, &records.images[start..]);
-        records.keys.extend(class.indexes.iter().map(|index| dictionary.key(index, record)));
+        class
+            .indexes
+            .iter()
+            .for_each(|index| dictionary.push_key(index, record, &mut records.keys));
         records.ends.push(records.images.len());
         Ok(())
     }

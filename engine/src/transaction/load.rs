@@ -109,6 +109,7 @@ impl Load {
     }
 
     /// Each record with its provisional number and keys.
+    #[inline]
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &[u8], &[Key])> {
         let (records, indexes) = (&self.records, self.indexes.len());
         let row =

@@ -16,7 +16,6 @@ use std::ops::{Bound, Deref, DerefMut};
 use std::sync::{Arc, OnceLock};
 
 use quorate_schema::{ClassId, FieldId, IndexId, Key, Reference};
-use smallvec::SmallVec;
 
 use super::added::Added;
 use super::ascending::Ascending;
@@ -59,8 +58,8 @@ impl RecordKey {
 /// A place in an index, in the order of keys, then records.
 pub(super) type EntryKey = (KeyBytes, RecordKey);
 
-/// The keys of one record. Most have one, which takes no allocation.
-pub(super) type Keys = SmallVec<[Key; 1]>;
+/// The keys of one record.
+pub(super) type Keys = Box<[Key]>;
 
 /// A record with its own image, which may hold provisional numbers, and its keys by position.
 #[derive(Debug)]
@@ -79,7 +78,7 @@ pub(super) struct Own {
 impl Own {
     /// A new record.
     pub(super) fn inserted(class: ClassId, image: Arc<[u8]>, keys: &[Key]) -> Own {
-        let keys = Some(keys.iter().cloned().collect());
+        let keys = Some(keys.into());
         Own { class, creation: Reference::PROVISIONAL, image, kept: None, keys, serial: 0 }
     }
 
@@ -303,14 +302,9 @@ impl Overlay {
         self.inserted.iter().map(|(number, _)| *number).chain(loaded)
     }
 
-    /// The class, image and keys of each new record, in order.
-    pub(super) fn new_records(&self) -> impl Iterator<Item = (ClassId, &[u8], &[Key])> {
-        let unpacked = self.inserted.iter().map(|(_, own)| {
-            let keys = own.keys.as_deref().expect("new records have keys of their own");
-            (own.class, &*own.image, keys)
-        });
-        let class = self.load.class;
-        unpacked.chain(self.load.iter().map(move |(_, image, keys)| (class, image, keys)))
+    /// The new records that are older than the load, in order.
+    pub(super) fn unpacked(&self) -> impl Iterator<Item = &Own> {
+        self.inserted.iter().map(|(_, own)| own)
     }
 
     /// The image of a new record.

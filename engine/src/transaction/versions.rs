@@ -29,7 +29,8 @@ impl Transaction<'_> {
             let own = changed.new.as_ref().filter(|_| changed.creation == handle.creation)?;
             return Some((Image::Own(Arc::clone(&own.image)), own.kept_fields().to_vec()));
         }
-        let image = self.table(class).record(handle)?.image;
+        let stored = self.table(class).place_again(handle.id);
+        let image = stored.filter(|stored| stored.creation == handle.creation)?.image;
         Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
     }
 
@@ -101,6 +102,6 @@ impl Transaction<'_> {
 
     #[inline]
     pub(super) fn committed_image(&self, class: &ClassDef, id: u64) -> &[u8] {
-        self.table(class).place(id).expect("a changed record is in the snapshot").image
+        self.table(class).place_again(id).expect("a changed record is in the snapshot").image
     }
 }

@@ -2,8 +2,8 @@
 //! new records, and a new image of the old length.
 
 use super::{
-    Head, INLINE_MAX, PLACES, ROW_HEADER_BYTES, Rows, Spot, edit, head, is_too_long, rounded,
-    row_header,
+    Head, INLINE_MAX, PLACES, ROW_HEADER_BYTES, Rows, Spot, Stored, edit, head, is_too_long,
+    rounded, row_header,
 };
 use crate::segment::Segment;
 use crate::space::Space;
@@ -67,6 +67,15 @@ impl Rows {
         let start = head.start(spot.place.into()) + ROW_HEADER_BYTES;
         edit(space, page, head)[start..start + length].copy_from_slice(image);
         true
+    }
+
+    /// [`Rows::get`] of a record that was read a moment ago, and needs no prefetch.
+    #[inline]
+    pub(crate) fn get_again<'s>(&self, segment: &'s Segment, id: u64) -> Option<Stored<'s>> {
+        if self.bundles.are_used() {
+            return self.get(segment, id);
+        }
+        self.at(segment, self.spot(segment, id))
     }
 
     /// Prefetches the memory that a change of this record will copy: its page, and the node that

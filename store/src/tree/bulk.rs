@@ -53,12 +53,13 @@ impl Tree {
         let Some(mut path) = path else { return 0 };
         self.own_path(space, &mut path);
         let (at, _) = path.steps[path.length - 1];
+        let short = edit(space, at).append_heads(entries, workshop.entries_max);
         let fits = |(key, value): &&(&[u8], u32)| {
             let leaf = node(space.segment(), at);
             let (place, is_behind) = (leaf.count(), leaf.is_below(space.segment(), key));
             is_behind && put(space, workshop, (at, place), key, *value)
         };
-        entries.iter().take_while(fits).count()
+        short + entries[short..].iter().take_while(fits).count()
     }
 
     /// [`Tree::insert_many`] of at most [`IN_STEP`] keys.

@@ -1,7 +1,7 @@
 //! A full leaf passes entries to a neighbour with room, instead of dividing.
 //!
 //! Leaves that only ever divide are 69 % full if keys come in random order; with this step they
-//! are about 80 % full. It is for keys of up to eight bytes only: longer keys would have to be
+//! are about 85 % full. It is for keys of up to eight bytes only: longer keys would have to be
 //! unpacked and packed again, which costs more time than the memory is worth.
 
 use zerocopy::{FromBytes, IntoBytes};
@@ -25,7 +25,7 @@ fn share_full(space: &mut Space, (above, child): (Address, usize), most: usize) 
     let parent = node(segment, above);
     let leaf = |child: usize| node(segment, Address(parent.value(child)));
     // With less room the next few entries would move entries again.
-    let spare = (most / 8).max(2);
+    let spare = (most / 16).max(2);
     let neighbours = [child.wrapping_sub(1), child + 1].into_iter();
     let has_room = |other: &usize| {
         *other < parent.count()
