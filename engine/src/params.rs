@@ -22,7 +22,8 @@ pub struct DatabaseParams {
     /// It holds which records the newest transactions wrote: some 50 to 100 bytes for each. One
     /// that is written again and again counts a few times at most as long as there are few, some
     /// 100 000; so a small database takes much less than this. A transaction that began before the
-    /// oldest of them ends with `SnapshotTooOld`.
+    /// oldest of them ends with `SnapshotTooOld`. A database alone keeps the history of replicated
+    /// classes only while a read-write transaction is open that may need it.
     ///
     /// Replicated and local classes have a history of this size each. On top may come a generation
     /// that is not closed yet (a sixteenth, or what 64 transactions write), and for moments an

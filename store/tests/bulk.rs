@@ -29,23 +29,24 @@ fn content(reader: Reader<'_>) -> Content {
     (records, all)
 }
 
+type Rows = Vec<(u32, usize)>;
+
 /// Keys with the lengths of their images. A few keys come twice.
 fn batches() -> impl Strategy<Value = Vec<Vec<(Vec<u8>, usize)>>> {
     let length = prop_oneof![12 => Just(40_usize), 1 => 0..400_usize];
     let rows = prop::collection::vec((0..50_000_u32, length), 1..80);
     let prefix = prop_oneof![3 => Just(0_usize), 1 => Just(10), 1 => Just(118)];
     prop::collection::vec((rows, 0..4_u32, prefix), 1..6).prop_map(|batches| {
-        let batch =
-            |(number, (mut rows, order, prefix)): (u32, (Vec<(u32, usize)>, u32, usize))| {
-                match order {
-                    0 | 1 => rows.sort_unstable(),
-                    2 => rows.sort_unstable_by(|a, b| b.cmp(a)),
-                    _ => {}
-                }
-                let start = if order == 0 { number << 16 } else { 0 };
-                let key = |key: u32| [&vec![9; prefix][..], &(start + key).to_be_bytes()].concat();
-                rows.into_iter().map(|(number, length)| (key(number), length)).collect()
-            };
+        let batch = |(number, (mut rows, order, prefix)): (u32, (Rows, u32, usize))| {
+            match order {
+                0 | 1 => rows.sort_unstable(),
+                2 => rows.sort_unstable_by(|a, b| b.cmp(a)),
+                _ => {}
+            }
+            let start = if order == 0 { number << 16 } else { 0 };
+            let key = |key: u32| [&vec![9; prefix][..], &(start + key).to_be_bytes()].concat();
+            rows.into_iter().map(|(number, length)| (key(number), length)).collect()
+        };
         (0..).zip(batches).map(batch).collect()
     })
 }

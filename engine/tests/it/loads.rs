@@ -115,7 +115,7 @@ fn rows(
         let value = |field: &quorate_schema::FieldDef| match &field.ty {
             Type::Autoid => Value::Null,
             _ if !is_many => inventor.field(field),
-            Type::String if field.accepts_null() && key % 3 == 0 => Value::Null,
+            Type::String if field.accepts_null() && key.is_multiple_of(3) => Value::Null,
             Type::String => format!("{}{key}", "long ".repeat((key % 7 / 6 * 30) as usize)).into(),
             Type::Binary(_) => Value::Bytes(vec![1; (key % 5 * (key % 70)) as usize]),
             _ => Value::Unsigned(key),

@@ -7,28 +7,31 @@
 //! Invariants: `base.last() == root.index` and `local_base.last() == root.local_index`; so a
 //! decision made under the lock holds for exactly the state it is applied to.
 
+mod images;
+mod local;
+
 use std::io;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary, Key};
-use quorate_store::{Memory, Region, Versions};
+use quorate_store::{Memory, Versions};
 use smallvec::SmallVec;
 
-use crate::certify::{self, Base, Budget, Generation, History, Request};
-use crate::dictionaries::DictionaryId;
-use crate::digest::KeyPoints;
+use crate::certify::{self, Base, Budget, Request};
 use crate::events::{At, Feed};
 use crate::guest::{self, Taps};
-use crate::image::evolve_local;
 use crate::outcome::ExactlyOnce;
 use crate::room::Room;
-use crate::store::{self, Given, HeldSnapshot, LargeDigests, Mistakes, REPLICATED, Root, Step};
+use crate::store::{self, Given, LargeDigests, Mistakes, REPLICATED, Root, Step};
 use crate::write_set::WriteSet;
 use crate::{
-    DatabaseParams, Footprint, ImageError, Index, Isolation, Outcome, ReadSet, Refusal, Settled,
-    Submission, Tail, TransactionId,
+    DatabaseParams, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Settled, Submission,
+    Tail, TransactionId,
 };
+
+pub(crate) use images::{Built, Held};
+pub(crate) use local::LocalSubmission;
 
 /// Where the tables of local classes are.
 const LOCAL: usize = 1;
@@ -54,32 +57,6 @@ pub(crate) struct Writer {
     pub(crate) feed: Feed,
     /// The guests that copy the state.
     pub(crate) taps: Taps,
-}
-
-/// A transaction on local classes that asks to be certified and applied.
-#[derive(Debug)]
-pub(crate) struct LocalSubmission {
-    pub(crate) write_set: Arc<[u8]>,
-    /// The root of its snapshot.
-    pub(crate) read: Root,
-    pub(crate) isolation: Isolation,
-    pub(crate) reads: ReadSet,
-    pub(crate) local_reads: ReadSet,
-}
-
-/// Everything at one moment, for an image.
-pub(crate) struct Held {
-    pub(crate) version: HeldSnapshot,
-    pub(crate) exactly_once: ExactlyOnce,
-    pub(crate) history: History,
-}
-
-/// What an image was built to.
-pub(crate) struct Built {
-    pub(crate) region: Region,
-    pub(crate) root: Root,
-    pub(crate) exactly_once: ExactlyOnce,
-    pub(crate) history: History,
 }
 
 impl Writer {
@@ -286,19 +263,6 @@ impl Writer {
         Err(Refusal::SnapshotTooOld { floor: self.renewed })
     }
 
-    /// Checks what a transaction on replicated classes read of local ones: at the time it asks,
-    /// since no other node could check it later. `read` is the root of its snapshot.
-    pub(crate) fn check_local_reads(&self, read: &Root, reads: &ReadSet) -> Result<(), Refusal> {
-        self.expect_dictionary(read)?;
-        certify::check_reads(
-            &self.local_base,
-            &self.no_tail,
-            read.local_index,
-            Isolation::Serializable,
-            reads,
-        )
-    }
-
     /// Applies a decided write set at `index`, for which [`Writer::make_room`] made room. See
     /// [`Applier::apply`](crate::Applier::apply).
     pub(crate) fn apply(
@@ -489,127 +453,6 @@ impl Writer {
         if !self.mistakes().outcomes_forgotten {
             self.exactly_once.fence(id, index);
         }
-    }
-
-    /// Certifies and applies a write set of local classes.
-    pub(crate) fn commit_local(
-        &mut self,
-        dictionary: &Dictionary,
-        submission: &LocalSubmission,
-        points: KeyPoints,
-    ) -> Result<Vec<Given>, Refusal> {
-        self.expect_dictionary(&submission.read)?;
-        let write_set = WriteSet::decode_local(&submission.write_set, dictionary)
-            .expect("this process encoded the write set a moment ago");
-        let footprint = write_set.footprint_in(dictionary, points);
-        let request = Request {
-            snapshot: submission.read.local_index,
-            isolation: submission.isolation,
-            footprint: &footprint,
-            reads: &submission.local_reads,
-        };
-        let budget = Budget {
-            used_bytes: self.root.used_local_bytes,
-            allowed_bytes: self.room.allowed_local_bytes(),
-        };
-        let local_index = self.local_base.last().next();
-        certify::certify(&self.local_base, &self.no_tail, request, budget)?;
-        self.check_replicated_reads(submission, &footprint)?;
-        self.expect_memory(footprint.byte_delta)?;
-        let given = self.apply_local(dictionary, local_index, &write_set)?;
-        self.local_base.observe(local_index, &footprint);
-        Ok(given)
-    }
-
-    fn apply_local(
-        &mut self,
-        dictionary: &Dictionary,
-        local_index: Index,
-        write_set: &WriteSet<'_>,
-    ) -> Result<Vec<Given>, Refusal> {
-        self.make_room_in(LOCAL, write_set)?;
-        let fits = "what was certified under this lock fits the state";
-        let at = At { index: self.root.index, local_index: Some(local_index) };
-        let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
-        let region = self.store.region_mut(LOCAL);
-        let mut step = Step::new(region, dictionary, local_index.0, Mistakes::default());
-        let given = step.run(write_set).expect(fits);
-        let region = self.store.region(LOCAL);
-        self.feed.stage(at, write_set, noted, &given, region);
-        // Local classes are not part of the state that nodes compare.
-        self.root.local_index = local_index;
-        self.root.used_local_bytes =
-            used(self.root.used_local_bytes, write_set.byte_delta).expect(fits);
-        Ok(given)
-    }
-
-    /// What a transaction on local classes read of replicated ones, and the replicated targets of
-    /// its references.
-    fn check_replicated_reads(
-        &self,
-        submission: &LocalSubmission,
-        footprint: &Footprint,
-    ) -> Result<(), Refusal> {
-        let LocalSubmission { read, isolation, reads, .. } = submission;
-        certify::check_reads(&self.base, &self.no_tail, read.index, *isolation, reads)?;
-        let written = |point: &u64| self.base.written_after(*point, read.index);
-        if footprint.dependencies.iter().any(written) {
-            return Err(Refusal::Conflict);
-        }
-        Ok(())
-    }
-
-    /// The newest state with its history, held as it is.
-    pub(crate) fn hold(&mut self) -> Held {
-        self.hash_large_records();
-        Held {
-            version: self.store.hold(self.root),
-            exactly_once: self.exactly_once.clone(),
-            history: self.base.history(),
-        }
-    }
-
-    /// Goes on from what was built, with the local classes of now. What is older than the state
-    /// here is refused; then nothing changed.
-    pub(crate) fn install(&mut self, built: Built) -> Result<(), ImageError> {
-        let Built { region, root, exactly_once, history } = built;
-        if root.index < self.root.index {
-            let (image, applied) = (root.index, self.root.index);
-            return Err(ImageError::Older { image, applied });
-        }
-        self.feed.break_off(self.root.index.next());
-        self.taps.replaced();
-        let Root { local_index, used_local_bytes, dictionary, .. } = self.root;
-        self.root = Root { local_index, used_local_bytes, dictionary, ..root };
-        self.exactly_once = exactly_once;
-        self.large.clear();
-        self.base = self.base.restored(history);
-        assert_eq!(self.base.last(), root.index, "an image whose history ends elsewhere");
-        drop(self.store.replace(REPLICATED, region));
-        Ok(())
-    }
-
-    /// [`Writer::install`] of what was built for another dictionary, which counts from now on.
-    /// `before` is the one that counted; local classes are taken over from it as far as they can.
-    pub(crate) fn renew(
-        &mut self,
-        built: Built,
-        before: &Dictionary,
-        (id, dictionary): (DictionaryId, &Arc<Dictionary>),
-    ) -> Result<(), ImageError> {
-        let local = self.store.region(LOCAL).reader();
-        let reserved_bytes = self.room.reserved_local_bytes();
-        let (region, used_local_bytes) =
-            evolve_local((before, local), dictionary, reserved_bytes).ok_or(ImageError::Memory)?;
-        self.install(built)?;
-        drop(self.store.replace(LOCAL, region));
-        (self.root.dictionary, self.root.used_local_bytes) = (id, used_local_bytes);
-        let local_index = self.root.local_index;
-        let generation = Arc::new(Generation::new(local_index, local_index));
-        self.local_base = self.local_base.restored(History { generations: vec![generation] });
-        self.renewed = self.root.index;
-        self.feed.renew(dictionary);
-        Ok(())
     }
 
     #[cfg(not(feature = "planted-bugs"))]

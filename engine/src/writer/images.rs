@@ -1,0 +1,84 @@
+//! The writer's work for images: holding its state for one, and replacing its state by one.
+
+use std::sync::Arc;
+
+use quorate_schema::Dictionary;
+use quorate_store::Region;
+
+use super::{LOCAL, Writer};
+use crate::ImageError;
+use crate::certify::{Generation, History};
+use crate::dictionaries::DictionaryId;
+use crate::image::evolve_local;
+use crate::outcome::ExactlyOnce;
+use crate::store::{HeldSnapshot, REPLICATED, Root};
+
+/// Everything at one moment, for an image.
+pub(crate) struct Held {
+    pub(crate) version: HeldSnapshot,
+    pub(crate) exactly_once: ExactlyOnce,
+    pub(crate) history: History,
+}
+
+/// What an image was built to.
+pub(crate) struct Built {
+    pub(crate) region: Region,
+    pub(crate) root: Root,
+    pub(crate) exactly_once: ExactlyOnce,
+    pub(crate) history: History,
+}
+
+impl Writer {
+    /// The newest state with its history, held as it is.
+    pub(crate) fn hold(&mut self) -> Held {
+        self.hash_large_records();
+        Held {
+            version: self.store.hold(self.root),
+            exactly_once: self.exactly_once.clone(),
+            history: self.base.history(),
+        }
+    }
+
+    /// Goes on from what was built, with the local classes of now. What is older than the state
+    /// here is refused; then nothing changed.
+    pub(crate) fn install(&mut self, built: Built) -> Result<(), ImageError> {
+        let Built { region, root, exactly_once, history } = built;
+        if root.index < self.root.index {
+            let (image, applied) = (root.index, self.root.index);
+            return Err(ImageError::Older { image, applied });
+        }
+        self.feed.break_off(self.root.index.next());
+        self.taps.replaced();
+        let Root { local_index, used_local_bytes, dictionary, .. } = self.root;
+        self.root = Root { local_index, used_local_bytes, dictionary, ..root };
+        self.exactly_once = exactly_once;
+        self.large.clear();
+        self.base = self.base.restored(history);
+        assert_eq!(self.base.last(), root.index, "an image whose history ends elsewhere");
+        drop(self.store.replace(REPLICATED, region));
+        Ok(())
+    }
+
+    /// [`Writer::install`] of what was built for another dictionary, which counts from now on.
+    /// `before` is the one that counted; local classes are taken over from it as far as they can.
+    pub(crate) fn renew(
+        &mut self,
+        built: Built,
+        before: &Dictionary,
+        (id, dictionary): (DictionaryId, &Arc<Dictionary>),
+    ) -> Result<(), ImageError> {
+        let local = self.store.region(LOCAL).reader();
+        let reserved_bytes = self.room.reserved_local_bytes();
+        let (region, used_local_bytes) =
+            evolve_local((before, local), dictionary, reserved_bytes).ok_or(ImageError::Memory)?;
+        self.install(built)?;
+        drop(self.store.replace(LOCAL, region));
+        (self.root.dictionary, self.root.used_local_bytes) = (id, used_local_bytes);
+        let local_index = self.root.local_index;
+        let generation = Arc::new(Generation::new(local_index, local_index));
+        self.local_base = self.local_base.restored(History { generations: vec![generation] });
+        self.renewed = self.root.index;
+        self.feed.renew(dictionary);
+        Ok(())
+    }
+}

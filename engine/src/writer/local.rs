@@ -1,0 +1,107 @@
+//! The writer's work for local classes, which have their own region, history and count of commits.
+
+use std::sync::Arc;
+
+use quorate_schema::Dictionary;
+
+use super::{LOCAL, Writer, used};
+use crate::certify::{self, Budget, Request};
+use crate::digest::KeyPoints;
+use crate::events::At;
+use crate::store::{Given, Mistakes, Root, Step};
+use crate::write_set::WriteSet;
+use crate::{Footprint, Index, Isolation, ReadSet, Refusal};
+
+/// A transaction on local classes that asks to be certified and applied.
+#[derive(Debug)]
+pub(crate) struct LocalSubmission {
+    pub(crate) write_set: Arc<[u8]>,
+    /// The root of its snapshot.
+    pub(crate) read: Root,
+    pub(crate) isolation: Isolation,
+    pub(crate) reads: ReadSet,
+    pub(crate) local_reads: ReadSet,
+}
+
+impl Writer {
+    /// Checks what a transaction on replicated classes read of local ones: at the time it asks,
+    /// since no other node could check it later. `read` is the root of its snapshot.
+    pub(crate) fn check_local_reads(&self, read: &Root, reads: &ReadSet) -> Result<(), Refusal> {
+        self.expect_dictionary(read)?;
+        certify::check_reads(
+            &self.local_base,
+            &self.no_tail,
+            read.local_index,
+            Isolation::Serializable,
+            reads,
+        )
+    }
+
+    /// Certifies and applies a write set of local classes.
+    pub(crate) fn commit_local(
+        &mut self,
+        dictionary: &Dictionary,
+        submission: &LocalSubmission,
+        points: KeyPoints,
+    ) -> Result<Vec<Given>, Refusal> {
+        self.expect_dictionary(&submission.read)?;
+        let write_set = WriteSet::decode_local(&submission.write_set, dictionary)
+            .expect("this process encoded the write set a moment ago");
+        let footprint = write_set.footprint_in(dictionary, points);
+        let request = Request {
+            snapshot: submission.read.local_index,
+            isolation: submission.isolation,
+            footprint: &footprint,
+            reads: &submission.local_reads,
+        };
+        let budget = Budget {
+            used_bytes: self.root.used_local_bytes,
+            allowed_bytes: self.room.allowed_local_bytes(),
+        };
+        let local_index = self.local_base.last().next();
+        certify::certify(&self.local_base, &self.no_tail, request, budget)?;
+        self.check_replicated_reads(submission, &footprint)?;
+        self.expect_memory(footprint.byte_delta)?;
+        let given = self.apply_local(dictionary, local_index, &write_set)?;
+        self.local_base.observe(local_index, &footprint);
+        Ok(given)
+    }
+
+    fn apply_local(
+        &mut self,
+        dictionary: &Dictionary,
+        local_index: Index,
+        write_set: &WriteSet<'_>,
+    ) -> Result<Vec<Given>, Refusal> {
+        self.make_room_in(LOCAL, write_set)?;
+        let fits = "what was certified under this lock fits the state";
+        let at = At { index: self.root.index, local_index: Some(local_index) };
+        let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
+        let region = self.store.region_mut(LOCAL);
+        let mut step = Step::new(region, dictionary, local_index.0, Mistakes::default());
+        let given = step.run(write_set).expect(fits);
+        let region = self.store.region(LOCAL);
+        self.feed.stage(at, write_set, noted, &given, region);
+        // Local classes are not part of the state that nodes compare.
+        self.root.local_index = local_index;
+        self.root.used_local_bytes =
+            used(self.root.used_local_bytes, write_set.byte_delta).expect(fits);
+        Ok(given)
+    }
+
+    /// What a transaction on local classes read of replicated ones, and the replicated targets of
+    /// its references.
+    fn check_replicated_reads(
+        &self,
+        submission: &LocalSubmission,
+        footprint: &Footprint,
+    ) -> Result<(), Refusal> {
+        let LocalSubmission { read, isolation, reads, .. } = submission;
+        certify::check_reads(&self.base, &self.no_tail, read.index, *isolation, reads)?;
+        let written = |point: &u64| self.base.written_after(*point, read.index);
+        if footprint.dependencies.iter().any(written) {
+            return Err(Refusal::Conflict);
+        }
+        Ok(())
+    }
+}
