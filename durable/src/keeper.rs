@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_engine::{
-    Acknowledged, Applier, CommitError, Index, Refusal, Reservations, SchemaChangeError, Tail,
-    TransactionId,
+    Acknowledged, Applier, Certified, CommitError, Index, Refusal, Reservations, SchemaChangeError,
+    Tail, TransactionId,
 };
 use quorate_log::{Entry, Log, LogError};
 use quorate_schema::Dictionary;
@@ -90,6 +90,7 @@ impl Keeper {
             marked_at: now,
             has_failed: false,
             reservations: Reservations::new(RESERVE_MS),
+            certified: Certified::default(),
             losers: Losers::default(),
             start: now,
         };
@@ -178,6 +179,8 @@ struct Storing {
     /// The log cannot be written any more, or has what is not applied.
     has_failed: bool,
     reservations: Reservations,
+    /// The decoded write sets of the commits that are being stored.
+    certified: Certified,
     losers: Losers,
     start: Instant,
 }
@@ -371,15 +374,21 @@ impl Storing {
         let mut admitted = Vec::with_capacity(waiting.len());
         for waiting in waiting {
             let submission = &waiting.submission;
-            let reservations = &mut self.reservations;
-            match self.applier.certify_fairly(&tail, submission, reservations, now) {
-                Ok(footprint) => {
-                    tail.observe(tail.next(), &footprint);
+            let Ok(decoded) = self.applier.decode(&submission.write_set) else {
+                // It was written under an older dictionary.
+                self.losers.push(submission.id.sequence, CommitError::Conflict, true);
+                continue;
+            };
+            let asked = (submission, &decoded);
+            match self.applier.certify_decoded(&tail, asked, &mut self.reservations, now) {
+                Ok(()) => {
+                    tail.observe(tail.next(), decoded.footprint());
+                    self.certified.keep(tail.last(), decoded);
                     admitted.push(waiting);
                 }
                 Err(Refusal::Conflict) => {
                     let (sequence, error) = (submission.id.sequence, CommitError::Conflict);
-                    match self.applier.rival(&tail, submission) {
+                    match self.applier.rival_of_decoded(&tail, asked) {
                         Some(rival) if rival < first => self.path.answer(sequence, Err(error)),
                         rival => self.losers.push(sequence, error, rival.is_none()),
                     }
@@ -433,9 +442,10 @@ impl Storing {
     fn show(&mut self, first: Index, mut stored: &[Waiting]) {
         let (mut next, mut waits) = (first, 0);
         while !stored.is_empty() {
-            let apply = |(number, waiting): (u64, &Waiting)| {
+            let mut apply = |(number, waiting): (u64, &Waiting)| {
                 let write_set = &waiting.submission.write_set;
-                self.applier.apply(Index(next.0 + number), write_set).is_ok()
+                let index = Index(next.0 + number);
+                self.applier.apply_certified(index, write_set, &mut self.certified).is_ok()
             };
             let applied = (0..).zip(stored).take_while(|entry| apply(*entry)).count();
             self.applier.publish();

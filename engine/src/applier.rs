@@ -1,5 +1,7 @@
 //! The applier: how write sets that somebody else ordered become visible here.
 
+mod decoded;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -17,6 +19,8 @@ use crate::{
     ImageStream, Index, Isolation, Outcome, ReadSet, Refusal, Reservations, SchemaChangeError,
     Settled, Submission, Tail, Tap, TransactionId, dictionary_digest,
 };
+
+pub use decoded::{Certified, DecodedWriteSet};
 
 /// The hands of whoever runs the node: certifies, applies in order, publishes, makes and installs
 /// images. Its calls belong into one thread; clients read and run on beside it and are only
@@ -69,17 +73,29 @@ impl Applier {
             return Err(Refusal::Conflict);
         };
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        let mut writer = shared.writer.lock();
-        let certified = writer.certify(tail, submission, &footprint);
-        let certified = certified.and_then(|()| writer.make_room(&write_set));
+        self.admit(tail, submission, (&write_set, &footprint), reservations, now)?;
+        Ok(footprint)
+    }
+
+    fn admit(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        (write_set, footprint): (&WriteSet<'_>, &Footprint),
+        reservations: &mut Reservations,
+        now: u64,
+    ) -> Result<(), Refusal> {
+        let mut writer = self.database.shared.writer.lock();
+        let certified = writer.certify(tail, submission, footprint);
+        let certified = certified.and_then(|()| writer.make_room(write_set));
         drop(writer);
         match certified {
-            Ok(()) if reservations.admit(submission, &footprint, now) => {
+            Ok(()) if reservations.admit(submission, footprint, now) => {
                 reservations.admitted(submission);
-                Ok(footprint)
+                Ok(())
             }
             Ok(()) | Err(Refusal::Conflict | Refusal::SnapshotTooOld { .. }) => {
-                reservations.lost(submission, &footprint, now);
+                reservations.lost(submission, footprint, now);
                 Err(certified.err().unwrap_or(Refusal::Conflict))
             }
             Err(refusal) => Err(refusal),
@@ -92,11 +108,18 @@ impl Applier {
     pub fn rival(&self, tail: &Tail, submission: &Submission) -> Option<Index> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let write_set = WriteSet::decode(&submission.write_set, dictionary).ok()?;
-        let footprint = write_set.footprint_in(dictionary, shared.key_points);
+        self.rival_of(tail, submission, &write_set.footprint_in(dictionary, shared.key_points))
+    }
+
+    fn rival_of(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        footprint: &Footprint,
+    ) -> Option<Index> {
         let Submission { snapshot, isolation, reads, .. } = submission;
-        let request =
-            Request { snapshot: *snapshot, isolation: *isolation, footprint: &footprint, reads };
-        shared.writer.lock().rival(tail, request)
+        let request = Request { snapshot: *snapshot, isolation: *isolation, footprint, reads };
+        self.database.shared.writer.lock().rival(tail, request)
     }
 
     /// Begins a batch: bodies of others, one after another, on the newest visible state. It may run
@@ -143,11 +166,21 @@ impl Applier {
         let write_set = write_set.map(|bytes| WriteSet::decode(bytes, dictionary)).transpose()?;
         let footprint =
             write_set.as_ref().map(|set| set.footprint_in(dictionary, shared.key_points));
-        let mut writer = shared.writer.lock();
-        match write_set.as_ref().zip(footprint) {
+        self.apply_decoded_batch(index, bytes, write_set.as_ref().zip(footprint.as_ref()), settled)
+    }
+
+    fn apply_decoded_batch(
+        &self,
+        index: Index,
+        bytes: &[u8],
+        decoded: Option<(&WriteSet<'_>, &Footprint)>,
+        settled: &[Settled],
+    ) -> Result<(), Malformed> {
+        let mut writer = self.database.shared.writer.lock();
+        match decoded {
             Some((write_set, footprint)) => {
                 make_room(&mut writer, write_set)?;
-                let given = writer.apply(dictionary, index, write_set, &footprint)?;
+                let given = writer.apply(self.dictionary(), index, write_set, footprint)?;
                 writer.taps.applied(index, bytes, &given);
             }
             None => writer.skip(index),
@@ -166,7 +199,9 @@ impl Applier {
     ///
     /// If `index` is not the one after [`Applier::applied`].
     pub fn apply(&self, index: Index, write_set: &[u8]) -> Result<(), Malformed> {
-        self.apply_decoded(index, write_set, &WriteSet::decode(write_set, self.dictionary())?)
+        let decoded = WriteSet::decode(write_set, self.dictionary())?;
+        let footprint = decoded.footprint_in(self.dictionary(), self.database.shared.key_points);
+        self.apply_decoded(index, write_set, (&decoded, &footprint))
     }
 
     /// As [`Applier::apply`], of a write set from a [`Tap`] with chosen classes.
@@ -174,20 +209,20 @@ impl Applier {
         let mut write_set = WriteSet::decode(part, self.dictionary())?;
         write_set.byte_delta =
             self.database.shared.writer.lock().byte_delta(self.dictionary(), &write_set);
-        self.apply_decoded(index, part, &write_set)
+        let footprint = write_set.footprint_in(self.dictionary(), self.database.shared.key_points);
+        self.apply_decoded(index, part, (&write_set, &footprint))
     }
 
     fn apply_decoded(
         &self,
         index: Index,
         bytes: &[u8],
-        write_set: &WriteSet<'_>,
+        (write_set, footprint): (&WriteSet<'_>, &Footprint),
     ) -> Result<(), Malformed> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let footprint = write_set.footprint_in(dictionary, shared.key_points);
         let mut writer = shared.writer.lock();
         make_room(&mut writer, write_set)?;
-        let given = writer.apply(dictionary, index, write_set, &footprint)?;
+        let given = writer.apply(dictionary, index, write_set, footprint)?;
         writer.taps.applied(index, bytes, &given);
         drop(writer);
         shared.pending.fill(write_set.id(), given);

@@ -54,11 +54,19 @@ impl Submission {
     pub fn decode(from: &mut Reader<'_>, dictionary: &Dictionary) -> Result<Self, Malformed> {
         let start = from.offset();
         let write_set = from.bytes()?;
-        let (id, low_water, snapshot, isolation) = {
-            let view = WriteSet::decode(write_set, dictionary)
-                .map_err(|error| Malformed { offset: start + 4 + error.offset, ..error })?;
-            (view.id, view.low_water, view.snapshot, view.isolation)
-        };
+        let view = WriteSet::decode(write_set, dictionary)
+            .map_err(|error| Malformed { offset: start + 4 + error.offset, ..error })?;
+        Self::decode_behind(&view, write_set.into(), from)
+    }
+
+    /// Reads the part behind the write set; `view` is that write set, decoded.
+    pub(crate) fn decode_behind(
+        view: &WriteSet<'_>,
+        write_set: Arc<[u8]>,
+        from: &mut Reader<'_>,
+    ) -> Result<Self, Malformed> {
+        let (id, low_water, snapshot, isolation) =
+            (view.id, view.low_water, view.snapshot, view.isolation);
         let reads_start = from.offset();
         let reads = ReadSet::decode(from)?;
         if from.offset() - reads_start > MAX_READS_BYTES {
@@ -68,7 +76,6 @@ impl Submission {
             return Err(from.malformed("reads of a transaction that is not serializable"));
         }
         let (attempts, series) = (from.u16()?, from.u64()?);
-        let write_set = write_set.into();
         Ok(Submission { id, low_water, snapshot, isolation, write_set, reads, attempts, series })
     }
 }

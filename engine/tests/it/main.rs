@@ -8,6 +8,7 @@ mod any_schema;
 mod basics;
 mod batches;
 mod clearing;
+mod decoded;
 mod duplicates;
 mod events;
 mod evolution;

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorate_consensus::{Identity, Term, Ticks};
-use quorate_engine::{CommitError, Index, Outcome, Refusal, TransactionId};
+use quorate_engine::{CommitError, DecodedWriteSet, Index, Outcome, Refusal, TransactionId};
 
 use super::super::api::{Output, is_of};
 use super::super::calls::Line;
@@ -262,7 +262,13 @@ impl Member {
         submission.attempts = leading.calls.queue(queue).attempts;
         submission.series = CALLS_SERIES - queue.0;
         let Leading { tail, reservations, .. } = leading;
-        let certified = node.applier.certify_batch(tail, &submission, reservations, node.now);
+        let (applier, now) = (&node.applier, node.now);
+        let decoded = applier.decode(&submission.write_set).ok();
+        let certified = match &decoded {
+            Some(set) => applier.certify_decoded(tail, (&submission, set), reservations, now),
+            // The batch only read, or it wrote under an older dictionary.
+            None => applier.certify_batch(tail, &submission, reservations, now).map(drop),
+        };
         if let Err(refusal) = certified
             && !lost_batches_are_logged(node)
         {
@@ -274,6 +280,7 @@ impl Member {
         let write_set = Some(&*submission.write_set).filter(|bytes| !bytes.is_empty());
         let time_ms = time_ms.max(leading.calls.time_ms);
         let item = Item::Calls { time_ms, lines, write_set };
+        leading.observe_calls(node, &item, decoded).expect("this process made it a moment ago");
         leading.log_calls(node, &item, queue, &calls);
         self.close_full_window(node);
     }
@@ -362,22 +369,25 @@ impl Leading {
         node.output(Output::Run(CallBatch { number, time_floor_ms, calls: requests }));
     }
 
-    /// A batch gets the next index, in this leader's log or that of one before.
+    /// A batch gets the next index, in this leader's log or that of one before. `decoded` is its
+    /// write set, if this leader certified it.
     pub(super) fn observe_calls(
         &mut self,
         node: &Node,
         item: &Item<'_>,
+        decoded: Option<DecodedWriteSet>,
     ) -> Result<(), quorate_schema::bytes::Malformed> {
         let Item::Calls { time_ms, lines, write_set } = item else {
             unreachable!("only batches are passed here");
         };
         let next = self.tail.next();
-        match write_set {
-            Some(bytes) => {
+        match (decoded, write_set) {
+            (Some(decoded), _) => self.observe(decoded),
+            (None, Some(bytes)) => {
                 let write_set = quorate_engine::WriteSet::decode(bytes, node.applier.dictionary())?;
                 self.tail.observe(next, &write_set.footprint(node.applier.dictionary()));
             }
-            None => self.tail.skip(next),
+            (None, None) => self.tail.skip(next),
         }
         lines.iter().for_each(|line| self.tail.settles(line.settled()));
         self.calls.note_time(*time_ms);
@@ -385,7 +395,6 @@ impl Leading {
     }
 
     fn log_calls(&mut self, node: &Node, item: &Item<'_>, queue: QueueId, calls: &[Waiting]) {
-        self.observe_calls(node, item).expect("this process made the batch a moment ago");
         self.calls.forget(calls);
         let queue = self.calls.queue(queue);
         (queue.attempts, queue.behind) = (0, self.tail.last());

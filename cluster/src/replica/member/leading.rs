@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, Term, Ticks};
 use quorate_engine::{
-    Index, Outcome, Refusal, Reservations, Submission, Tail, TransactionId, WriteSet,
+    Certified, DecodedWriteSet, Index, Outcome, Refusal, Reservations, Submission, Tail,
+    TransactionId, WriteSet,
 };
 use quorate_schema::bytes::{Malformed, Reader};
 
@@ -33,6 +34,8 @@ const REFUSED_MAX: usize = 16_384;
 pub(super) struct Leading {
     term: Term,
     pub(super) tail: Tail,
+    /// The decoded write sets that this leader put into the tail.
+    pub(super) certified: Certified,
     /// By identity: whether the tail has a stop or departure of it last, or a return.
     marks: BTreeMap<Identity, bool>,
     /// The roster behind everything in the tail.
@@ -59,6 +62,7 @@ impl Leading {
         let mut leading = Self {
             term,
             tail: Tail::new(Index(node.applier.applied().0 + 1)),
+            certified: Certified::default(),
             marks: BTreeMap::new(),
             roster: node.roster.clone(),
             reservations: Reservations::new(node.settings.commit_limit_ms),
@@ -87,7 +91,7 @@ impl Leading {
                         leading.change(id, low_water, &change);
                     }
                     Item::Fence { fenced, .. } => leading.fence(node, fenced),
-                    item @ Item::Calls { .. } => leading.observe_calls(node, &item)?,
+                    item @ Item::Calls { .. } => leading.observe_calls(node, &item, None)?,
                     Item::Dictionary(_) => {
                         leading.close_off();
                         return Ok(leading);
@@ -141,6 +145,12 @@ impl Leading {
         self.open_since + node.settings.window_timeout_ms
     }
 
+    /// A certified write set gets the next index.
+    pub(super) fn observe(&mut self, decoded: DecodedWriteSet) {
+        self.tail.observe(self.tail.next(), decoded.footprint());
+        self.certified.keep(self.tail.last(), decoded);
+    }
+
     fn mark(&mut self, identity: Identity, has_ended: bool) {
         self.tail.skip(self.tail.next());
         self.marks.insert(identity, has_ended);
@@ -153,8 +163,8 @@ impl Leading {
     }
 
     /// What a transaction lost to that was refused as a conflict a moment ago.
-    fn conflict(&self, node: &Node, submission: &Submission) -> RefusalReason {
-        match node.applier.rival(&self.tail, submission) {
+    fn conflict(&self, node: &Node, asked: (&Submission, &DecodedWriteSet)) -> RefusalReason {
+        match node.applier.rival_of_decoded(&self.tail, asked) {
             Some(to) => RefusalReason::Lost { to },
             None => RefusalReason::Reserved { next: self.tail.next() },
         }
@@ -259,8 +269,8 @@ impl Member {
             return Err(RefusalReason::Malformed);
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
-        let submission = match decode(node, bytes) {
-            Ok(submission) => submission,
+        let (submission, decoded) = match decode(node, bytes) {
+            Ok(read) => read,
             // The first copy is in the log, before a newer dictionary: its fate comes from there.
             Err(_) if leading.knows(node, id) != Outcome::Unknown => {
                 node.counters.duplicates += 1;
@@ -272,18 +282,18 @@ impl Member {
             return Err(RefusalReason::Malformed);
         }
         let Leading { tail, reservations, .. } = leading;
-        let footprint = match node.applier.certify_fairly(tail, &submission, reservations, node.now)
-        {
-            Ok(footprint) => footprint,
+        let asked = (&submission, &decoded);
+        match node.applier.certify_decoded(tail, asked, reservations, node.now) {
+            Ok(()) => {}
             Err(Refusal::Known(_)) => {
                 node.counters.duplicates += 1;
                 return Ok(()); // its fate comes from the log, as the first copy's does
             }
-            Err(Refusal::Conflict) => return Err(leading.conflict(node, &submission)),
+            Err(Refusal::Conflict) => return Err(leading.conflict(node, asked)),
             Err(refusal) => return Err(reason(refusal)),
-        };
+        }
         leading.opened(node.now);
-        leading.tail.observe(leading.tail.next(), &footprint);
+        leading.observe(decoded);
         leading.open.push(&Item::Transaction(&submission.write_set));
         leading.open_requests.push((from, id));
         self.close_full_window(node);
@@ -443,11 +453,11 @@ impl Member {
     }
 }
 
-fn decode(node: &Node, bytes: &[u8]) -> Result<Submission, Malformed> {
+fn decode(node: &Node, bytes: &[u8]) -> Result<(Submission, DecodedWriteSet), Malformed> {
     let mut reader = Reader::new(bytes);
-    let submission = Submission::decode(&mut reader, node.applier.dictionary())?;
+    let read = node.applier.decode_submission(&mut reader)?;
     reader.finish()?;
-    Ok(submission)
+    Ok(read)
 }
 
 /// What was written under an older dictionary cannot be read any more: it is to begin again.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use quorate_consensus::{Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Role};
-use quorate_engine::{Index, WriteSet};
+use quorate_engine::{Certified, Index, WriteSet};
 use quorate_schema::bytes::Malformed;
 
 use super::super::calls::Line;
@@ -190,10 +190,12 @@ impl Member {
             node.applier.skip(index);
             return Ok(());
         }
+        let mut nothing = Certified::default();
+        let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
         match item {
             Item::Transaction(bytes) => {
                 let id = WriteSet::peek_id(bytes)?;
-                node.applier.apply(index, bytes)?;
+                node.applier.apply_certified(index, bytes, certified)?;
                 node.counters.applied += 1;
                 if id.origin == node.origin() {
                     done.push((id.sequence, Ok(index)));
@@ -220,7 +222,7 @@ impl Member {
             }
             Item::Calls { time_ms, lines, write_set } => {
                 let settled: Vec<_> = lines.iter().map(Line::settled).collect();
-                node.applier.apply_batch(index, write_set, &settled)?;
+                node.applier.apply_certified_batch(index, write_set, &settled, certified)?;
                 self.calls_applied(node, time_ms, lines, index, done);
             }
             Item::Dictionary(text) => self.apply_dictionary(node, index, text)?,
