@@ -90,6 +90,8 @@ pub(super) struct Node {
     pub(super) counters: Counters,
     pub(super) now: Ticks,
     pub(super) vetoed: bool,
+    /// See [`Replica::keep_window_open`](super::Replica::keep_window_open).
+    pub(super) keeps_window_open: bool,
     /// The newest [`Persist`] that was given out, and the newest that is stored.
     pub(super) persisting: u64,
     pub(super) persisted: u64,
@@ -132,6 +134,7 @@ impl Node {
             counters: Counters::default(),
             now,
             vetoed: false,
+            keeps_window_open: false,
             persisting: 0,
             persisted: 0,
             disk_trouble: None,

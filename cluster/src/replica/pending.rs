@@ -122,6 +122,22 @@ impl Pending {
         self.deadlines.insert((wish.deadline, sequence));
     }
 
+    /// True if all requests together take no more than about `limit_bytes` on the line. Takes time
+    /// linear in the limit, however many there are.
+    pub(super) fn fits_into(&self, limit_bytes: usize) -> bool {
+        const FRAME_BYTES: usize = 128;
+        let take = |left: usize, waiting: &Waiting| {
+            let bytes = match &waiting.request {
+                Request::Transaction(bytes) => bytes.len(),
+                Request::Call(call) => call.name.len() + call.args.len(),
+                Request::Renew(text) => text.len(),
+                Request::Stop | Request::Return | Request::Change { .. } | Request::Fence(_) => 0,
+            };
+            left.checked_sub(FRAME_BYTES + bytes)
+        };
+        self.requests.values().try_fold(limit_bytes, take).is_some()
+    }
+
     /// True if some request waits for a leader.
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
@@ -316,6 +332,16 @@ mod tests {
         assert_eq!(pending.next_deadline(), Some(100));
         assert_eq!(pending.expire(100), Expired { refused: vec![6], in_doubt: vec![] });
         assert_eq!(pending.next_deadline(), Some(200));
+    }
+
+    #[test]
+    fn requests_count_with_their_bytes_until_they_are_settled() {
+        let mut pending = pending(&[1, 2]);
+        assert!(pending.fits_into(256) && !pending.fits_into(255));
+        pending.insert(3, Request::Transaction(vec![0; 5_000].into()), wish(100));
+        assert!(pending.fits_into(6_000) && !pending.fits_into(5_000));
+        pending.remove(3);
+        assert!(pending.fits_into(256));
     }
 
     #[test]

@@ -35,6 +35,24 @@ impl Replica {
         }
     }
 
+    /// True if this node's unsettled requests are so short that a message behind them hardly waits:
+    /// TCP sends as much without an acknowledgement.
+    pub(crate) fn asks_little(&self) -> bool {
+        self.node.pending.fits_into(12 << 10)
+    }
+
+    /// True if this node leads, nothing is under way, and the open window lacks commits that are
+    /// likely to come in a moment: those of the clients of the window before.
+    pub(crate) fn has_short_window(&self) -> bool {
+        matches!(&self.stage, Stage::Member(member) if member.has_short_window())
+    }
+
+    /// While this is on, the end of a turn does not close a short window. The driver has to turn it
+    /// off within a moment, and then end a turn.
+    pub(crate) fn keep_window_open(&mut self, is_kept: bool) {
+        self.node.keeps_window_open = is_kept;
+    }
+
     /// The member's consensus core, for checkers; none while the node holds no state.
     pub fn core(&self) -> Option<&quorate_consensus::Core> {
         match &self.stage {

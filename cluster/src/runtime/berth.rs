@@ -15,12 +15,13 @@
 //! holds the listener up for as long. It happens only while the node has no other commits under
 //! way.
 //!
-//! What a client does not do: read sockets, dial, tick. If its turn brings anything that the
-//! listener has to do earlier than it meant to wake, it wakes it. A client that panics in the
-//! replica takes the runtime with it, as the listener itself would: everybody is answered, and the
-//! listener finds the berth empty.
+//! A client does not read sockets, dial or tick, unless it has a [`lease`](super::lease). If its
+//! turn brings anything that the listener has to do earlier than it meant to wake, it wakes it. A
+//! client that panics in the replica takes the runtime with it, as the listener itself would:
+//! everybody is answered, and the listener finds the berth empty.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_consensus::Ticks;
@@ -35,23 +36,28 @@ use crate::error::ClusterError;
 pub(super) struct Berth(Mutex<Option<Box<Runtime>>>);
 
 impl Berth {
-    fn rest(&self, runtime: Box<Runtime>) {
+    pub(super) fn rest(&self, runtime: Box<Runtime>) {
         let before = self.0.lock().replace(runtime);
         assert!(before.is_none(), "two listeners have one berth");
     }
 
     /// The runtime, once no client has it. None if one panicked with it.
-    fn leave(&self) -> Option<Box<Runtime>> {
+    pub(super) fn leave(&self) -> Option<Box<Runtime>> {
         self.0.lock().take()
     }
 
     /// Does for the listener what commands ask for. False if the listener has to be woken: it is
     /// awake, or there is more to do than a client does.
     pub(super) fn stand_in(&self) -> bool {
+        // The first of many who come back together leaves them to the listener; see `crowd`.
+        self.borrow(|runtime| runtime.crowd.answered <= 1 && runtime.stand_in())
+    }
+
+    /// The result of `work` with the runtime; false if another thread has it.
+    pub(super) fn borrow(&self, work: impl FnOnce(&mut Runtime) -> bool) -> bool {
         let Some(mut berth) = self.0.try_lock() else { return false };
         let Some(mut runtime) = berth.take() else { return false };
-        // The first of many who come back together leaves them to the listener; see `crowd`.
-        let is_done = runtime.crowd.answered <= 1 && runtime.stand_in();
+        let is_done = work(&mut runtime);
         *berth = Some(runtime);
         is_done
     }
@@ -65,6 +71,12 @@ impl Runtime {
     pub(super) fn wait_in_berth(
         mut self: Box<Self>,
     ) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
+        if self.may_poll() && self.lone.begins_lease() {
+            return self.lend();
+        }
+        if self.linger() {
+            return Ok((self, Ok(())));
+        }
         self.sleeps_until = self.next_turn();
         let timeout = self.timeout(self.sleeps_until);
         if self.sleeps_until == 0 {
@@ -77,6 +89,18 @@ impl Runtime {
         let waited = poller.wait(timeout);
         let mut runtime = shared.berth.leave().ok_or(ClusterError::Panicked)?;
         runtime.transport().found(poller);
+        Ok((runtime, waited.map_err(waiting_failed)))
+    }
+
+    /// Leaves the sockets to a lone client until its lease ends; see [`lease`](super::lease).
+    fn lend(mut self: Box<Self>) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
+        let shared = Arc::clone(&self.shared);
+        self.begin_lease();
+        shared.berth.rest(self);
+        shared.lease.wait_for_end();
+        let mut runtime = shared.berth.leave().ok_or(ClusterError::Panicked)?;
+        runtime.lone.lease_ended();
+        let waited = runtime.transport().wait(Some(Duration::ZERO));
         Ok((runtime, waited.map_err(waiting_failed)))
     }
 
@@ -97,9 +121,8 @@ impl Runtime {
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
-mod tests {
+pub(super) mod tests {
     use std::thread;
-    use std::time::Duration;
 
     use quorate_consensus::NodeId;
     use quorate_engine::Isolation;
@@ -111,7 +134,7 @@ mod tests {
     use crate::{ClusterNodeParams, ClusterParams, Connection, Database, Freshness};
 
     /// A cluster of one, whose runtime nobody runs yet.
-    fn alone() -> (Database, tempfile::TempDir) {
+    pub(in super::super) fn alone() -> (Database, tempfile::TempDir) {
         let folder = tempfile::tempdir().unwrap();
         let address = format!("unix:{}", folder.path().join("node").display());
         let ddl = "declare database b; class A { unsigned<4> x; list; };";

@@ -9,6 +9,8 @@
 //! A client that was answered alone never waits for this. If the others do not come, the next
 //! answer goes to fewer, and that many are expected then. After each wait in vain twice as many
 //! chances to wait are passed over, so that clients who do other things in between hardly notice.
+//!
+//! A listener that [lingers](super::linger) has waited for them already, without a timer.
 
 use std::time::Duration;
 
@@ -56,7 +58,7 @@ impl Runtime {
     /// Takes in who is about to ask anyway, before what is at hand is sent.
     pub(super) fn gather(&mut self, now: Ticks) {
         let asked = self.commands.len();
-        if !self.is_idle() || !self.crowd.expects_more_than(asked) {
+        if self.linger.is_on || !self.is_idle() || !self.crowd.expects_more_than(asked) {
             return;
         }
         self.shared.await_commands(self.crowd.answered - asked, WAIT);

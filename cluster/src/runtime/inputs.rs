@@ -75,6 +75,10 @@ impl Runtime {
     }
 
     fn command(&mut self, now: Ticks, command: Command) {
+        match command {
+            Command::Submit(..) => self.linger.came_back(),
+            _ => self.lone.disturbed(),
+        }
         let input = match command {
             Command::Submit(submission, options, slot) => {
                 let waiting = WaitingCommit { slot, through: false, since: Instant::now() };

@@ -14,15 +14,18 @@
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
 //! answered. While the loop waits for sockets, a client can do a part of a turn; see [`berth`].
+//! Under load threads avoid waking each other; see [`linger`], [`lease`] and [`cohort`].
 //!
 //! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
 //! carries out what comes back.
 
 mod admin;
+mod backoff;
 mod berth;
 mod callbacks;
 mod calls;
 mod checkups;
+mod cohort;
 mod command;
 mod crowd;
 mod delivery;
@@ -31,9 +34,13 @@ mod guests;
 mod headway;
 mod inputs;
 mod keeper;
+mod lease;
+mod linger;
 mod memory;
 mod news;
 mod outputs;
+#[cfg(test)]
+mod pair;
 mod patches;
 mod settings;
 mod shared;
@@ -67,6 +74,8 @@ use delivery::Delivery;
 use ending::EndSlot;
 use guests::Guests;
 use keeper::Keeper;
+use lease::Lone;
+use linger::Linger;
 use news::News;
 use shared::WaitingCommit;
 use slot::{FreshSlot, OutcomeSlot};
@@ -144,6 +153,8 @@ pub(crate) struct Runtime {
     /// Until when the listener sleeps, if nothing happens.
     sleeps_until: Ticks,
     crowd: Crowd,
+    linger: Linger,
+    lone: Lone,
 }
 
 fn waiting_failed(error: std::io::Error) -> ClusterError {
@@ -165,6 +176,9 @@ impl Runtime {
             };
             if let Err(error) = waited {
                 break Err(error);
+            }
+            if runtime.may_poll() {
+                runtime.linger.begin_turn(runtime.replica.counters().applied, Instant::now());
             }
             runtime.work();
             if let Some(result) = runtime.finished.take() {
@@ -195,6 +209,11 @@ impl Runtime {
         self.transport.as_mut().expect("there until the runtime goes")
     }
 
+    /// False without other nodes, whose answers polling is for, and over MPI, which polls anyway.
+    fn may_poll(&mut self) -> bool {
+        !self.connected.is_empty() && !self.transport().has_mpi()
+    }
+
     /// One turn of the loop; waits at most until `deadline`.
     fn turn(&mut self, deadline: Ticks) -> Result<(), ClusterError> {
         let next = self.next_turn().min(deadline);
@@ -213,6 +232,7 @@ impl Runtime {
         self.gather(now);
         self.obey_commands(now);
         self.tick(now);
+        self.decide_on_window();
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();
         self.news.look(self.own, &self.replica);
@@ -226,7 +246,7 @@ impl Runtime {
     /// the listener counts as asleep from here on: a thread that brings a command must wake it, or
     /// stand in for it.
     fn next_turn(&mut self) -> Ticks {
-        let busy = !self.shared.fall_asleep();
+        let busy = self.is_filling() || !self.shared.fall_asleep();
         let transport = self.transport.as_ref().expect("there until the runtime goes");
         let late_at = self.question.late_at.unwrap_or(Ticks::MAX);
         if busy || self.finished.is_some() || !self.outputs.is_empty() || transport.is_busy() {

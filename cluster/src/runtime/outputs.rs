@@ -28,7 +28,12 @@ impl Runtime {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
-                Output::Send { to, message } => self.transport().send(to, &message),
+                Output::Send { to, message } => {
+                    if message.is_acknowledgement() && self.replica.asks_little() {
+                        self.transport().bulk_is_free(to.node);
+                    }
+                    self.transport().send(to, &message);
+                }
                 Output::Persist(persist) => {
                     if let Some(keeper) = &self.keeper {
                         let must_wait = persist.must_wait;
@@ -136,7 +141,9 @@ impl Runtime {
                 }
             }
         }
-        if !commits.is_empty() {
+        if let Some((_, first, _)) = commits.first() {
+            self.lone.answered(commits.len() == 1 && self.slots.is_empty(), first.since, now);
+            self.linger.answered(commits.len());
             self.shared.complete(commits);
         }
         self.shared.complete_calls(calls);

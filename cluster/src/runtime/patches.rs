@@ -27,34 +27,15 @@ impl Runtime {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::thread;
-
     use quorate_consensus::NodeId;
     use quorate_engine::CommitPath;
-    use quorate_schema::Dictionary;
 
+    use super::super::pair::Pair;
     use super::*;
-    use crate::{ClusterNodeParams, ClusterParams, Database};
 
     #[test]
     fn patches_are_sent_only_while_all_nodes_are_connected_and_read_them() {
-        let folder = tempfile::tempdir().unwrap();
-        let address = |node: u32| format!("unix:{}/{node}", folder.path().display());
-        let open = |node| {
-            let nodes = (0..2).map(|node| ClusterNodeParams::new(address(node))).collect();
-            let ddl = "declare database p; class A { unsigned<4> x; list; };";
-            let params = ClusterParams::new(node, nodes).with_connect(60_000, 20);
-            Database::open("p", Dictionary::parse(ddl).unwrap(), params).unwrap()
-        };
-        let (own, (other, listener)) = thread::scope(|scope| {
-            let other = scope.spawn(|| {
-                let other = open(1);
-                let listener = other.spawn_listener().unwrap();
-                (other, listener)
-            });
-            (open(0), other.join().unwrap())
-        });
-        let mut runtime = own.node().unwrap().take_runtime().unwrap();
+        let Pair { own: _own, mut runtime, other, _folder } = Pair::start();
         assert!(runtime.shared.may_send_patches());
 
         for (reads, may) in [(!READS_PATCHES, false), (READS_PATCHES, true)] {
@@ -63,7 +44,7 @@ mod tests {
             assert_eq!(runtime.shared.may_send_patches(), may);
         }
 
-        drop((other, listener));
+        drop(other);
         while !runtime.connected.is_empty() {
             runtime.turn(runtime.now() + 10).unwrap();
         }

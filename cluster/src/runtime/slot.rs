@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome};
 
+use super::cohort::Cohort;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
 use crate::transport::Waker;
@@ -14,41 +15,60 @@ use crate::transport::Waker;
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
     answer: Mutex<Option<T>>,
-    there: Condvar,
+    cohort: Arc<Cohort>,
     /// For a thread that waits for a socket too, and not here.
     waker: Option<Arc<Waker>>,
 }
 
 impl<T> Slot<T> {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::new(None), there: Condvar::new(), waker: None })
+        Self::among(Arc::default())
+    }
+
+    /// A slot whose thread sleeps with the others of a cohort.
+    pub(super) fn among(cohort: Arc<Cohort>) -> Arc<Self> {
+        Arc::new(Self { answer: Mutex::new(None), cohort, waker: None })
     }
 
     /// A slot that uses `waker` when it is filled.
     pub(super) fn waking(waker: Arc<Waker>) -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::new(None), there: Condvar::new(), waker: Some(waker) })
+        Arc::new(Self { answer: Mutex::new(None), cohort: Arc::default(), waker: Some(waker) })
     }
 
     /// Answers; the first answer stands.
     pub(crate) fn fill(&self, answer: T) {
-        let mut place = self.answer.lock();
-        if place.is_none() {
-            *place = Some(answer);
-            self.there.notify_one();
+        self.answer.lock().get_or_insert(answer);
+        self.wake();
+    }
+
+    /// As [`Slot::fill`] for each, but neighbours of one cohort are woken together.
+    pub(super) fn fill_all(answers: impl IntoIterator<Item = (Arc<Self>, T)>) {
+        let mut answers = answers.into_iter().peekable();
+        while let Some((slot, answer)) = answers.next() {
+            slot.answer.lock().get_or_insert(answer);
+            if answers.peek().is_none_or(|(next, _)| !Arc::ptr_eq(&next.cohort, &slot.cohort)) {
+                slot.wake();
+            }
         }
-        drop(place);
+    }
+
+    fn wake(&self) {
+        self.cohort.wake();
         if let Some(waker) = &self.waker {
             let _ = waker.wake(); // else the thread's next look at the clock finds the answer
         }
     }
 
+    pub(super) fn is_filled(&self) -> bool {
+        self.answer.lock().is_some()
+    }
+
     /// Waits for the answer.
     pub(crate) fn wait(&self) -> T {
-        let mut place = self.answer.lock();
         loop {
-            match place.take() {
+            match self.try_wait() {
                 Some(answer) => return answer,
-                None => self.there.wait(&mut place),
+                None => self.cohort.sleep(|| self.is_filled(), None),
             }
         }
     }
@@ -60,9 +80,8 @@ impl<T> Slot<T> {
 
     /// The answer, if it comes in time.
     fn wait_for(&self, limit: Duration) -> Option<T> {
-        let mut place = self.answer.lock();
-        self.there.wait_while_for(&mut place, |answer| answer.is_none(), limit);
-        place.take()
+        self.cohort.sleep(|| self.is_filled(), Some(limit));
+        self.try_wait()
     }
 }
 
@@ -89,5 +108,31 @@ impl CommitTicket for CommitSlot {
 
     fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>> {
         Slot::wait_for(self, limit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::super::cohort::Cohorts;
+    use super::*;
+
+    #[test]
+    fn each_client_of_a_cohort_gets_its_own_answer_however_the_answers_are_grouped() {
+        for together in [1, 2, 7, 40] {
+            let mut cohorts = Cohorts::default();
+            let slots: Vec<_> = (0..40).map(|_| Slot::among(cohorts.join())).collect();
+            assert!(Arc::ptr_eq(&slots[0].cohort, &slots[1].cohort));
+            assert!(!Arc::ptr_eq(&slots[0].cohort, &slots[39].cohort), "a cohort is bounded");
+            assert_eq!(slots[0].wait_for(Duration::from_millis(1)), None);
+            thread::scope(|scope| {
+                for (number, slot) in slots.iter().enumerate() {
+                    scope.spawn(move || assert_eq!(slot.wait(), number));
+                }
+                let answers: Vec<_> = slots.iter().cloned().zip(0..).collect();
+                answers.chunks(together).for_each(|some| Slot::fill_all(some.iter().cloned()));
+            });
+        }
     }
 }

@@ -19,6 +19,8 @@ use super::crowd::Crowd;
 use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
+use super::lease::Lone;
+use super::linger::Linger;
 use super::news::News;
 use super::settings::replica_settings;
 use super::shared::Shared;
@@ -115,8 +117,7 @@ impl Runtime {
         birth: Birth,
         disk: Option<Kept>,
     ) -> std::io::Result<Self> {
-        let params = checked.params();
-        let own = NodeId(params.node_id);
+        let (params, own) = (checked.params(), NodeId(checked.params().node_id));
         let identity = Identity { node: own, incarnation: Incarnation(birth.incarnation) };
         let past = disk.as_ref().map(|disk| disk.storage.past());
         let settings = replica_settings(checked, identity, birth.run, past);
@@ -129,7 +130,6 @@ impl Runtime {
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
         let replica = begin(settings, applier.clone(), dictionary, birth, stored);
         transport.say_segment(applier.segment_size_bytes());
-        let limit_ms = params.quorum_callback_limit_ms;
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,
             shared,
@@ -158,7 +158,7 @@ impl Runtime {
             checkups: Checkups::default(),
             ends: Vec::new(),
             connected: BTreeSet::new(),
-            question: Question::new(limit_ms),
+            question: Question::new(params.quorum_callback_limit_ms),
             start: Instant::now(),
             random: birth.random | 1,
             admin_requests: AdminRequests::new(params.stop_limit_ms),
@@ -173,6 +173,8 @@ impl Runtime {
             last_tick: None,
             sleeps_until: 0,
             crowd: Crowd::default(),
+            linger: Linger::default(),
+            lone: Lone::default(),
         })
     }
 

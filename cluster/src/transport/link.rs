@@ -176,6 +176,11 @@ impl Link {
         self.under_way = (bytes.min(UNDER_WAY_BYTES_MAX), now);
     }
 
+    /// It is known that the bytes of [`Link::bulk_sent`] have arrived, or are few.
+    pub(super) fn bulk_is_free(&mut self) {
+        self.under_way.0 = 0;
+    }
+
     fn bytes_under_way(&self, now: Ticks) -> u64 {
         let (bytes, then) = self.under_way;
         bytes.saturating_sub(SLOW_LINE_BYTES.saturating_mul(now.saturating_sub(then)))

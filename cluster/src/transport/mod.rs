@@ -260,6 +260,16 @@ impl Transport {
         crowded || !self.unread.is_empty() || !self.events.is_empty()
     }
 
+    /// True if [`Transport::receive`] has something to do after the last wait for sockets.
+    pub(crate) fn has_work(&mut self) -> bool {
+        self.poller().has_ready() || self.is_busy()
+    }
+
+    /// True if streams over MPI are watched, which only the listener's thread may do.
+    pub(crate) fn has_mpi(&mut self) -> bool {
+        self.poller().has_mpi()
+    }
+
     fn poller(&mut self) -> &mut Poller {
         self.poller
             .as_mut()

@@ -57,6 +57,14 @@ impl Poller {
         self.ready.iter().map(Ready::from).chain(over_mpi.into_iter().flatten())
     }
 
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    pub(super) fn has_mpi(&self) -> bool {
+        self.mpi.is_some()
+    }
+
     /// Forgets the ready sockets, once each was handled.
     pub(super) fn clear(&mut self) {
         self.ready.clear();

@@ -56,6 +56,13 @@ impl Transport {
         self.queue(token, Kind::Message, frame);
     }
 
+    /// Next to nothing of this node is on its way to `node` on the bulk connection.
+    pub(crate) fn bulk_is_free(&mut self, node: NodeId) {
+        if let Some(link) = self.links.get_mut(node.0 as usize) {
+            link.bulk_is_free();
+        }
+    }
+
     /// Queues a question or an answer about health. False if the node is not connected, or is of a
     /// release that cannot read it.
     pub(crate) fn send_checkup(&mut self, to: NodeId, checkup: &Checkup) -> bool {

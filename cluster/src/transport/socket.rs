@@ -134,6 +134,8 @@ impl Socket {
     /// Writes as much as fits.
     pub(super) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
+            // `send` goes straight to the socket; `writev` passes through the layer of files.
+            Socket::Tcp(stream) if slices.len() == 1 => stream.write(&slices[0]),
             Socket::Tcp(stream) => stream.write_vectored(slices),
             Socket::Unix(stream) => stream.write_vectored(slices),
             Socket::Mpi(stream) => stream.write(slices),

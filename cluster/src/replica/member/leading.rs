@@ -366,7 +366,7 @@ impl Member {
     pub(super) fn close_window_if_due(&mut self, node: &mut Node) {
         let Some(leading) = &self.leading else { return };
         let open = u64::from(leading.open.count());
-        if open == 0 {
+        if open == 0 || node.keeps_window_open && self.has_short_window() {
             return;
         }
         let idle = self.core.commit() == self.core.last().0;
@@ -377,6 +377,11 @@ impl Member {
         if idle || may_follow || leading.window_deadline(node) <= node.now {
             self.close_window(node);
         }
+    }
+
+    pub(in super::super) fn has_short_window(&self) -> bool {
+        let is_short = |leading: &Leading| leading.under_way.expects_more(leading.open.count());
+        self.leading.as_ref().is_some_and(is_short) && self.core.commit() == self.core.last().0
     }
 
     pub(super) fn close_full_window(&mut self, node: &mut Node) {

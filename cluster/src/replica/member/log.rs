@@ -100,7 +100,7 @@ impl Member {
         }
         let unapplied = self.core.entries_from(self.applied_entry.next());
         let entries: Vec<Entry> = unapplied.take_while(|e| e.index <= upto).cloned().collect();
-        let mut done = Vec::new();
+        let (mut done, before) = (Vec::new(), node.counters.applied);
         for entry in &entries {
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
             if let Err(malformed) = self.apply_entry(node, entry, early, &mut done) {
@@ -123,6 +123,7 @@ impl Member {
         if let Some(leading) = &mut self.leading {
             leading.settle(node.applier.applied());
             leading.under_way.committed(upto, node.now);
+            leading.under_way.answered(node.counters.applied - before, leading.open.count());
         }
         self.answer(node, done);
         self.answer_reads(node);

@@ -19,12 +19,17 @@ const SLOW_WINDOWS: u32 = 32;
 /// does: their number stays logarithmic.
 const SHARE: u64 = 2;
 
+/// A window of this many commits shares its round trip well enough, and waits for no more.
+const EXPECTED_MAX: u64 = 16;
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct UnderWay {
     /// Oldest first: the entry of each, and when it was proposed.
     windows: VecDeque<(EntryIndex, Ticks)>,
     slow_in_a_row: u32,
+    /// How many clients had a commit in the log or in the open window when the last were answered.
+    clients: u64,
 }
 
 impl UnderWay {
@@ -43,6 +48,17 @@ impl UnderWay {
         }
     }
 
+    /// The clients of `answered` commits get their answers, while `open` others wait.
+    pub(super) fn answered(&mut self, answered: u64, open: u32) {
+        self.clients = answered + u64::from(open);
+    }
+
+    /// True if an open window of this many commits is likely to get more in a moment.
+    pub(super) fn expects_more(&self, open: u32) -> bool {
+        let is_near = self.slow_in_a_row < SLOW_WINDOWS;
+        is_near && (1..self.clients.min(EXPECTED_MAX)).contains(&u64::from(open))
+    }
+
     /// May a window of `open` transactions follow `under_way` others that are not committed?
     pub(super) fn may_follow(&self, open: u64, under_way: u64) -> bool {
         self.slow_in_a_row >= SLOW_WINDOWS && under_way <= open.saturating_mul(SHARE)
@@ -52,6 +68,19 @@ impl UnderWay {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_window_expects_the_clients_of_the_window_before_and_those_that_waited() {
+        let mut way = UnderWay::default();
+        let short = |way: &UnderWay| (0..99).filter(|open| way.expects_more(*open)).collect();
+        for (answered, open, last) in [(1, 0, 0), (5, 3, 7), (60, 4, 15)] {
+            way.answered(answered, open);
+            let short: Vec<u32> = short(&way);
+            assert_eq!(short, (1..=last).collect::<Vec<_>>());
+        }
+        way.slow_in_a_row = SLOW_WINDOWS;
+        assert!(!way.expects_more(1), "on a long line the others are far");
+    }
 
     #[test]
     fn a_second_window_follows_on_long_lines_only_and_with_its_share() {

@@ -12,6 +12,7 @@ use quorate_engine::{
 };
 
 use super::super::command::Command;
+use super::super::lease::LoneTicket;
 use super::super::slot::{CommitResult, CommitSlot, Slot};
 use super::{Absent, Inbox, Shared, Stage};
 use crate::reason::QuorumReason;
@@ -61,9 +62,7 @@ impl Shared {
             }
         }
         drop(ids);
-        for (_, waiting, result) in done {
-            waiting.slot.fill(result);
-        }
+        Slot::fill_all(done.into_iter().map(|(_, waiting, result)| (waiting.slot, result)));
     }
 
     /// Waits until a thread runs the listener and there is room for one more commit.
@@ -105,11 +104,11 @@ impl Shared {
             let limit_bytes = WRITE_SET_BYTES_MAX as u64;
             return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
-        let slot = Slot::new();
         let start = Instant::now();
         let mut inbox = self.admitted(options)?;
         options.limit = options.limit.map(|limit| limit.saturating_sub(start.elapsed()));
         inbox.in_flight += 1;
+        let slot = Slot::among(inbox.cohorts.join());
         let is_alone = inbox.in_flight == 1;
         let command = Command::Submit(submission, options, Arc::clone(&slot));
         self.push_urgent(inbox, command, is_alone);
@@ -136,6 +135,10 @@ impl CommitPath for Shared {
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
         let sequence = submission.id.sequence;
         match self.submit_admitted(submission, options) {
+            Ok(slot) if self.lease.is_running() => {
+                let shared = self.itself.upgrade().expect("the caller holds it");
+                Ok(Arc::new(LoneTicket { slot, shared }))
+            }
             Ok(slot) => Ok(slot),
             Err(error) => {
                 self.settled(sequence);

@@ -18,8 +18,8 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -27,7 +27,9 @@ use quorate_engine::CommitError;
 
 use super::admin::AdminReply;
 use super::berth::Berth;
+use super::cohort::Cohorts;
 use super::command::Command;
+use super::lease::Lease;
 use crate::admin::{AdminAnswer, AdminError};
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
@@ -57,6 +59,7 @@ enum Stage {
 #[derive(Debug)]
 pub(super) struct Inbox {
     commands: VecDeque<Command>,
+    cohorts: Cohorts,
     stage: Stage,
     /// How many calls ask for the end and were not refused: no new commits while there is one.
     pub(super) ends_asked: u32,
@@ -101,6 +104,9 @@ pub(crate) struct Shared {
     waker: Arc<Waker>,
     /// Where the runtime is while the listener sleeps.
     pub(super) berth: Berth,
+    pub(super) lease: Lease,
+    /// For the tickets of a client with a lease.
+    itself: Weak<Self>,
     pub(super) limits: Limits,
     /// All nodes are known to read patches; see [`patches`](super::patches).
     pub(super) all_read_patches: AtomicBool,
@@ -132,6 +138,7 @@ impl Shared {
     ) -> Arc<Self> {
         let inbox = Inbox {
             commands: VecDeque::new(),
+            cohorts: Cohorts::default(),
             stage: Stage::Parked,
             ends_asked: 0,
             asleep: false,
@@ -141,7 +148,7 @@ impl Shared {
             calls: 0,
             last_status: None,
         };
-        Arc::new(Self {
+        Arc::new_cyclic(|itself| Self {
             inbox: Mutex::new(inbox),
             changed: Condvar::new(),
             gathered: Condvar::new(),
@@ -150,6 +157,8 @@ impl Shared {
             ids: Mutex::new(Ids::new(origin)),
             waker,
             berth: Berth::default(),
+            lease: Lease::default(),
+            itself: Weak::clone(itself),
             limits,
             all_read_patches: AtomicBool::new(false),
         })
@@ -215,6 +224,14 @@ impl Shared {
         let mut inbox = self.inbox.lock();
         inbox.asleep = false;
         into.append(&mut inbox.commands);
+        inbox.cohorts.close();
+    }
+
+    /// True if the inbox has this many commits and at least one, or any other command.
+    pub(super) fn has_commands(&self, commits: usize) -> bool {
+        let commands = &self.inbox.lock().commands;
+        let is_other = |command: &Command| !matches!(command, Command::Submit(..));
+        commands.len() >= commits.max(1) || commands.iter().any(is_other)
     }
 
     /// The listener, awake, waits until so many commands are there, or `limit` is over.
@@ -342,6 +359,7 @@ impl Shared {
     }
 
     pub(super) fn wake(&self) {
+        self.lease.recall();
         // Failing to wake is a broken eventfd: the listener's next timer finds what there is.
         let _ = self.waker.wake();
     }

@@ -1,0 +1,308 @@
+//! A client that commits again and again watches the sockets in the listener's stead.
+//!
+//! ```text
+//!   listener   lend ---------- sleeps beside the sockets ---------- expired or recalled
+//!   client       send, poll, apply | next transaction | send, poll, apply | ...
+//! ```
+//!
+//! The answer to a lone commit wakes the listener, which wakes the client. Each of these costs more
+//! than the commit's work, since the other processor has gone to sleep. So after [`STREAK`] lone
+//! commits without a pause the listener lends the sockets out. The client then does whole turns of
+//! the loop while it waits for its commit, and no thread of this node wakes another.
+//!
+//! The lease ends at once when any other thread wants something of the listener or the client
+//! pauses, and [`TERM`] after the last answer. Nobody watches the sockets between two commits, so
+//! after the last commit of a run other nodes may wait for this long. Leases that serve only a few
+//! commits become rare.
+//!
+//! A client asks the sockets without sleeping for [`SPIN`] at most. If answers take longer, because
+//! the line is long or the other nodes need this processor, it tries that less and less often.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+use quorate_engine::CommitTicket;
+
+use super::backoff::Backoff;
+use super::slot::{CommitResult, CommitSlot};
+use super::{Runtime, Shared};
+
+/// How many lone commits must follow each other before the sockets are lent.
+const STREAK: u32 = 8;
+
+/// The longest time from an answer to the next commit. Nobody watches the sockets meanwhile.
+const PAUSE_MAX: Duration = Duration::from_micros(100);
+
+/// How long a lease lasts behind the last answer.
+const TERM: Duration = Duration::from_millis(1);
+
+/// A lease that served fewer commits was in vain.
+const SERVED_LEAST: u32 = 16;
+
+/// How long a client asks the sockets without sleeping.
+const SPIN: Duration = Duration::from_micros(100);
+
+/// Until when the sockets are lent, if they are.
+#[derive(Debug, Default)]
+pub(super) struct Lease {
+    until: Mutex<Option<Instant>>,
+    recalled: Condvar,
+}
+
+/// The runtime's memory of its lone client.
+#[derive(Debug, Default)]
+pub(super) struct Lone {
+    /// How many lone commits followed each other, and when the last was answered.
+    streak: u32,
+    answered_at: Option<Instant>,
+    /// How many commits the present lease has served; `None` without a lease.
+    served: Option<u32>,
+    leases: Backoff,
+    spins: Backoff,
+}
+
+/// The ticket of a commit that was sent while the sockets were lent.
+pub(super) struct LoneTicket {
+    pub(super) slot: Arc<CommitSlot>,
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Lease {
+    fn begin(&self) {
+        *self.until.lock() = Some(Instant::now() + TERM);
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.until.lock().is_some()
+    }
+
+    /// Prolongs the lease, unless it has ended.
+    fn renew(&self, now: Instant) {
+        if let Some(until) = &mut *self.until.lock() {
+            *until = now + TERM;
+        }
+    }
+
+    /// Ends the lease, if there is one.
+    pub(super) fn recall(&self) {
+        if self.until.lock().take().is_some() {
+            self.recalled.notify_one();
+        }
+    }
+
+    /// The listener sleeps until the lease has expired or is recalled.
+    pub(super) fn wait_for_end(&self) {
+        let mut until = self.until.lock();
+        while let Some(end) = until.filter(|end| Instant::now() < *end) {
+            self.recalled.wait_until(&mut until, end);
+        }
+        *until = None;
+    }
+}
+
+impl Lone {
+    /// A commit that came at `since` is answered; `is_lone` if no other was under way with it.
+    pub(super) fn answered(&mut self, is_lone: bool, since: Instant, now: Instant) {
+        let follows = self.answered_at.replace(now).is_some_and(|last| since <= last + PAUSE_MAX)
+            && now - since <= TERM / 2;
+        self.streak = if is_lone && follows { self.streak.saturating_add(1) } else { 0 };
+    }
+
+    /// Something else than a commit was asked for.
+    pub(super) fn disturbed(&mut self) {
+        self.streak = 0;
+    }
+
+    /// True if the listener is to lend the sockets now.
+    pub(super) fn begins_lease(&mut self) -> bool {
+        if self.streak < STREAK {
+            return false;
+        }
+        self.streak = 1; // a commit that does not follow makes it 0
+        self.served = self.leases.may_try().then_some(0);
+        self.served.is_some()
+    }
+
+    pub(super) fn lease_ended(&mut self) {
+        if let Some(served) = self.served.take() {
+            self.leases.tried(served < SERVED_LEAST);
+            self.streak = 0;
+        }
+    }
+}
+
+impl Runtime {
+    /// Prepares the lease that [`Lone::begins_lease`] granted. The runtime goes to its berth next.
+    pub(super) fn begin_lease(&mut self) {
+        self.linger.is_on = false;
+        // Before the listener counts as asleep: a thread that wakes it must find the lease.
+        self.shared.lease.begin();
+        if self.next_turn() == 0 {
+            self.shared.lease.recall();
+        }
+        // Deadlines are met by the client's turns, or when the lease has expired.
+        self.sleeps_until = 1;
+    }
+
+    /// Does turns until `slot` is filled. False if the listener has to go on with that.
+    fn serve(&mut self, slot: &CommitSlot) -> bool {
+        let Some(served) = self.lone.served else { return false };
+        let spins_until = self.lone.spins.may_try().then(|| Instant::now() + SPIN);
+        while !slot.is_filled() {
+            if !self.shared.lease.is_running() || self.finished.is_some() {
+                return false;
+            }
+            let spins = spins_until.is_some_and(|until| Instant::now() < until);
+            // The listener sees a failure again, and reports it.
+            if self.transport().wait(Some(if spins { Duration::ZERO } else { TERM })).is_err() {
+                return false;
+            }
+            if self.transport().has_work() {
+                self.work();
+                if self.next_turn() == 0 {
+                    return false;
+                }
+            }
+        }
+        let now = Instant::now();
+        if let Some(until) = spins_until {
+            self.lone.spins.tried(now > until);
+        }
+        self.lone.served = Some(served.saturating_add(1));
+        self.shared.lease.renew(now);
+        self.lone.streak > 0
+    }
+}
+
+impl LoneTicket {
+    /// Watches the sockets until the answer is there, or gives them back to the listener.
+    fn serve(&self) {
+        // A panic ends the node, which answers all clients, this one too; the listener must hear.
+        let serve = || self.shared.berth.borrow(|runtime| runtime.serve(&self.slot));
+        if !self.slot.is_filled() && !catch_unwind(AssertUnwindSafe(serve)).unwrap_or(false) {
+            self.shared.wake();
+        }
+    }
+}
+
+impl CommitTicket for LoneTicket {
+    fn wait(&self) -> CommitResult {
+        self.serve();
+        CommitTicket::wait(&*self.slot)
+    }
+
+    fn try_wait(&self) -> Option<CommitResult> {
+        self.wait_for(Duration::ZERO)
+    }
+
+    fn wait_for(&self, limit: Duration) -> Option<CommitResult> {
+        let start = Instant::now();
+        if limit >= 2 * TERM {
+            self.serve(); // the lease ends in one term, and the last wait in another
+        } else if !self.slot.is_filled() {
+            self.shared.lease.recall();
+        }
+        CommitTicket::wait_for(&*self.slot, limit.saturating_sub(start.elapsed()))
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::thread;
+
+    use quorate_engine::Isolation;
+    use quorate_schema::Value;
+
+    use super::super::command::Command;
+    use super::super::pair::Pair;
+    use super::super::slot::Slot;
+    use super::*;
+
+    /// How many leases `commits` lone commits get, with this pause before each. No lease is used.
+    fn leases(lone: &mut Lone, commits: u32, pause: Duration) -> usize {
+        let mut now = Instant::now();
+        let mut commit = || {
+            now += pause;
+            lone.answered(true, now, now);
+            let begins = lone.begins_lease();
+            lone.lease_ended();
+            begins
+        };
+        (0..commits).filter(|_| commit()).count()
+    }
+
+    #[test]
+    fn only_a_run_of_lone_commits_gets_a_lease_and_unused_leases_become_rare() {
+        assert_eq!(leases(&mut Lone::default(), 1_000, 2 * PAUSE_MAX), 0);
+        assert_eq!(leases(&mut Lone::default(), STREAK, PAUSE_MAX), 0);
+        assert_eq!(leases(&mut Lone::default(), STREAK + 1, PAUSE_MAX), 1);
+        assert!(leases(&mut Lone::default(), 10_000, PAUSE_MAX) < 15);
+        let (mut lone, now) = (Lone::default(), Instant::now());
+        for (is_lone, took) in [(false, Duration::ZERO), (true, TERM)] {
+            (lone.streak, lone.answered_at) = (STREAK, Some(now));
+            lone.answered(is_lone, now, now + took);
+            assert!(!lone.begins_lease());
+        }
+    }
+
+    /// Lends the sockets, but not for a limited time: no thread waits for the end.
+    fn lend(mut runtime: Box<Runtime>) {
+        runtime.lone = Lone { streak: STREAK, ..Lone::default() };
+        assert!(runtime.lone.begins_lease());
+        runtime.begin_lease();
+        Arc::clone(&runtime.shared).berth.rest(runtime);
+    }
+
+    #[test]
+    fn a_client_with_a_lease_hears_the_other_node_itself() {
+        let Pair { own, mut runtime, other: _other, _folder } = Pair::start();
+        let shared = Arc::clone(&runtime.shared);
+        let insert = || {
+            let mut connection = own.connect().unwrap();
+            let values = [("x", Value::Unsigned(1))];
+            connection.transact(Isolation::Snapshot, |tx| tx.insert_values("A", &values)).unwrap();
+        };
+        // A turn can bring work that ends the lease early. Then this thread goes on as listener.
+        for _ in 0..100 {
+            lend(runtime);
+            runtime = thread::scope(|scope| {
+                let client = scope.spawn(insert);
+                while shared.lease.is_running() && !client.is_finished() {
+                    thread::sleep(TERM);
+                }
+                let mut runtime = shared.berth.leave().unwrap();
+                shared.lease.recall();
+                while !client.is_finished() {
+                    runtime.turn(runtime.now() + 1).unwrap();
+                }
+                runtime
+            });
+            if runtime.lone.served == Some(1) {
+                return;
+            }
+        }
+        panic!("no client got its answer without the listener");
+    }
+
+    #[test]
+    fn a_lease_ends_when_nobody_will_watch_the_sockets_or_the_listener_is_wanted() {
+        let Pair { own: _own, runtime, other: _other, _folder } = Pair::start();
+        let shared = Arc::clone(&runtime.shared);
+        shared.lease.begin();
+        shared.lease.wait_for_end();
+        assert!(!shared.lease.is_running(), "it expired");
+
+        shared.lease.begin();
+        let ticket = LoneTicket { slot: Slot::new(), shared: Arc::clone(&shared) };
+        assert_eq!(ticket.try_wait(), None);
+        assert!(!shared.lease.is_running(), "this client does not block");
+
+        lend(runtime);
+        shared.tell(Command::Status(Slot::new()));
+        assert!(!shared.lease.is_running(), "another thread has a command");
+        drop(shared.berth.leave());
+    }
+}

@@ -1,0 +1,294 @@
+//! While commits follow each other closely, the listener looks for the next before it sleeps.
+//!
+//! Waking a thread on a processor that has gone to sleep costs both sides more than a commit's
+//! work, in a virtual machine above all. A listener that stays awake has to be woken neither by
+//! other nodes nor by its clients. So it asks its sockets and its inbox for [`LIMIT`] at most, and
+//! yields the processor before each look: clients, and other nodes on this machine, run first.
+//!
+//! An awake listener also needs no timer to wait for some microseconds. It leaves commits in the
+//! inbox until all clients that were answered together are back. As a leader it keeps a short
+//! window open until the clients of the last window are back, so that all of them share a round
+//! trip.
+//!
+//! Three rules turn this off where it does not pay:
+//!
+//! * without a commit in the last [`WARM`] the listener sleeps at once, so an idle node stays idle;
+//! * after each wait in vain, twice as many chances to wait are passed over;
+//! * if a yield gave the processor away for [`LATE`], other programs keep the machine busy, and a
+//!   thread that sleeps is served sooner. The listener then does not linger for a growing time.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::Runtime;
+use super::backoff::Backoff;
+
+/// How long the listener looks for work before it sleeps, and how long it keeps a window open.
+const LIMIT: Duration = Duration::from_micros(150);
+
+/// Commits follow each other closely if this node applies them within this time.
+const WARM: Duration = Duration::from_micros(400);
+
+/// How many turns must have applied commits closely behind each other.
+const STREAK: u32 = 4;
+
+/// A wait that took this long has lost the processor to a thread that does not give it back.
+const LATE: Duration = Duration::from_millis(1);
+
+/// The longest time without lingering after a late wait. One time slice is lost in each.
+const REST_MAX: Duration = Duration::from_secs(4);
+
+/// After this many waits in time, the late ones before them are forgiven.
+const FORGIVEN_AFTER: u32 = 256;
+
+/// Whether lingering pays. It reads no clock.
+#[derive(Debug, Default)]
+pub(super) struct Linger {
+    /// The listener itself does this turn, and may linger behind it.
+    pub(super) is_on: bool,
+    /// How many clients got the answers to their commits last, and have not sent the next ones.
+    away: usize,
+    gathers: Backoff,
+    /// How many transactions were applied at the last look, and when that number last grew.
+    applied: u64,
+    applied_at: Option<Instant>,
+    streak: u32,
+    waits: Backoff,
+    /// The last rest after a late wait, when it ends, and how many waits were in time since.
+    rest: Duration,
+    rests_until: Option<Instant>,
+    in_time: u32,
+    /// Since when the open window waits for more commits.
+    filling_since: Option<Instant>,
+    fills: Backoff,
+}
+
+impl Linger {
+    /// A turn begins, and `applied` transactions were applied before it.
+    pub(super) fn begin_turn(&mut self, applied: u64, now: Instant) {
+        let is_warm = self.applied_at.is_some_and(|at| now - at <= WARM);
+        if std::mem::replace(&mut self.applied, applied) != applied {
+            self.applied_at = Some(now);
+            self.streak = self.streak.saturating_add(1);
+        }
+        if !is_warm {
+            self.streak = 0;
+        }
+        let rests = self.rests_until.is_some_and(|until| now < until);
+        self.is_on = self.streak >= STREAK && !rests && self.waits.may_try();
+    }
+
+    /// This many commits were answered together.
+    pub(super) fn answered(&mut self, count: usize) {
+        self.away = if count > 1 && self.gathers.may_try() { count } else { 0 };
+    }
+
+    /// The listener has taken a commit.
+    pub(super) fn came_back(&mut self) {
+        self.away = self.away.saturating_sub(1);
+    }
+
+    /// The listener left commits in the inbox for others to join them.
+    fn gathered(&mut self, in_vain: bool) {
+        if self.away > 1 {
+            self.gathers.tried(in_vain);
+        }
+        if in_vain {
+            self.away = 0;
+        }
+    }
+
+    /// The listener lingered from `start` until `now`.
+    fn waited(&mut self, start: Instant, now: Instant, in_vain: bool) {
+        self.waits.tried(in_vain);
+        let took = now - start;
+        if took >= LATE {
+            self.rest = (4 * self.rest.max(took)).min(REST_MAX);
+            (self.rests_until, self.in_time) = (Some(now + self.rest), 0);
+        } else if self.in_time < FORGIVEN_AFTER {
+            self.in_time += 1;
+        } else {
+            self.rest = Duration::ZERO;
+        }
+    }
+
+    /// Whether the window stays open at the end of this turn; `is_short` if it lacks commits.
+    fn keeps_window_open(&mut self, is_short: bool, now: impl Fn() -> Instant) -> bool {
+        let may = is_short && self.is_on;
+        self.filling_since = match self.filling_since {
+            None => (may && self.fills.may_try()).then(now),
+            Some(since) if may && now() - since < LIMIT => Some(since),
+            Some(_) => {
+                self.fills.tried(is_short);
+                None
+            }
+        };
+        self.filling_since.is_some()
+    }
+}
+
+impl Runtime {
+    /// Tells the replica whether to keep a short window open. Every turn calls this before its end.
+    pub(super) fn decide_on_window(&mut self) {
+        let is_short = self.replica.has_short_window();
+        let is_kept = self.linger.keeps_window_open(is_short, Instant::now);
+        self.replica.keep_window_open(is_kept);
+    }
+
+    /// True while a window is kept open: the listener must not sleep then.
+    pub(super) fn is_filling(&self) -> bool {
+        self.linger.filling_since.is_some()
+    }
+
+    /// Looks for work without sleeping, if that pays. True if there is some: then the sockets were
+    /// asked as by any wait.
+    pub(super) fn linger(&mut self) -> bool {
+        let is_on = std::mem::take(&mut self.linger.is_on);
+        if !is_on || !self.outputs.is_empty() {
+            return false;
+        }
+        let start = Instant::now();
+        let end = self.linger.filling_since.unwrap_or(start) + LIMIT;
+        loop {
+            if !self.transport().is_busy() && !self.shared.has_commands(self.linger.away) {
+                thread::yield_now();
+            }
+            // A wait that fails will fail again, and say so.
+            if self.transport().wait(Some(Duration::ZERO)).is_err() {
+                return false;
+            }
+            let (are_back, now) = (self.shared.has_commands(self.linger.away), Instant::now());
+            let has_work = are_back || self.transport().has_work();
+            if has_work || now >= end {
+                if are_back || !has_work {
+                    self.linger.gathered(!are_back);
+                }
+                let has_work = has_work || self.is_filling() || self.shared.has_commands(1);
+                self.linger.waited(start, now, !has_work);
+                return has_work;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use quorate_engine::{Access, CommitOptions, Isolation};
+    use quorate_schema::Value;
+
+    use super::super::berth::tests::alone;
+    use super::*;
+
+    /// A listener with a clock of the test's own.
+    struct Listener {
+        linger: Linger,
+        applied: u64,
+        now: Instant,
+    }
+
+    impl Listener {
+        fn new() -> Self {
+            Self { linger: Linger::default(), applied: 0, now: Instant::now() }
+        }
+
+        /// In how many of these turns it lingers. Each applies a commit, comes `apart_us` after the
+        /// one before, and is followed by a wait that takes `took`.
+        fn lingers(&mut self, turns: usize, apart_us: u64, took: Duration, in_vain: bool) -> usize {
+            let mut turn = || {
+                self.applied += 1;
+                self.now += Duration::from_micros(apart_us);
+                self.linger.begin_turn(self.applied, self.now);
+                if self.linger.is_on {
+                    self.linger.waited(self.now, self.now + took, in_vain);
+                    self.now += took;
+                }
+                self.linger.is_on
+            };
+            (0..turns).filter(|_| turn()).count()
+        }
+    }
+
+    #[test]
+    fn a_listener_lingers_only_while_commits_follow_each_other_closely() {
+        let mut listener = Listener::new();
+        assert_eq!(listener.lingers(1_000, 500, Duration::ZERO, false), 0);
+        assert!(listener.lingers(1_000, 50, Duration::ZERO, false) > 990);
+        listener.linger.begin_turn(listener.applied, listener.now + 2 * WARM);
+        assert!(!listener.linger.is_on, "a heartbeat of an idle cluster");
+    }
+
+    #[test]
+    fn waits_in_vain_become_rare_until_they_pay_again() {
+        let mut listener = Listener::new();
+        assert!(listener.lingers(10_000, 200, LIMIT, true) < 25);
+        assert!(listener.lingers(10_000, 50, Duration::ZERO, false) > 8_900);
+    }
+
+    #[test]
+    fn a_busy_machine_costs_one_time_slice_in_some_seconds() {
+        let mut listener = Listener::new();
+        let slices = listener.lingers(200_000, 100, Duration::from_millis(3), false);
+        assert!((5..15).contains(&slices), "{slices} slices were lost in 20 s");
+        assert!(listener.lingers(100_000, 100, Duration::ZERO, false) > 59_000);
+        listener.lingers(1, 100, LATE, false);
+        assert_eq!(listener.linger.rest, 4 * LATE, "the earlier ones are forgiven");
+    }
+
+    #[test]
+    fn clients_that_do_not_come_back_together_are_seldom_waited_for() {
+        let mut linger = Linger::default();
+        let mut is_waited_for = || {
+            linger.answered(3);
+            let waits = linger.away == 3;
+            linger.gathered(true);
+            waits
+        };
+        assert!(is_waited_for());
+        assert!((0..10_000).filter(|_| is_waited_for()).count() < 25);
+    }
+
+    #[test]
+    fn a_window_is_kept_open_for_a_bounded_time_and_only_by_a_lingering_listener() {
+        let (mut linger, start) = (Linger::default(), Instant::now());
+        assert!(!linger.keeps_window_open(true, || start));
+        linger.is_on = true;
+        assert!(linger.keeps_window_open(true, || start));
+        assert!(!linger.keeps_window_open(false, || start), "it is full");
+        assert!(linger.keeps_window_open(true, || start));
+        assert!(linger.keeps_window_open(true, || start + LIMIT / 2));
+        assert!(!linger.keeps_window_open(true, || start + LIMIT));
+        assert!(!linger.keeps_window_open(true, || start), "the last wait was in vain");
+        assert!(linger.keeps_window_open(true, || start));
+        linger.is_on = false;
+        assert!(!linger.keeps_window_open(true, || start));
+    }
+
+    #[test]
+    fn a_leader_does_not_sleep_on_a_window_that_it_keeps_open() {
+        let (own, _folder) = alone();
+        let mut runtime = own.node().unwrap().take_runtime().unwrap();
+        let mut connection = own.connect().unwrap();
+        let mut commit = || {
+            let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            tx.insert_values("A", &[("x", Value::Unsigned(1))]).unwrap();
+            tx.commit_async(CommitOptions::default()).unwrap()
+        };
+        let finish = |runtime: &mut Runtime| {
+            while !runtime.slots.is_empty() || runtime.shared.has_commands(1) {
+                runtime.turn(runtime.now() + 1).unwrap();
+            }
+        };
+        let _together = [commit(), commit()];
+        finish(&mut runtime);
+
+        let (mut first_back, windows) = (commit(), runtime.replica.counters().windows);
+        runtime.linger.is_on = true;
+        runtime.work();
+        assert_eq!(runtime.replica.counters().windows, windows, "the second is expected");
+        assert_eq!(runtime.next_turn(), 0);
+        runtime.linger.is_on = false;
+        finish(&mut runtime);
+        assert!(first_back.try_wait().unwrap().is_ok());
+    }
+}
