@@ -450,6 +450,8 @@ impl Storing {
             let applied = (0..).zip(stored).take_while(|entry| apply(*entry)).count();
             self.applier.publish();
             let (done, rest) = stored.split_at(applied);
+            // Before the answers: their clients begin the next transactions at once.
+            self.applier.forget_unneeded_history(|| self.path.has_only(done));
             for (index, Waiting { submission, wants_nodes, .. }) in (next.0..).zip(done) {
                 let applied_by = wants_nodes.then(|| vec![ALONE]);
                 let done = Acknowledged { index: Index(index), applied_by };

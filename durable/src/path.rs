@@ -211,6 +211,12 @@ impl Path {
         }
     }
 
+    /// True if no commit is under way but these, which are about to be answered.
+    pub(crate) fn has_only(&self, answered: &[Waiting]) -> bool {
+        let open = answered.iter().filter(|waiting| !waiting.is_in_doubt).count();
+        self.ids.lock().open.len() == open
+    }
+
     pub(crate) fn set_trouble(&self, reason: Option<String>) {
         self.queue.lock().trouble = reason;
     }
@@ -283,6 +289,10 @@ impl CommitPath for Path {
         let open = ids.open.first_key_value().map_or(sequence, |(first, _)| *first);
         let low_water = ids.in_doubt.first().map_or(open, |first| open.min(*first));
         (TransactionId { origin: self.origin, sequence }, low_water)
+    }
+
+    fn is_alone(&self) -> bool {
+        true
     }
 
     fn may_send_patches(&self) -> bool {

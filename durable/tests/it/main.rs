@@ -8,6 +8,7 @@ mod checkpoints;
 mod doctor;
 mod fixtures;
 mod folders;
+mod history;
 mod positions;
 mod power;
 mod refused;
