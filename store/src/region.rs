@@ -194,10 +194,15 @@ impl Region {
     ///
     /// What it promised holds until it is asked again.
     pub fn ensure(&mut self, changes: &[(usize, u64)], bytes: u64) -> bool {
+        let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
+        self.promise(changes, bytes, true) || has_bundles && self.promise(changes, bytes, false)
+    }
+
+    fn promise(&mut self, changes: &[(usize, u64)], bytes: u64, is_tight: bool) -> bool {
         /// What stands before a record and before its long keys.
         const HEADERS_BYTES: u64 = 64;
         for (table, _) in changes {
-            self.tables[*table].records.bundles.begin_promise();
+            self.tables[*table].records.bundles.begin_promise(is_tight);
         }
         let add = u64::saturating_add;
         let growth = |(table, changes): &(usize, u64)| {

@@ -87,10 +87,13 @@ fn write(region: &mut Region, rows: &[(Vec<u8>, usize)], creation: u64, is_bulk:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: if cfg!(miri) { 1 } else { 100 }, ..Default::default() })]
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(miri) { 1 } else { 100 }))]
 
     #[test]
-    fn bulk_writes_are_as_single_ones(batches in batches(), most in prop_oneof![2..6_usize, Just(63)]) {
+    fn bulk_writes_are_as_single_ones(
+        batches in batches(),
+        most in prop_oneof![2..6_usize, Just(63)],
+    ) {
         let region = || {
             let mut region = Region::new(&[SHAPES.to_vec()], 64 << 20, 7).expect("it is small");
             region.limit_entries(most);

@@ -68,6 +68,23 @@ fn records_take_little_more_than_they_are_long_also_after_most_are_gone() {
     assert_eq!(region.reader().misplaced(0, 0), None);
 }
 
+/// The region is too small to promise tight bundles.
+#[test]
+fn a_large_load_in_key_order_fits_a_small_region_and_fills_its_bundles() {
+    const COUNT: u64 = 4000;
+    let shape = IndexShape { is_ordered: true, is_single: true };
+    let mut region = Region::new(&[vec![shape]], 64 << 20, 7).unwrap();
+    region.cluster(0, 0);
+    assert!(region.ensure(&[(0, COUNT)], COUNT * 408));
+    for id in 1..=COUNT {
+        region.add_entry(0, 0, &id.to_be_bytes(), id);
+        region.put_record(0, id, 1, &[7; 400]);
+    }
+    let bytes_each = region.memory().used_bytes / COUNT;
+    assert!(bytes_each < 560, "{bytes_each} bytes a record");
+    assert_eq!(region.reader().misplaced(0, 0), None);
+}
+
 /// A walk that just followed the rows would meet a record without an entry, or miss an entry.
 #[test]
 fn a_walk_follows_the_entries_where_they_differ_from_the_rows() {

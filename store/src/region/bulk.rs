@@ -22,8 +22,8 @@ impl Region {
     }
 
     /// Gives a long record a new image without another copy of it: `new`, with places of the old
-    /// image before some of its offsets, which ascend. False, and nothing changes, if the record has
-    /// no object of its own.
+    /// image before some of its offsets, which ascend. False, and nothing changes, if the record
+    /// has no object of its own.
     pub fn splice_record(
         &mut self,
         table: usize,

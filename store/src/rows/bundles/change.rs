@@ -43,7 +43,8 @@ impl Bundles {
         let by_rows = rows / u64::from(self.rows_max / 4).max(1);
         let divided = add(touched, add(row_bytes / (BYTES_MAX as u64 / 4), by_rows));
         let roomy = times(add(2 * touched, divided), BYTES_MAX as u64);
-        let bundles = add(self.tight_bytes(), roomy).min(times(written, BYTES_MAX as u64));
+        let tight = u64::from(self.tight_units) * UNIT_BYTES as u64;
+        let bundles = add(tight, roomy).min(times(written, BYTES_MAX as u64));
         let rehomed = times(written, self.rows_max.into());
         let tables = [
             self.homes.growth_bytes(changes),
@@ -60,9 +61,10 @@ impl Bundles {
         if usize::from(self.rows_max) < ROWS_MAX { 2 * BYTES_MAX as u64 } else { TIGHT_BYTES }
     }
 
-    /// To be called with each promise of memory.
-    pub(crate) fn begin_promise(&mut self) {
-        self.tight_units = (self.tight_bytes() / UNIT_BYTES as u64) as u32;
+    /// To be called with each promise of memory. Without tight bundles less has to be promised.
+    pub(crate) fn begin_promise(&mut self, is_tight: bool) {
+        self.tight_units =
+            if is_tight { (self.tight_bytes() / UNIT_BYTES as u64) as u32 } else { 0 };
     }
 
     /// Gives an id a row with a record, which is given in parts. A new row goes to the front, until
@@ -180,7 +182,8 @@ impl Bundles {
         draft.extend(&old, rows.end..old.ids.len());
         let (mut next, count) = (old.next, draft.ids().len());
         if count > self.rows_max.into() || draft.bytes(0..count) > BYTES_MAX {
-            return self.divide(space, number, &draft, next);
+            let is_appended = next == 0 && rows.end == old.ids.len();
+            return self.divide(space, number, &draft, next, is_appended);
         }
         if new.is_none() && next != 0 {
             next = self.join(space, number, &mut draft, next);
@@ -188,11 +191,20 @@ impl Bundles {
         self.store(space, number, &draft, 0..draft.ids().len(), next);
     }
 
-    /// Stores a draft as the bundle `number` and a new one behind it.
-    fn divide(&mut self, space: &mut Space, number: u32, draft: &Draft, next: u32) {
+    /// Stores a draft as the bundle `number` and a new one behind it. If the table's last row is
+    /// the new one, more will probably follow it, and the first bundle stays full.
+    fn divide(
+        &mut self,
+        space: &mut Space,
+        number: u32,
+        draft: &Draft,
+        next: u32,
+        is_appended: bool,
+    ) {
         let (count, rows_max) = (draft.ids().len(), usize::from(self.rows_max));
         let load = |rows: Range<usize>| (rows.len() * BYTES_MAX).max(draft.bytes(rows) * rows_max);
-        let half = (1..count).min_by_key(|half| load(0..*half).max(load(*half..count)));
+        let first = if is_appended { count - 1 } else { 1 };
+        let half = (first..count).min_by_key(|half| load(0..*half).max(load(*half..count)));
         let half = half.expect("one row fits into a bundle");
         let second = self.take_number(space);
         self.store(space, number, draft, 0..half, second);

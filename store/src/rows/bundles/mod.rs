@@ -10,7 +10,8 @@
 //!
 //! A bundle is copied when it changes, like any object. It keeps its number, so neither the homes
 //! of its rows nor the link to it change; only rows that go to another bundle get a new home. A
-//! full bundle divides in the middle, and a sparse one takes in the next.
+//! full bundle divides in the middle, or before a row that is appended to the table,
+//! and a sparse one takes in the next.
 //!
 //! An entry and its record come and go in any order. So an id has a row while it has either: the
 //! row is empty without the record, and it is *listed* with the entry.
