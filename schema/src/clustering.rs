@@ -26,10 +26,9 @@ impl PartialEq for Clustering {
 
 impl Dictionary {
     /// The tree index in whose order this process keeps the records of `class`: the index that is
-    /// declared `clustered`, or else the first tree that is declared `inclusive`. None if the class
-    /// has neither, or does not exist.
+    /// declared `clustered`. None if the class has none, or does not exist.
     ///
-    /// Clustering changes speed and nothing else. [`Dictionary::to_ddl`] does not print it, and
+    /// Clustering changes no result. [`Dictionary::to_ddl`] does not print it, and
     /// dictionaries that differ only in it are equal.
     ///
     /// ```

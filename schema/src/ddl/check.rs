@@ -235,8 +235,8 @@ fn check_index_names(syntax: &ClassSyntax, errors: &mut Errors<'_>) {
     }
 }
 
-/// The position of the index by which the class is clustered. `inclusive` never causes an error,
-/// because the first release accepted it on any index.
+/// The position of the index by which the class is clustered. `inclusive` does not count: programs
+/// of the first release have that word, and clustering needs more room for large transactions.
 fn clustered_index(class: &ClassSyntax, errors: &mut Errors<'_>) -> Option<usize> {
     let mut first: Option<usize> = None;
     for (position, index) in class.indexes.iter().enumerate() {
@@ -254,7 +254,7 @@ fn clustered_index(class: &ClassSyntax, errors: &mut Errors<'_>) -> Option<usize
             first = Some(position);
         }
     }
-    first.or_else(|| class.indexes.iter().position(|index| index.tree && index.inclusive))
+    first
 }
 
 /// An index; none if a part of it could not be made out, which was reported where it had to be.

@@ -74,8 +74,8 @@ fn add(class: &mut ClassSyntax, ty: &str, parts: Vec<PartSyntax>, span: &Range<u
     });
     if !parts.is_empty() {
         let name = named("by_oid", span);
-        let (tree, unique, clustered, inclusive) = (false, true, None, false);
-        class.indexes.push(IndexSyntax { name, tree, unique, clustered, inclusive, parts });
+        let (tree, unique, clustered) = (false, true, None);
+        class.indexes.push(IndexSyntax { name, tree, unique, clustered, parts });
     }
 }
 

@@ -255,7 +255,6 @@ impl Parser<'_, '_> {
             tree: false,
             unique: true,
             clustered: None,
-            inclusive: false,
             parts: vec![PartSyntax { path: vec![named("autoid")], descending: None }],
         });
         Ok(())
@@ -333,11 +332,11 @@ impl Parser<'_, '_> {
     }
 
     fn index(&mut self) -> Parsed<IndexSyntax> {
-        let (mut unique, mut clustered, mut inclusive) = (false, None, false);
+        let (mut unique, mut clustered) = (false, None);
         while let Some(word) = self.peek_word().filter(|word| INDEX_WORDS.contains(word)) {
-            // An index is there from the beginning, so `voluntary` changes nothing.
+            // An index is there from the beginning and holds its keys, so `voluntary` and
+            // `inclusive` change nothing.
             unique |= word == "unique";
-            inclusive |= word == "inclusive";
             clustered = clustered.or((word == "clustered").then(|| self.span()));
             self.no_missing(Place::OfIndex)?;
             self.advance();
@@ -365,7 +364,7 @@ impl Parser<'_, '_> {
         self.size_hint()?;
         name.was = self.former_names()?;
         self.end_of_statement(&["`;`"])?;
-        Ok(IndexSyntax { name, tree, unique, clustered, inclusive, parts })
+        Ok(IndexSyntax { name, tree, unique, clustered, parts })
     }
 
     fn part(&mut self) -> Parsed<PartSyntax> {

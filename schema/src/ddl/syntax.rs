@@ -115,7 +115,6 @@ pub(crate) struct IndexSyntax {
     pub(crate) unique: bool,
     /// The place of `clustered`.
     pub(crate) clustered: Option<Range<usize>>,
-    pub(crate) inclusive: bool,
     pub(crate) parts: Vec<PartSyntax>,
 }
 

@@ -25,12 +25,12 @@ fn clustered(dictionary: &Dictionary) -> Vec<String> {
 }
 
 #[test]
-fn clustered_counts_before_the_first_inclusive_tree() {
+fn clustered_counts_and_inclusive_is_only_accepted() {
     for (members, expected) in [
         ("tree<a> x; clustered tree<b> y;", &["A.y"][..]),
         ("autoid; clustered unique tree<a> x;", &["A.x"]),
         ("unique clustered tree<b desc, a> x;", &["A.x"]),
-        ("inclusive hash<a> x; inclusive tree<b> y; inclusive tree<a> z;", &["A.y"]),
+        ("inclusive hash<a> x; inclusive tree<b> y; inclusive tree<a> z;", &[]),
         ("inclusive tree<a> x; clustered tree<b> y;", &["A.y"]),
         ("inclusive hash<a> x; tree<b> y;", &[]),
     ] {
