@@ -1,8 +1,8 @@
 //! Inserting: new records are encoded in groups, and join the overlay's load if they can.
 //!
-//! A group joins the load if no savepoint is set, the transaction has no other entries in the
-//! indexes of the class, and its unique keys are certainly free. Otherwise each record is checked
-//! and inserted by itself, which also finds the exact error.
+//! A group joins the load if no savepoint is set, its records are short, the transaction has no
+//! other entries in the indexes of the class, and its unique keys are certainly free. Otherwise
+//! each record is checked and inserted by itself, which also finds the exact error.
 
 use std::borrow::{Borrow, Cow};
 use std::sync::Arc;
@@ -23,7 +23,10 @@ use crate::store::{ClassView, KeyBytes};
 use crate::{Error, Handle};
 
 /// How many rows of [`Transaction::insert_many`] are checked together.
-const GROUP: usize = 64;
+const GROUP: usize = 16;
+
+/// A longer record stays out of the load, where each read would copy it.
+const LOADED_MAX_BYTES: usize = 4096;
 
 /// Each transaction has 2^24 provisional numbers before it uses those of the next.
 const NUMBERS_BITS: u32 = 24;
@@ -233,7 +236,9 @@ impl<'c> Transaction<'c> {
         let needs_check = |class: &ClassDef, index: &IndexDef| {
             needs_check(class, index) && !self.shared.params.has_bug(crate::Bug::LoadUnchecked)
         };
+        let is_short = |row| new.image(row).len() <= LOADED_MAX_BYTES;
         let may = overlay.undo.marks.is_empty()
+            && (new.images.len() <= LOADED_MAX_BYTES || (0..new.len()).all(is_short))
             && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
             && class.indexes.iter().enumerate().all(|(position, index)| {
                 !needs_check(class, index)

@@ -50,7 +50,9 @@ impl NewRecords {
     }
 
     pub(super) fn clear(&mut self) {
-        if self.images.capacity() + self.keys.capacity() * size_of::<Key>() > KEPT_BYTES {
+        let lists =
+            self.ends.capacity() * size_of::<usize>() + self.keys.capacity() * size_of::<Key>();
+        if self.images.capacity() + lists > KEPT_BYTES {
             *self = NewRecords::new();
         }
         self.images.clear();
@@ -151,9 +153,6 @@ impl Load {
         let records = &mut self.records;
         assert_eq!((self.class, self.first + records.len() as u64), (class.id, number));
         let start = records.images.len();
-        if start == 0 && new.images.len() > records.images.capacity() {
-            std::mem::swap(&mut records.images, &mut new.images); // a large record is not copied
-        }
         records.images.append(&mut new.images);
         records.ends.extend(new.ends.drain(..).map(|end| start + end));
         records.keys.append(&mut new.keys);

@@ -299,7 +299,8 @@ impl Writer {
     }
 
     /// Remembers the newest write set in a database that orders its commits itself. There every
-    /// transaction pins its snapshot until it is certified, so none is older than the oldest version.
+    /// transaction pins its snapshot until it is certified, so none is older than the oldest
+    /// version.
     pub(crate) fn observe_alone(&mut self, footprint: &Footprint) {
         self.base.observe(self.root.index, footprint);
         self.base.forget_before(self.store.oldest().index);
