@@ -74,7 +74,7 @@ fn the_data_never_sees_clustering() {
     for word in ["clustered", "inclusive"] {
         let dictionary = class_with(&members(word));
         assert_eq!(dictionary, plain);
-        assert!(!dictionary.is_clustered_like(&plain));
+        assert_eq!(dictionary.is_clustered_like(&plain), word == "inclusive");
         assert_eq!(dictionary.to_ddl(), plain.to_ddl());
         assert_eq!(dictionary.to_kept_ddl(), plain.to_kept_ddl());
         assert_eq!(plain.diff(&dictionary), plain.diff(&plain));
