@@ -464,7 +464,9 @@ mod tests {
         }
         // Above the largest process id there can be.
         let name = format!("{PREFIX}-4294967295-0-hub");
-        run("ip", &["netns", "add", &name]).expect("adds");
+        // A test that runs beside this one may delete it while it is being made.
+        let add = || run("ip", &["netns", "add", &name]);
+        add().or_else(|_| add()).or_else(|_| add()).expect("adds");
         delete_stale();
         assert!(!Path::new(NAMESPACES).join(&name).exists());
     }
