@@ -1,5 +1,5 @@
 //! The house rules that a machine can hold: sizes, banned calls, leftovers, layering, lock files,
-//! documented commands.
+//! documented commands and paths, plain English, asserts.
 //!
 //! What lives here: checks that read the tree as text and report places. What must never live
 //! here: anything that compiles or runs the product; lints that clippy and rustc already have.
@@ -9,12 +9,15 @@
 //! hard part is telling code from comments and literals; [`source`] does that once for all checks.
 #![allow(missing_docs, reason = "a test crate has no readers of its documentation")]
 
+mod asserts;
 mod banned;
 mod commands;
 mod files;
 mod layering;
 mod locks;
 mod manifest;
+mod pages;
+mod prose;
 mod source;
 mod style;
 
@@ -50,6 +53,9 @@ fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = files::check(tree);
     findings.extend(locks::check(tree));
     findings.extend(commands::check(tree));
+    findings.extend(pages::check(tree));
+    findings.extend(prose::check(tree));
+    let mut sources = Vec::new();
     let test_files = files::declared_as_tests(tree);
     for file in &tree.files {
         let Some(text) = &file.text else { continue };
@@ -60,11 +66,16 @@ fn check(tree: &Tree) -> Vec<Finding> {
             banned::check_calls(&source, &mut findings);
             banned::check_unsafe(&source, &mut findings);
             layering::check_words(&source, &mut findings);
+            sources.push(source);
+        }
+        if file.kind == Kind::Rust || file.path.ends_with(".py") {
+            style::check_length(&file.path, text, &mut findings);
         }
         if file.kind == Kind::Manifest {
             layering::check_manifest(&file.path, text, &mut findings);
         }
     }
+    findings.extend(asserts::check(&sources));
     findings.sort();
     findings
 }

@@ -3,8 +3,7 @@
 use crate::Finding;
 use crate::source::Source;
 
-/// Files should stay under 700 lines; from here on they are refused.
-const FILE_LINES_MAX: usize = 1000;
+const FILE_LINES_MAX: usize = 600;
 
 const FUNCTION_LINES_MAX: usize = 70;
 
@@ -13,22 +12,18 @@ const LINE_COLUMNS_MAX: usize = 100;
 /// An opening paragraph shorter than this says nothing.
 const OPENING_CHARACTERS_MIN: usize = 20;
 
-/// Files that may be longer, each with its reason. Empty is the goal.
-const LONG_FILES: &[(&str, &str)] = &[];
-
 pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
-    check_length(source, findings);
     check_lines(source, findings);
     check_functions(source, findings);
     check_opening(source, findings);
 }
 
-fn check_length(source: &Source, findings: &mut Vec<Finding>) {
-    let lines = source.text.lines().count();
-    let excused = LONG_FILES.iter().any(|(path, _)| *path == source.path);
-    if lines > FILE_LINES_MAX && !excused {
+/// For Python's files too.
+pub(crate) fn check_length(path: &str, text: &str, findings: &mut Vec<Finding>) {
+    let lines = text.lines().count();
+    if lines > FILE_LINES_MAX {
         let message = format!("{lines} lines, at most {FILE_LINES_MAX}: split by the state owned");
-        findings.push(Finding::new(&source.path, 0, message));
+        findings.push(Finding::new(path, 0, message));
     }
 }
 
@@ -99,8 +94,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_1001_lines_is_found() {
-        only_finding(&format!("{OPENING}{}", "\n".repeat(1000)), 0, "1001 lines");
+    fn a_file_of_601_lines_is_found() {
+        let mut found = Vec::new();
+        check_length("x.py", &"x\n".repeat(FILE_LINES_MAX), &mut found);
+        assert_eq!(found, []);
+        check_length("x.py", &"x\n".repeat(FILE_LINES_MAX + 1), &mut found);
+        assert!(found[0].message.starts_with("601 lines"), "{found:?}");
     }
 
     #[test]
