@@ -15,7 +15,6 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
-use crate::params::NetworkType;
 use crate::text::printable;
 
 /// The longest path a unix socket takes everywhere, bytes.
@@ -213,6 +212,16 @@ fn check_host(host: &str) -> Result<(), &'static str> {
         return Err("not an IPv4 address (four numbers up to 255)");
     }
     Ok(())
+}
+
+/// What nodes speak to each other over.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NetworkType {
+    /// TCP, or unix sockets on one machine.
+    #[default]
+    Tcp,
+    /// MPI, between the processes of one job; see [`ClusterParams::under_mpi`].
+    Mpi,
 }
 
 #[cfg(test)]

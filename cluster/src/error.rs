@@ -9,8 +9,8 @@ use quorate_consensus::NodeId;
 use quorate_engine::{CommitError, EvolveError, ImageError, Index, TransactionId};
 use thiserror::Error;
 
+use crate::address::NetworkType;
 use crate::epoch::Epoch;
-use crate::params::NetworkType;
 
 /// [`ClusterParams`](crate::ClusterParams) that cannot work. Nothing was opened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_consensus::{NodeId, Role};
 use quorate_engine::{Index, Statistics};
 
-use crate::replica::Phase;
+use crate::phase::Phase;
 
 /// How one node is, by its own account. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]

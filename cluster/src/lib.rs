@@ -20,6 +20,7 @@ mod cancel;
 mod client;
 mod cluster;
 mod connection;
+mod counters;
 mod credentials;
 mod database;
 mod disk;
@@ -29,7 +30,9 @@ mod event;
 mod fresh;
 mod guest;
 mod health;
+mod limits;
 mod params;
+mod phase;
 mod problems;
 mod procedure;
 mod reason;
@@ -46,24 +49,27 @@ mod transport;
 mod wall_clock;
 pub mod wire;
 
+pub use address::NetworkType;
 pub use admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
 pub use cluster::Cluster;
 pub use connection::Connection;
+pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::{Database, ListenerHandle, OpenError, Options, WaitingFor};
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason};
+pub use event::ClusterEvent;
 pub use event::{NodeInfo, NotifyCallback, QuorumCallback};
 pub use fresh::{FreshError, Freshness};
 pub use guest::{GuestError, GuestOptions, GuestStatus};
 pub use health::{Latency, NodeHealth, StorageState};
+pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;
-pub use params::{
-    Checked, ClusterNodeParams, ClusterParams, NODES_MAX, NetworkType, RANK_TOTAL_MAX,
-};
+pub use params::{Checked, ClusterNodeParams, ClusterParams};
+pub use phase::Phase;
 pub use problems::{Problem, ProblemKind};
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
@@ -78,7 +84,6 @@ pub use quorate_durable::{
 pub use quorate_forks as forks;
 pub use quorate_log::NewFile;
 pub use reason::QuorumReason;
-pub use replica::{ClusterEvent, Counters, Phase};
 pub use secret::user_secret;
 pub use status::{ClusterMember, ClusterStatus};
 pub use stopped::StoppedNode;

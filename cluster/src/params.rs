@@ -6,42 +6,24 @@ use std::sync::Arc;
 
 use quorate_consensus::NodeId;
 
-use crate::address::Address;
+use crate::address::{Address, NetworkType};
 use crate::cancel::Canceller;
 use crate::error::{MpiError, ParamsError};
+use crate::event::ClusterEvent;
 use crate::event::{NodeInfo, NotifyCallback, QuorumCallback};
-use crate::replica::{ClusterEvent, NODE_IDS_MAX};
+use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX, WINDOW_BYTES_MAX};
 use crate::secret::{Secret, Secrets};
 use crate::tls::{Tls, TlsParams, VerifyMode, Who};
 use crate::transport;
 
-/// The most nodes a cluster can list.
-pub const NODES_MAX: usize = 32;
-
 /// Stands in a list for the address of a node that was removed from the cluster.
 const REMOVED: &str = "removed";
-
-/// The greatest sum of ranks.
-pub const RANK_TOTAL_MAX: u64 = u32::MAX as u64;
 
 /// The longest time any parameter can name: one day, so that sums of times cannot overflow.
 const TIME_MS_MAX: u64 = 86_400_000;
 
 /// The greatest size of a buffer: one gibibyte.
 const BUFFER_BYTES_MAX: u64 = 1 << 30;
-
-/// The greatest window: with the greatest transaction on top it still fits a frame.
-pub(crate) const WINDOW_BYTES_MAX: u64 = 16 << 20;
-
-/// What nodes speak to each other over.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NetworkType {
-    /// TCP, or unix sockets on one machine.
-    #[default]
-    Tcp,
-    /// MPI, between the processes of one job; see [`ClusterParams::under_mpi`].
-    Mpi,
-}
 
 /// One node of the list that all nodes of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq)]

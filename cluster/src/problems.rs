@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_consensus::NodeId;
 
 use crate::health::{NodeHealth, StorageState};
-use crate::replica::Phase;
+use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
 /// A connected node that leaves a question unanswered for so long counts as silent.

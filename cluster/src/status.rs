@@ -5,11 +5,12 @@ use std::time::Duration;
 use quorate_consensus::{NodeId, Role};
 use quorate_engine::Index;
 
+use crate::counters::Counters;
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::event::NodeInfo;
 use crate::health::NodeHealth;
-use crate::replica::{Counters, Phase};
+use crate::phase::Phase;
 
 /// How the cluster is, as this node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]

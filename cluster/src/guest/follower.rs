@@ -19,7 +19,7 @@ use super::copy::Copy;
 use super::desk::{Desk, millis};
 use super::questions::Questions;
 use super::search::{self, Found};
-use crate::params::NODES_MAX;
+use crate::limits::NODES_MAX;
 use crate::transport::{Line, Watch};
 use crate::wire::guest::{FromGuest, FromNode, Standing, Visit};
 

@@ -1,6 +1,5 @@
 //! What goes into a replica and what comes out of it.
 
-use std::fmt;
 use std::sync::Arc;
 
 use quorate_consensus::{Identity, NodeId, Role, Settings, Term, Ticks};
@@ -14,10 +13,10 @@ use super::witness::{Memory, Provenance};
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, OutcomeError};
-use crate::event::NodeInfo;
+use crate::event::{ClusterEvent, NodeInfo};
 use crate::fresh::{FreshError, Freshness};
+use crate::phase::Phase;
 use crate::procedure::{CallBatch, CallError, CallRequest, CallResult, RanBatch};
-use crate::reason::QuorumReason;
 
 /// What a replica is told when it is made. Times are milliseconds.
 #[derive(Clone, Debug)]
@@ -328,118 +327,6 @@ pub enum Output {
     Finished(Result<(), ClusterError>),
 }
 
-/// What notify callbacks and logs hear of.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ClusterEvent {
-    /// The link to this node is up.
-    Connected(NodeId),
-    /// The link to this node broke.
-    Disconnected(NodeId),
-    /// This node takes part in a cluster that was formed just now.
-    Formed,
-    /// This node asks a running cluster for its state.
-    Joining,
-    /// The node has its state and its rank.
-    Joined(NodeId),
-    /// The node left the configuration.
-    Left(NodeId),
-    /// An operator added the node, removed it, or gave it another rank or address; or this node
-    /// learned of that only now, with the cluster's state. It is logged, and what counts follows as
-    /// soon as it safely can: [`Joined`](Self::Joined), [`Left`](Self::Left),
-    /// [`RankChanged`](Self::RankChanged).
-    RosterChanged {
-        /// Which. Its address comes with the event.
-        node: NodeId,
-        /// The rank it is to have; none if it is not to be a member any more.
-        rank: Option<u32>,
-    },
-    /// The node's rank, which counts in every quorum, is another now.
-    RankChanged {
-        /// Which.
-        node: NodeId,
-        /// Its rank.
-        rank: u32,
-    },
-    /// Another leader, or none.
-    LeaderChanged(Option<NodeId>),
-    /// This node and those it is connected to have a quorum, with so much of the rank.
-    QuorumGained(QuorumReason),
-    /// They no longer have, or the quorum callback forbids it: commits are refused here, and why.
-    QuorumLost(QuorumReason),
-    /// State transfer makes progress (to `node` at the sender, from `node` at the receiver).
-    StateTransfer {
-        /// The other end.
-        node: NodeId,
-        /// Bytes confirmed so far.
-        done_bytes: u64,
-        /// Bytes in all.
-        total_bytes: u64,
-    },
-    /// The node is silent while the others stop; it is no longer waited for.
-    Departed(NodeId),
-    /// A process claims the id of this node although another one under it is connected and alive
-    /// (or the id of this node itself). It is kept out; stop one of the two.
-    DuplicateNode(NodeId),
-    /// The node's state is not what the same log made of it on a quorum of the others. It takes
-    /// part no longer, until it is restarted without state.
-    Diverged(NodeId),
-    /// The cluster was formed again from a survivor: this is its epoch now.
-    EpochChanged(Epoch),
-    /// The notify callback was too slow: the oldest waiting events were dropped.
-    Lagged {
-        /// How many, since the last event delivered.
-        dropped: u64,
-    },
-}
-
-impl ClusterEvent {
-    /// The node the event is about, if it is about one.
-    pub fn node(&self) -> Option<NodeId> {
-        match *self {
-            Self::Connected(node)
-            | Self::Disconnected(node)
-            | Self::Joined(node)
-            | Self::Left(node)
-            | Self::Departed(node)
-            | Self::DuplicateNode(node)
-            | Self::Diverged(node)
-            | Self::RosterChanged { node, .. }
-            | Self::RankChanged { node, .. }
-            | Self::StateTransfer { node, .. } => Some(node),
-            Self::LeaderChanged(leader) => leader,
-            _ => None,
-        }
-    }
-}
-
-/// Where a node stands on its way through a cluster's life.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// Without state, waiting for all configured nodes or for a running cluster.
-    Forming,
-    /// Asking a running cluster for its state.
-    Joining,
-    /// Holding state.
-    Member,
-    /// In its orderly end.
-    Stopping,
-    /// Over.
-    Ended,
-}
-
-impl fmt::Display for Phase {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Phase::Forming => "forming",
-            Phase::Joining => "joining",
-            Phase::Member => "member",
-            Phase::Stopping => "stopping",
-            Phase::Ended => "ended",
-        })
-    }
-}
-
 /// What a node knows of its cluster at this moment.
 #[derive(Clone, Debug)]
 pub struct Status {
@@ -490,136 +377,6 @@ pub struct Headway {
     pub applied: Index,
     /// Newer dictionaries to which it took its state over.
     pub dictionaries: u64,
-}
-
-/// Counts since the replica was made, for tests, status and metrics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counters {
-    /// Times this node became leader.
-    pub elections_won: u64,
-    /// Times entries were cut off the log's end.
-    pub truncations: u64,
-    /// Entries this follower proved committed before it was told.
-    pub early_commits: u64,
-    /// Images of which this node got the first piece.
-    pub images_begun: u64,
-    /// Images this node installed.
-    pub images_installed: u64,
-    /// Image transfers this node began as a sender.
-    pub images_sent: u64,
-    /// Transfers that this sender went on with after their link broke, where they had stopped.
-    pub transfers_resumed: u64,
-    /// Pieces of images this node made. Each is sent once, unless a link breaks.
-    pub pieces_sent: u64,
-    /// Pieces of images this node built in.
-    pub pieces_received: u64,
-    /// Requests this leader refused as conflicts.
-    pub conflicts: u64,
-    /// Requests this leader had in its log already.
-    pub duplicates: u64,
-    /// Own requests given to another leader after the first one's term ended without them.
-    pub resubmissions: u64,
-    /// Own requests given again to the leader of the same term, because the link broke.
-    pub repeats: u64,
-    /// Own requests answered `InDoubt`.
-    pub in_doubt: u64,
-    /// Own requests refused with `NoQuorum`.
-    pub no_quorum: u64,
-    /// Windows this leader closed.
-    pub windows: u64,
-    /// Transactions applied.
-    pub applied: u64,
-    /// Configuration entries applied, joint ones counted too.
-    pub configs: u64,
-    /// Joint configuration entries applied.
-    pub joint_configs: u64,
-    /// Questions for fresh reads this node sent to its leader; readers share them.
-    pub reads_asked: u64,
-    /// Rounds this leader made for fresh reads; questions share them.
-    pub read_rounds: u64,
-    /// Fences applied.
-    pub fences: u64,
-    /// Calls of procedures applied, failed ones counted too.
-    pub calls: u64,
-    /// Batches of calls this leader ran again, since others had written what they use.
-    pub batches_lost: u64,
-    /// Digests of other members' states that this node compared with its own.
-    pub digests_compared: u64,
-    /// Newer dictionaries that the log brought and this node took its state over to.
-    pub dictionaries: u64,
-}
-
-impl Counters {
-    /// Every count under its name, in the order of the fields.
-    pub fn named(mut self) -> [(&'static str, u64); 26] {
-        self.places().map(|(name, place)| (name, *place))
-    }
-
-    /// Sets a count by its name. False if there is none of that name.
-    pub fn set(&mut self, name: &str, count: u64) -> bool {
-        let place = self.places().into_iter().find(|(known, _)| *known == name);
-        place.map(|(_, place)| *place = count).is_some()
-    }
-
-    /// The one table of names.
-    fn places(&mut self) -> [(&'static str, &mut u64); 26] {
-        let Self {
-            elections_won,
-            truncations,
-            early_commits,
-            images_begun,
-            images_installed,
-            images_sent,
-            transfers_resumed,
-            pieces_sent,
-            pieces_received,
-            conflicts,
-            duplicates,
-            resubmissions,
-            repeats,
-            in_doubt,
-            no_quorum,
-            windows,
-            applied,
-            configs,
-            joint_configs,
-            reads_asked,
-            read_rounds,
-            fences,
-            calls,
-            batches_lost,
-            digests_compared,
-            dictionaries,
-        } = self;
-        [
-            ("elections_won", elections_won),
-            ("truncations", truncations),
-            ("early_commits", early_commits),
-            ("images_installed", images_installed),
-            ("images_begun", images_begun),
-            ("images_sent", images_sent),
-            ("transfers_resumed", transfers_resumed),
-            ("pieces_sent", pieces_sent),
-            ("pieces_received", pieces_received),
-            ("conflicts", conflicts),
-            ("duplicates", duplicates),
-            ("resubmissions", resubmissions),
-            ("repeats", repeats),
-            ("in_doubt", in_doubt),
-            ("no_quorum", no_quorum),
-            ("windows", windows),
-            ("applied", applied),
-            ("configs", configs),
-            ("joint_configs", joint_configs),
-            ("reads_asked", reads_asked),
-            ("read_rounds", read_rounds),
-            ("fences", fences),
-            ("calls", calls),
-            ("batches_lost", batches_lost),
-            ("digests_compared", digests_compared),
-            ("dictionaries", dictionaries),
-        ]
-    }
 }
 
 impl Output {

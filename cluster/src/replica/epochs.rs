@@ -13,7 +13,7 @@ use quorate_consensus::{
 };
 use quorate_engine::{CommitError, Index};
 
-use super::api::{ClusterEvent, Output};
+use super::api::Output;
 use super::member::{Beginning, Member};
 use super::message::Genesis;
 use super::node::{Ending, Node};
@@ -22,6 +22,7 @@ use super::{Joining, Replica, Stage};
 use crate::admin::{AdminError, Recovery};
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 use crate::fresh::FreshError;
 use crate::reason::QuorumReason;
 

@@ -54,12 +54,13 @@ use member::{Beginning, Member, ReceivedImage, Receiving, receive_piece};
 use node::{Ending, Link, Node};
 use witness::Witness;
 
+pub use crate::counters::Counters;
+pub use crate::event::ClusterEvent;
+pub use crate::limits::NODE_IDS_MAX;
+pub use crate::phase::Phase;
 #[cfg(feature = "planted-bugs")]
 pub use api::ReplicaBug;
-pub use api::{
-    ClusterEvent, Counters, Headway, Input, MemberStatus, Output, Phase, ReplicaSettings, Status,
-    origin_of,
-};
+pub use api::{Headway, Input, MemberStatus, Output, ReplicaSettings, Status, origin_of};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
 pub(crate) use member::{ChangeRequest, Progress};
@@ -67,7 +68,7 @@ pub use message::{
     Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage, RefusalReason,
     Request, Standing,
 };
-pub use roster::{NODE_IDS_MAX, Roster, RosterChange, RosterError, RosterNode};
+pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
 

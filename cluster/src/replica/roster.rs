@@ -13,10 +13,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use thiserror::Error;
 
 use crate::address::Address;
-use crate::params::{NODES_MAX, RANK_TOTAL_MAX};
-
-/// Ids that can be given out in the life of a cluster.
-pub const NODE_IDS_MAX: usize = 1024;
+use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX};
 
 /// The longest address, bytes.
 const ADDR_BYTES_MAX: usize = 512;

@@ -10,9 +10,9 @@ use super::command::Command;
 use super::delivery::{Callbacks, Delivery};
 use super::shared::Shared;
 use super::{LOG, Runtime};
+use crate::event::ClusterEvent;
 use crate::event::NodeInfo;
 use crate::params::Checked;
-use crate::replica::ClusterEvent;
 
 /// The newest question to the quorum callback, and the callback's last verdict.
 #[derive(Debug)]

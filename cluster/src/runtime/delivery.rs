@@ -13,8 +13,8 @@ use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
 use tracing::error;
 
+use crate::event::ClusterEvent;
 use crate::event::{NodeInfo, NotifyCallback, QuorumCallback};
-use crate::replica::ClusterEvent;
 
 /// How many events may wait.
 const QUEUE: usize = 1_024;

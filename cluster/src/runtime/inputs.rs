@@ -10,7 +10,8 @@ use super::admin::AdminReply;
 use super::command::Command;
 use super::shared::WaitingCommit;
 use crate::error::{ClusterError, RejectReason};
-use crate::replica::{ClusterEvent, Input};
+use crate::event::ClusterEvent;
+use crate::replica::Input;
 use crate::transport::LinkEvent;
 
 impl Runtime {

@@ -57,10 +57,10 @@ use quorate_consensus::{NodeId, Role, Ticks};
 use quorate_engine::Applier;
 use tracing::{info, warn};
 
+use crate::address::NetworkType;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::event::NodeInfo;
-use crate::params::NetworkType;
 use crate::procedure::Reply;
 use crate::replica::{Input, Output, Replica};
 use crate::transport::Transport;

@@ -7,7 +7,8 @@
 use quorate_consensus::{EntryIndex, NodeId, Role, Term};
 use tracing::info;
 
-use crate::replica::{Counters, Replica};
+use crate::counters::Counters;
+use crate::replica::Replica;
 
 /// What was said last.
 #[derive(Debug, Default)]

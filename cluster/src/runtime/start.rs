@@ -29,8 +29,9 @@ use crate::cancel::Canceller;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::params::Checked;
+use crate::phase::Phase;
 use crate::procedure::Procedures;
-use crate::replica::{Input, Phase, Replica, ReplicaSettings, Stored};
+use crate::replica::{Input, Replica, ReplicaSettings, Stored};
 use crate::storage::Storage;
 use crate::transport::Transport;
 

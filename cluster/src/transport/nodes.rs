@@ -19,7 +19,8 @@ use super::link::{Link, Place};
 use super::{LinkEvent, Transport};
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
-use crate::replica::{NODE_IDS_MAX, Provenance};
+use crate::limits::NODE_IDS_MAX;
+use crate::replica::Provenance;
 use crate::wire::{Card, FrameWriter, Kind};
 
 /// How soon after one claim of a node's id the next is reported, ms.

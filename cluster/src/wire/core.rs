@@ -7,7 +7,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::frame::FrameWriter;
 use super::message::{decode_members, encode_members};
-use crate::params::WINDOW_BYTES_MAX;
+use crate::limits::WINDOW_BYTES_MAX;
 
 /// The shortest entry: its term and its kind.
 const ENTRY_BYTES_MIN: usize = 8 + 1;

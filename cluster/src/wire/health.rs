@@ -8,7 +8,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::admin::{decode_phase, decode_role, flag, phase_code, role_code, text};
 use crate::health::{Latency, NodeHealth, StorageState};
-use crate::replica::NODE_IDS_MAX;
+use crate::limits::NODE_IDS_MAX;
 
 /// The longest health, bytes. The healths of all nodes fit into one answer to an operator.
 const HEALTH_BYTES_MAX: usize = 16 << 10;

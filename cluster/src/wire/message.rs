@@ -17,7 +17,7 @@ use super::core;
 use super::frame::FrameWriter;
 use super::handshake::{READS_CALL_LIMITS, READS_LOSSES};
 use crate::epoch::Epoch;
-use crate::params::NODES_MAX;
+use crate::limits::NODES_MAX;
 use crate::procedure::CallRequest;
 use crate::replica::{
     DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage, RefusalReason,

@@ -41,12 +41,12 @@ use quorate_consensus::{Config, Entry, EntryIndex, Identity, NodeId};
 use quorate_engine::Index;
 use quorate_schema::bytes::Writer;
 
-use super::super::api::ClusterEvent;
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::Member;
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 
 /// Members compare their states whenever they have applied so many more entries of the log.
 pub const DIGEST_INTERVAL: u64 = 32;

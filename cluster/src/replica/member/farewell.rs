@@ -17,12 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::{Config, EntryIndex, Identity, Ticks};
 
-use super::super::api::{ClusterEvent, Output};
+use super::super::api::Output;
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
 use super::super::window::Item;
 use super::Member;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 
 /// How long a node waits for goodbyes once the cluster has ended, ms.
 const LINGER_MS: Ticks = 2_000;

@@ -8,13 +8,14 @@
 
 use quorate_consensus::{Identity, Input as CoreInput, Member as ConfigMember, NodeId};
 
-use super::super::api::{ClusterEvent, Output};
+use super::super::api::Output;
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::super::roster::{Roster, RosterChange};
 use super::Member;
 use super::transfer::KEEP_MS;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 use crate::event::NodeInfo;
 
 impl Member {

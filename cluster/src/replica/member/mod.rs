@@ -46,12 +46,13 @@ use quorate_consensus::{
 };
 use quorate_engine::TransactionId;
 
-use super::api::{ClusterEvent, NEVER};
+use super::api::NEVER;
 use super::message::{Genesis, PeerMessage, Standing};
 use super::node::Node;
 use super::roster::Roster;
 use super::stored::StoredLog;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 
 use admission::Joiner;
 use arrival::Arrival;

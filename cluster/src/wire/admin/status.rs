@@ -7,9 +7,10 @@ use quorate_engine::Index;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::{decode_node, encode_node, flag, text};
+use crate::counters::Counters;
 use crate::event::NodeInfo;
-use crate::params::NODES_MAX;
-use crate::replica::{Counters, Phase};
+use crate::limits::NODES_MAX;
+use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::wire::handshake::{decode_epoch, decode_reject, encode_epoch, encode_reject};
 use crate::wire::health::{

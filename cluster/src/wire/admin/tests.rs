@@ -11,11 +11,12 @@ use quorate_schema::bytes::{Reader, Writer};
 
 use super::*;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
+use crate::counters::Counters;
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::event::NodeInfo;
 use crate::health::{Latency, NodeHealth, StorageState};
-use crate::replica::{Counters, Phase};
+use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
 /// Text that is shown as it is.

@@ -33,11 +33,12 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Ticks};
 
-use super::super::api::{ClusterEvent, NEVER};
+use super::super::api::NEVER;
 use super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
 use super::super::node::Node;
 use super::Member;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 
 use pace::Pace;
 pub(in super::super) use receiving::{ReceivedImage, Receiving, receive_piece};

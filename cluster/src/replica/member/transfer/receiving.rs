@@ -8,10 +8,10 @@ use std::sync::Arc;
 use quorate_consensus::{Identity, Ticks};
 use quorate_engine::{ImageBuilder, ImageError};
 
-use super::super::super::api::ClusterEvent;
 use super::super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
 use super::super::super::node::Node;
 use super::sending::KEEP_MS;
+use crate::event::ClusterEvent;
 
 /// The least time between two events about one transfer, ms.
 pub(super) const EVENT_EVERY_MS: Ticks = 100;

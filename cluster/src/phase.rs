@@ -1,0 +1,30 @@
+//! The phase of a node's life, as status and health report it.
+
+use std::fmt;
+
+/// Where a node stands on its way through a cluster's life.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Without state, waiting for all configured nodes or for a running cluster.
+    Forming,
+    /// Asking a running cluster for its state.
+    Joining,
+    /// Holding state.
+    Member,
+    /// In its orderly end.
+    Stopping,
+    /// Over.
+    Ended,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Phase::Forming => "forming",
+            Phase::Joining => "joining",
+            Phase::Member => "member",
+            Phase::Stopping => "stopping",
+            Phase::Ended => "ended",
+        })
+    }
+}
