@@ -19,6 +19,7 @@ mod backup;
 mod cancel;
 mod client;
 mod cluster;
+mod codec;
 mod connection;
 mod counters;
 mod credentials;
