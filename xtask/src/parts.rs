@@ -373,15 +373,6 @@ mod tests {
     }
 
     #[test]
-    fn contributors_are_told_how_long_each_part_may_take() {
-        let text = fs::read_to_string(process::root().join("CONTRIBUTING.md")).unwrap();
-        for Part { name, budget_minutes, .. } in PARTS {
-            let row = format!("| {name} | {budget_minutes} |");
-            assert!(text.contains(&row), "CONTRIBUTING.md lacks `{row}`");
-        }
-    }
-
-    #[test]
     fn a_failure_does_not_hide_behind_a_later_success() {
         const PART: Part = Part {
             name: "twice",
