@@ -1,34 +1,34 @@
 //! Quorate: an embedded, replicated, in-memory database engine.
 //!
-//! This crate is the front door: it re-exports what programs use and holds no logic. The parts are
-//! [`schema`] (what data looks like), `quorate-engine` (one node's transactions) and
-//! `quorate-cluster` (many nodes).
+//! This crate re-exports the public interface and holds no logic. Its parts are [`schema`]
+//! (classes, fields and indexes), `quorate-engine` (one node's transactions) and `quorate-cluster`
+//! (many nodes).
 //!
 //! # Where to begin
 //!
-//! * What data looks like: [`Dictionary::parse`] for schema text, [`Class`] with
+//! * Declaring data: [`Dictionary::parse`] for schema text, [`Class`] with
 //!   [`Dictionary::builder`] for Rust structs; [`schema_language`] lists types and indexes.
 //! * Opening, alone or in a cluster: [`Database::open`], [`Options`], [`DatabaseParams`],
 //!   [`ClusterParams`].
-//! * Keeping the data on disk: [`Options::durable`], [`Durability`]; with a newer schema, see
-//!   [below](#a-newer-schema). Backups, full and incremental, while it is used: `backup` and
-//!   `backup_since` of a [`Database`]; [`Database::restore`]. What is damaged in a folder, and
-//!   saving the rest: [`doctor`].
+//! * Keeping the data on disk: [`Options::durable`], [`Durability`], and
+//!   [schema changes](#schema-changes). [`doctor`] finds damage in a folder and saves the rest.
+//! * Backups, full and incremental, while the database is in use: `backup` and `backup_since` of a
+//!   [`Database`]; [`Database::restore`].
 //! * Running a node: [`Database::spawn_listener`] or [`Connection::listen`]; [`Connection::stop`],
-//!   [`Connection::detach`]; [`Database::cluster`] and [`ClusterEvent`] tell how it is.
-//! * Changing data: `transact` of a [`Database`] or a [`Connection`], which tries again after
-//!   conflicts; else `begin`, the methods of [`Transaction`], [`Transaction::commit`].
-//! * Taking some writes back: [`Transaction::attempt`], [`Transaction::savepoint`].
+//!   [`Connection::detach`]. [`Database::cluster`] and [`ClusterEvent`] report the cluster's state.
+//! * Changing data: `transact` of a [`Database`] or a [`Connection`], which retries after
+//!   conflicts; or `begin`, the methods of [`Transaction`], and [`Transaction::commit`].
+//! * Undoing some writes: [`Transaction::attempt`], [`Transaction::savepoint`].
 //! * Procedures, which the leader runs: [`Database::register`], [`Database::register_in`],
 //!   [`Connection::call`], [`Database::call_async`].
 //! * Reading: [`Transaction::find`], [`Transaction::get`], [`Transaction::cursor`]; by name
 //!   [`Transaction::find_record`], [`Transaction::record`].
 //! * Reading quickly: [`Lookup`], [`Transaction::look_up_by`], [`View`], [`Accessor`]; the page
 //!   [`speed`] shows them.
-//! * Hearing of changes: `subscribe` and `observe` of a [`Database`], with an [`Interest`].
+//! * Following changes: `subscribe` and `observe` of a [`Database`], with an [`Interest`].
 //! * Reading and writing a running cluster's data without being a member: [`Database::visit`].
-//! * Asking a node from outside, as the `quorate` command does: [`AdminClient`].
-//! * What went wrong: [`Error`], [`CommitError`], [`OpenError`], [`ClusterError`].
+//! * Operating a node from outside, as the `quorate` command does: [`AdminClient`].
+//! * Errors: [`Error`], [`CommitError`], [`OpenError`], [`ClusterError`].
 //!
 //! # Example
 //!
@@ -67,11 +67,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # A newer schema
+//! # Schema changes
 //!
-//! Data on disk is opened with the schema that the program has now. New classes and indexes, and
-//! fields that have a default or may be null, are applied to the records that exist; what would
-//! lose or guess a value is refused with a list of what changed ([`EvolveError`]).
+//! A program opens the data on disk with its current schema. New classes and indexes, and fields
+//! that have a default or may be null, are applied to the existing records. A change that would
+//! lose or guess a value is refused with a list of the differences ([`EvolveError`]).
 //!
 //! ```
 //! use quorate::{Class, Database, Dictionary, Durability, Isolation, Options};
@@ -103,26 +103,28 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! `quorate schema diff OLD NEW` tells beforehand, and [`Dictionary::diff`] in a program; that has
-//! the rules.
+//! `quorate schema diff OLD NEW` checks a change beforehand. [`Dictionary::diff`] does the same in
+//! a program, and documents the rules.
 //!
-//! A cluster need not be stopped for that: restart its nodes one after the other. The first that
-//! brings a newer schema gives it to all nodes. Those that run on with the older program find
-//! everything by the names they know, and new fields of records that they insert get their default.
-//! If the schemas do not fit, `open` says why ([`ClusterError::Schema`]), and the cluster stays as
-//! it is.
+//! A cluster need not stop for a schema change: restart its nodes one after the other. The first
+//! node with the new schema gives it to all nodes. Nodes that still run the older program find
+//! everything by the names they know, and their inserts get the defaults of new fields. If the
+//! schemas do not fit, `open` says why ([`ClusterError::Schema`]), and the cluster stays as it is.
 //!
 //! # How a commit can end
 //!
 //! * `Ok`: held by a quorum by rank, applied on this node, visible to the next transaction here.
 //! * [`CommitError::Conflict`], [`CommitError::SnapshotTooOld`]: nothing was written; run it again,
-//!   as `transact` does. What begins after the answer sees what was quicker.
-//! * [`CommitError::NoQuorum`], on disk [`CommitError::NotStored`]: it entered no log and never
-//!   will commit.
-//! * [`CommitError::InDoubt`]: a leader had it, and how it ended was not known within the commit
-//!   limit. It may commit yet; `database.outcome(id)` makes sure and tells. If it was the disk of a
-//!   database alone that failed, only opening it again tells.
+//!   as `transact` does. After a conflict, the next transaction sees the winner.
+//! * [`CommitError::NoQuorum`], on disk [`CommitError::NotStored`]: the transaction entered no log
+//!   and will never commit.
+//! * [`CommitError::InDoubt`]: a leader had the transaction, and its outcome was not known within
+//!   the commit limit. It may commit yet; `database.outcome(id)` gives the final answer. If the
+//!   disk of a database alone has failed for good, only opening the database again can tell.
+//!
+//! `docs/guarantees.md` in the sources has all guarantees, and `docs/limits.md` the limits.
 #![cfg_attr(doctest, doc = include_str!("../README.md"))]
+#![cfg_attr(doctest, doc = include_str!("../docs/rust.md"))]
 
 /// The page `docs/schema.md`: a module without code, which only the documentation has.
 ///
