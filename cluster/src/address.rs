@@ -1,15 +1,15 @@
-//! Addresses of nodes: `host:port`, `[ipv6]:port`, `unix:/path` or `mpi:/rank`, taken apart once.
+//! Addresses of nodes: `host:port`, `[ipv6]:port`, `unix:/path` or `mpi:/rank`, parsed once.
 //!
 //! Nothing here asks a name server; names are resolved where they are dialled.
 //!
-//! Three functions take a text apart, each for another origin:
+//! There are three parsers, one for each source of an address:
 //!
-//! * [`Address::parse`] for a change in the cluster's log. Every node judges that by itself, and
-//!   all must agree, whatever version they have. So its rules never change;
-//! * [`Address::given`] for what somebody gives a program now. It refuses control characters, which
-//!   would reach other people's terminals;
-//! * [`Address::listed`] for the list of a cluster that runs. It takes whatever one of the others
-//!   ever took: a strange address must not keep nodes apart.
+//! * [`Address::parse`] for a change in the cluster's log. Every node checks the change itself, and
+//!   all versions must agree, so these rules never change;
+//! * [`Address::given`] for an address that a user gives to a program. It refuses control
+//!   characters, which would reach other people's terminals;
+//! * [`Address::listed`] for the node list of a running cluster. It accepts every address that the
+//!   other two ever accepted: a strange address must not keep nodes apart.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 use crate::text::printable;
 
-/// The longest path a unix socket takes everywhere, bytes.
+/// The longest path of a unix socket that all systems accept, bytes.
 const UNIX_PATH_BYTES_MAX: usize = 100;
 
 /// The longest host name, bytes (RFC 1035).
@@ -26,10 +26,9 @@ const HOST_BYTES_MAX: usize = 253;
 /// Where a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Address {
-    /// A number and a port.
+    /// An IP address and a port.
     Ip(IpAddr, u16),
-    /// A link-local number, the interface through which it is reached from this machine, and a
-    /// port.
+    /// A link-local address, the interface through which this machine reaches it, and a port.
     Zoned(Ipv6Addr, String, u16),
     /// A name, in lower case, and a port.
     Name(String, u16),
@@ -43,7 +42,7 @@ pub(crate) enum Address {
 const ZONE_BYTES_MAX: usize = 15;
 
 impl Address {
-    /// Takes an address apart that somebody gives; the error says what is wrong with it.
+    /// Parses an address that a user gives; the error describes the mistake.
     pub(crate) fn given(text: &str) -> Result<Self, &'static str> {
         if text.contains('\t') || printable(text) != text {
             return Err("it has control characters");
@@ -51,7 +50,7 @@ impl Address {
         Self::listed(text)
     }
 
-    /// Takes an address of a running cluster's list apart.
+    /// Parses an address from the node list of a running cluster.
     pub(crate) fn listed(text: &str) -> Result<Self, &'static str> {
         let zoned = text.strip_prefix('[').and_then(|rest| rest.split_once('%'));
         match zoned {
@@ -60,7 +59,7 @@ impl Address {
         }
     }
 
-    /// Takes an address in the cluster's log apart.
+    /// Parses an address from the cluster's log.
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         if let Some(path) = text.strip_prefix("unix:") {
             return parse_unix(path);
@@ -85,8 +84,8 @@ impl Address {
         Ok(Address::Name(host.to_ascii_lowercase(), port))
     }
 
-    /// True if both are surely the same place. `localhost` is taken for either loopback address; no
-    /// other name is looked up.
+    /// True if both addresses are certainly the same. `localhost` equals either loopback address;
+    /// no other name is looked up.
     pub(crate) fn is_same(&self, other: &Address) -> bool {
         let loopback = |ip: &IpAddr| *ip == Ipv4Addr::LOCALHOST || *ip == Ipv6Addr::LOCALHOST;
         match (self, other) {
@@ -98,7 +97,7 @@ impl Address {
         }
     }
 
-    /// Its port in an IP network.
+    /// The port, if this is an IP address or a host name.
     pub(crate) fn port(&self) -> Option<u16> {
         match self {
             Address::Ip(_, port) | Address::Zoned(_, _, port) | Address::Name(_, port) => {
@@ -108,7 +107,7 @@ impl Address {
         }
     }
 
-    /// What leads there.
+    /// The kind of network that this address belongs to.
     pub(crate) fn network(&self) -> NetworkType {
         match self {
             Address::Ip(..) | Address::Zoned(..) | Address::Name(..) | Address::Unix(_) => {
@@ -118,7 +117,7 @@ impl Address {
         }
     }
 
-    /// True if nobody from outside can get there.
+    /// True if the address cannot be reached from outside.
     pub(crate) fn is_local(&self) -> bool {
         match self {
             Address::Ip(ip, _) => ip.is_loopback(),
@@ -214,13 +213,14 @@ fn check_host(host: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// What nodes speak to each other over.
+/// The kind of network between the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NetworkType {
     /// TCP, or unix sockets on one machine.
     #[default]
     Tcp,
-    /// MPI, between the processes of one job; see [`ClusterParams::under_mpi`].
+    /// MPI, between the processes of one job; see
+    /// [`ClusterParams::under_mpi`](crate::ClusterParams::under_mpi).
     Mpi,
 }
 

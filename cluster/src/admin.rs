@@ -1,7 +1,7 @@
-//! What an operator can ask of a node of a running cluster, and what the node answers.
+//! An operator's requests to a node of a running cluster, and the node's answers.
 //!
-//! The same words serve a call inside the process and an admin connection from outside. Only the
-//! words are here: the bytes are the wire's, the deeds the replica's.
+//! The same types serve a call inside the process and an admin connection from outside. `wire`
+//! encodes them, and the replica carries them out.
 
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
@@ -10,46 +10,46 @@ use thiserror::Error;
 use crate::epoch::Epoch;
 use crate::status::ClusterStatus;
 
-/// What an operator can ask of a node of a running cluster.
+/// An operator's request to a node of a running cluster.
 ///
-/// Any member takes a change; it goes to the leader and into the log. One change is under way at a
-/// time.
+/// Any member accepts a change, and passes it to the leader, which logs it. Only one change is
+/// under way at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AdminRequest {
-    /// How is the cluster, as this node sees it?
+    /// Report the status of the cluster, as this node sees it.
     Status,
-    /// Add a node to the list, under the next id that was never used. Its process is started
-    /// afterwards, with the id of the answer, and is then taken in like any other.
+    /// Add a node to the list, under the next unused id. Start its process afterwards, with the id
+    /// from the answer; it then joins like any other node.
     AddNode {
-        /// Where it will listen: `host:port`, `[ipv6]:port` or `unix:/path`.
+        /// The address at which it will listen: `host:port`, `[ipv6]:port` or `unix:/path`.
         addr: String,
         /// Its quorum rank, which it gets when it has caught up; 0 for none.
         rank: u32,
     },
-    /// Take a node out of configuration and list. It is refused from then on.
+    /// Remove a node from the configuration and the list. Its connections are refused from then on.
     RemoveNode {
-        /// Which.
+        /// The node to remove.
         node: NodeId,
     },
     /// Give a node another quorum rank.
     SetRank {
-        /// Which.
+        /// The node to change.
         node: NodeId,
         /// Its new rank; 0 leaves it without a vote.
         rank: u32,
     },
-    /// Tell everybody that a node is reached at another address from now on. A link that is up
-    /// stays up; the next one is made to the new address.
+    /// Give a node a new address on all nodes. A link that is up stays up; the next link is made to
+    /// the new address.
     SetAddress {
-        /// Which.
+        /// The node to change.
         node: NodeId,
-        /// Where it listens, or will.
+        /// The address at which it listens, or will listen.
         addr: String,
     },
     /// Let another node lead.
     TransferLeadership {
-        /// Which.
+        /// The new leader.
         to: NodeId,
     },
     /// Form the cluster again from this node, because a majority of rank is lost for good: in a new
@@ -57,24 +57,24 @@ pub enum AdminRequest {
     Recover,
 }
 
-/// What a node answers.
+/// A node's answer to an [`AdminRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AdminAnswer {
-    /// To [`AdminRequest::Status`].
+    /// The answer to [`AdminRequest::Status`].
     Status(Box<ClusterStatus>),
     /// The change is committed and in force.
     Changed {
-        /// The newest transaction before the change, as the leader's log orders them.
+        /// The log index of the newest transaction before the change.
         index: Index,
-        /// The node it is about: the id of a node just added.
+        /// The node that the change concerns; after `AddNode`, the new id.
         node: NodeId,
     },
     /// The other node leads now.
     Transferred,
     /// The cluster was formed again.
     Recovered(Recovery),
-    /// It was not done, or not known to be done in time.
+    /// The request was refused, or its outcome was not known in time.
     Refused(AdminError),
 }
 
@@ -84,11 +84,11 @@ pub enum AdminAnswer {
 pub struct Recovery {
     /// The epoch that began.
     pub epoch: Epoch,
-    /// The new epoch's first transaction comes right behind this index.
+    /// The new epoch's first transaction comes right after this log index.
     pub index: Index,
-    /// The newest transaction that the survivor held, and that is in the new epoch.
+    /// The newest transaction that the survivor held; the new epoch includes it.
     pub survivor_index: Index,
-    /// In words: which acknowledged transactions the new epoch may lack.
+    /// A description of the acknowledged transactions that the new epoch may lack.
     pub may_be_lost: String,
 }
 
@@ -99,14 +99,15 @@ impl Recovery {
     }
 }
 
-/// Why a node did not do what an operator asked. Unless it says otherwise nothing was changed.
+/// Why a node did not carry out an operator's request. Nothing was changed, unless the variant says
+/// otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AdminError {
     /// Too little rank is connected to agree on anything.
     #[error("no quorum: {reason}; nothing was changed, ask again when there is one")]
     NoQuorum {
-        /// What is missing.
+        /// Why there is no quorum.
         reason: String,
     },
     /// There is no leader at the moment, or another node is.
@@ -115,7 +116,7 @@ pub enum AdminError {
         match leader { Some(node) => format!(" (node {node} does)"), None => String::new() }
     )]
     NotLeader {
-        /// Who leads, if that is known.
+        /// The leader, if it is known.
         leader: Option<NodeId>,
     },
     /// The node holds no state yet.
@@ -139,7 +140,7 @@ pub enum AdminError {
     /// The list is full.
     #[error("the list holds {limit} nodes, the most there can be; nothing was changed")]
     TooManyNodes {
-        /// How many there can be.
+        /// The most nodes that a list can hold.
         limit: usize,
     },
     /// The address belongs to another node.
@@ -147,7 +148,7 @@ pub enum AdminError {
     AddressTaken {
         /// The address.
         addr: String,
-        /// Whose it is.
+        /// The node that has the address.
         node: NodeId,
     },
     /// Another change is under way.
@@ -167,25 +168,25 @@ pub enum AdminError {
     /// The request makes no sense.
     #[error("{what}; nothing was changed")]
     Invalid {
-        /// What is wrong with it.
+        /// The mistake in the request.
         what: String,
     },
     /// The node's program knows the request but cannot serve it.
     #[error("this node cannot do that: {what}; nothing was changed")]
     Unsupported {
-        /// What it cannot do.
+        /// The feature that is missing.
         what: String,
     },
-    /// It was begun and is not done within the node's time limit.
+    /// The request was begun, but did not finish within the node's time limit.
     #[error("not done within {limit_ms} ms; it may still happen, look at the status")]
     TimedOut {
         /// How long the node waited, milliseconds.
         limit_ms: u64,
     },
     /// The node is stopping, or has stopped.
-    #[error("the node has left the cluster or is leaving it; what was asked may still happen")]
+    #[error("the node has left the cluster or is leaving it; the request may still be carried out")]
     Stopped,
-    /// Nobody runs the listener, so nothing would answer.
+    /// No thread runs the listener, so the request cannot be answered.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
 }

@@ -1,5 +1,5 @@
-//! Backups of a database, and databases from backups: the public face of what the crate `durable`
-//! does. What is in a backup is not known here.
+//! Writing backups and restoring databases from them: the public API over the crate `durable`,
+//! which alone knows the format.
 
 use std::io::{self, ErrorKind, Write};
 
@@ -9,13 +9,13 @@ use quorate_engine::Index;
 use crate::database::{Database, OpenError, Options};
 
 impl Database {
-    /// Writes a full backup to a file or stream: all that is committed here when it begins, without
-    /// `local` classes. It works for a database in memory, one on disk, and any node of a cluster.
+    /// Writes a full backup to a file or stream: all data that is committed here when the call
+    /// begins, without `local` classes. It works for a database in memory, a database on disk, and
+    /// any node of a cluster.
     ///
-    /// Blocks until all is written and flushed. A file is not synced: write to a
-    /// [`NewFile`](crate::NewFile), which can be kept safely. Transactions go on meanwhile.
-    /// What they replace stays in memory until the backup is written, so write it to something
-    /// quick.
+    /// Blocks until the backup is written and flushed. A file is not synced: write to a
+    /// [`NewFile`](crate::NewFile) to store it safely. Transactions go on meanwhile. The versions
+    /// that they replace stay in memory until the backup is written, so use a fast destination.
     ///
     /// ```
     /// use quorate_cluster::{Backup, Database, Options};
@@ -33,8 +33,8 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// [`BackupError::Write`]; what was written cannot be restored then. A guest with chosen
-    /// classes writes nothing, and fails with [`ErrorKind::Unsupported`].
+    /// [`BackupError::Write`]; the partial backup cannot be restored. A guest with chosen classes
+    /// writes nothing, and fails with [`ErrorKind::Unsupported`].
     pub fn backup(&self, to: impl Write) -> Result<BackupInfo, BackupError> {
         if self.chosen_classes().is_some() {
             let why = "this guest holds chosen classes only, and a backup needs all of them";
@@ -43,10 +43,10 @@ impl Database {
         quorate_durable::backup(self, self.keeper(), to)
     }
 
-    /// Writes an increment: what was committed behind `since`, which is the [`BackupInfo::index`]
-    /// of the backup before. For a database on disk, as far as its log reaches back: that is at
-    /// least [`checkpoint_bytes`](crate::Durability::checkpoint_bytes) of write sets, once it holds
-    /// as many.
+    /// Writes an incremental backup: the commits after `since`, which is the [`BackupInfo::index`]
+    /// of the previous backup. It needs a database on disk whose log reaches back that far. The log
+    /// keeps at least the last [`checkpoint_bytes`](crate::Durability::checkpoint_bytes) of write
+    /// sets.
     ///
     /// Blocks as [`Database::backup`] does; commits wait while a part of the log is read.
     ///
@@ -58,23 +58,23 @@ impl Database {
         quorate_durable::backup_since(self, keeper, since, to)
     }
 
-    /// Opens a database with what a backup holds, and with its schema: in memory, or with
-    /// [`Options::durable`] in that folder, which must be empty. Later the folder is opened with
+    /// Opens a database with the data and the schema of a backup: in memory, or with
+    /// [`Options::durable`] in that folder, which must be empty. Later, open the folder with
     /// [`Database::open`] like any other.
     ///
-    /// Blocks until all is read. On disk it is written as a checkpoint and read again, so it takes
-    /// twice as long; the data is in memory once at a time.
+    /// Blocks until the backup is read. On disk it is written as a checkpoint and read again, which
+    /// takes twice as long; memory holds only one copy of the data at a time.
     ///
-    /// With [`ClusterParams`](crate::ClusterParams) a cluster begins with the backup. One node
-    /// restores it, any of them, and the others are opened as ever, without state. It waits for all
-    /// of them, as a cluster does that begins empty, and sends them what it holds; until they have
-    /// it, and with it their rank, it commits alone.
+    /// With [`ClusterParams`](crate::ClusterParams), a new cluster starts from the backup. Any one
+    /// node restores it, and the others are opened as usual, without state. The restoring node
+    /// waits for all of them, as in a cluster that starts empty, and sends them its state. It
+    /// commits alone until they have the state, and with it their rank.
     ///
     /// # Errors
     ///
-    /// [`OpenError::Restore`] says what is wrong with the backup or the folder;
-    /// [`ClusterError::Running`](crate::ClusterError::Running) that there is a cluster already.
-    /// Else as [`Database::open`].
+    /// [`OpenError::Restore`] if the backup or the folder is unusable;
+    /// [`ClusterError::Running`](crate::ClusterError::Running) if the cluster exists already.
+    /// Otherwise as [`Database::open`].
     pub fn restore(
         name: &str,
         backup: Backup<'_>,

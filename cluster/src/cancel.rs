@@ -1,10 +1,10 @@
-//! Giving up an `open` that waits for the cluster.
+//! Cancelling an `open` that waits for the cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Ends a [`Database::open`](crate::Database::open) that waits for other nodes: for a program that
-/// is told to stop before its cluster is there. Clones are the same one.
+/// Cancels a [`Database::open`](crate::Database::open) that waits for other nodes, for a program
+/// that must stop before its cluster has formed. Clones share one flag.
 ///
 /// ```
 /// use quorate_cluster::{Canceller, ClusterNodeParams, ClusterParams, Database, OpenError};
@@ -26,9 +26,9 @@ pub struct Canceller(Arc<AtomicBool>);
 
 impl Canceller {
     /// Ends the `open` with [`OpenError::Cancelled`](crate::OpenError::Cancelled): within some
-    /// hundredths of a second while it waits for other nodes, and if it reads its folder, when it
-    /// has done so. One that comes later ends as soon; a database that is open already does not
-    /// notice. Does nothing but store a flag, so a signal handler may call it.
+    /// hundredths of a second if it waits for other nodes, or after it has finished reading its
+    /// folder. A later `open` ends in the same way; a database that is already open is not
+    /// affected. This only stores a flag, so a signal handler may call it.
     pub fn cancel(&self) {
         self.0.store(true, Ordering::Relaxed);
     }

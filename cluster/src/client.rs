@@ -1,10 +1,11 @@
 //! An operator's end of an admin connection.
 //!
-//! A program that is no node connects to a node's address in the cluster and asks. One request is
-//! under way at a time, every call blocks for a bounded time, and nothing here knows a cluster's
-//! state. The connection is as open as the nodes' own: with TLS both sides show a certificate, and
-//! this one an operator's; with a secret both prove that they know it; else it is plain bytes,
-//! trusted because only loopback, unix sockets or a network declared safe (`insecure`) lead to it.
+//! A program that is not a node connects to a node's cluster address and sends requests. One
+//! request is under way at a time, every call blocks for a bounded time, and the client keeps no
+//! cluster state. The connection is protected like the links between nodes: with TLS both sides
+//! show a certificate, the client an operator's; with a secret both prove that they know it.
+//! Otherwise it is plain, and trusted because only loopback, unix sockets or a network declared
+//! safe (`insecure`) lead to the node.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -29,67 +30,67 @@ use crate::wire::{
     encode_admin_request, encode_proofs,
 };
 
-/// How much is read at once, bytes.
+/// The size of one read, bytes.
 const READ_BYTES: usize = 16 << 10;
 
-/// Why an operator's program got no answer. What a node answers is an [`AdminAnswer`], also when it
-/// refuses.
+/// Why an operator's program got no answer. A request that the node refuses is not an error here,
+/// but an [`AdminAnswer`].
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum AdminClientError {
-    /// The address cannot be understood.
+    /// The address cannot be parsed.
     #[error("{addr:?} is no address: {why}; give host:port, [ipv6]:port or unix:/path")]
     Address {
         /// The address given.
         addr: String,
-        /// What is wrong with it.
+        /// The mistake in it.
         why: &'static str,
     },
     /// The TLS parameters cannot work.
     #[error("{0}; nothing was asked")]
     Params(#[from] ParamsError),
-    /// There is no encrypted connection.
+    /// The TLS connection failed.
     #[error("no connection to {addr}: {why}; nothing was asked")]
     Tls {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// Why not.
+        /// Why it failed.
         why: String,
     },
-    /// Nobody could be reached there.
+    /// The address cannot be reached.
     #[error("cannot connect to {addr}: {source}; check the address, and that the node runs")]
     Connect {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// Why not.
+        /// The system's error.
         source: io::Error,
     },
     /// The node refuses the connection.
     #[error("{addr} refuses the connection: {reason}")]
     Rejected {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// Why.
+        /// The node's reason.
         reason: RejectReason,
     },
-    /// What listens there is no node, or one of another time.
+    /// The program at the address is not a node, or speaks another version of the protocol.
     #[error(
         "{addr} does not speak Quorate's protocol ({what}); check the address, and whether TLS is \
          used there"
     )]
     Stranger {
-        /// Where.
+        /// The address dialled.
         addr: String,
-        /// What is wrong with what it says.
+        /// The fault in its messages.
         what: String,
     },
     /// No answer in time.
     #[error(
         "no answer from {addr} within {waited_ms} ms; a change asked for may still happen, \
-         look at the status; a node whose listener does not run answers nobody"
+         look at the status; a node answers only while its listener runs"
     )]
     TimedOut {
-        /// Where.
+        /// The node's address.
         addr: String,
         /// How long the call waited, milliseconds.
         waited_ms: u64,
@@ -100,9 +101,9 @@ pub enum AdminClientError {
          connect again and look at the status"
     )]
     Broken {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// How.
+        /// The system's error.
         kind: io::ErrorKind,
     },
 }
@@ -116,7 +117,7 @@ pub struct AdminClient {
     node: NodeId,
     connection_epoch: u64,
     timeout: Duration,
-    /// After an error nothing more can be asked: an answer may be under way.
+    /// Set after an error. No further request is sent, since an old answer may still arrive.
     broken: bool,
 }
 
@@ -126,8 +127,8 @@ enum Stream {
     Tls(Box<StreamOwned<ClientConnection, Timed>>),
 }
 
-/// A socket that blocks up to a moment, however many reads and writes that takes: a session of TLS
-/// does many for one of its user's.
+/// A socket that blocks until a deadline at most, over any number of reads and writes: a TLS
+/// session makes many for one call of its user.
 #[derive(Debug)]
 struct Timed {
     socket: Socket,
@@ -142,8 +143,8 @@ enum Socket {
 
 impl AdminClient {
     /// Connects to a node and waits for its welcome. `addr` is `host:port`, `[ipv6]:port` or
-    /// `unix:/path`. Blocks at most about `timeout`, but for the resolution of a name, which takes
-    /// the operating system's own time.
+    /// `unix:/path`. Blocks for about `timeout` at most, plus the time that the operating system
+    /// takes to resolve a name.
     ///
     /// # Errors
     ///
@@ -152,7 +153,7 @@ impl AdminClient {
         Self::connect_as(addr, timeout, &Credentials::default())
     }
 
-    /// The same for a cluster that uses TLS; see [`Credentials::with_tls`].
+    /// As [`AdminClient::connect`], for a cluster that uses TLS; see [`Credentials::with_tls`].
     ///
     /// # Errors
     ///
@@ -165,7 +166,7 @@ impl AdminClient {
         Self::connect_as(addr, timeout, &Credentials::default().with_tls(tls.clone()))
     }
 
-    /// The same for a cluster that lets in only who shows something.
+    /// As [`AdminClient::connect`], for a cluster that demands a certificate or a secret.
     ///
     /// # Errors
     ///
@@ -178,7 +179,7 @@ impl AdminClient {
         Self::dial(addr, timeout, credentials, 0).map(|(client, _)| client)
     }
 
-    /// Connects as a guest; `None` if the node knows no guests.
+    /// Connects as a guest; `None` if the node's release does not support guests.
     pub(crate) fn connect_guest(
         addr: &str,
         timeout: Duration,
@@ -188,16 +189,16 @@ impl AdminClient {
         Ok((granted & READS_GUESTS != 0).then_some(client))
     }
 
-    /// Sends a guest's first message, and gives the node's answer.
+    /// Sends a guest's first message, and returns the node's answer.
     pub(crate) fn exchange(&mut self, frame: FrameWriter) -> Result<Vec<u8>, AdminClientError> {
         self.send(Kind::Guest, frame)?;
         match self.receive(PAYLOAD_BYTES_MAX)? {
             (Kind::Guest, payload) => Ok(payload),
-            _ => Err(self.stranger("no answer to what was asked".to_string())),
+            _ => Err(self.stranger("no answer to the request".to_string())),
         }
     }
 
-    /// A guest's connection, which blocks no longer.
+    /// Turns the connection into a guest's non-blocking [`Line`].
     pub(crate) fn into_line(self) -> io::Result<Line> {
         let (timed, session) = match self.stream {
             Stream::Plain(timed) => (timed, None),
@@ -210,7 +211,8 @@ impl AdminClient {
         Line::dialled(socket, session, self.connection_epoch, self.incoming)
     }
 
-    /// Connects with more bits in the hello; gives the bits behind the welcome too.
+    /// Connects with the capability bits `wanted` added to the hello. Also returns the bits that
+    /// the node granted after its welcome.
     fn dial(
         addr: &str,
         timeout: Duration,
@@ -251,8 +253,8 @@ impl AdminClient {
         client.welcomed(&secrets, other_user, wanted)
     }
 
-    /// Says hello, and gives the connection back once the node welcomes it. `other_user` says why a
-    /// unix socket may be closed without a word.
+    /// Sends the hello, and returns the connection once the node has welcomed it. `other_user` is
+    /// the error to report if a unix socket is closed without an answer.
     fn welcomed(
         mut self,
         secrets: &Secrets,
@@ -297,7 +299,7 @@ impl AdminClient {
         }
     }
 
-    /// Says hello, proves the secret if the node asks for that, and gives its answer.
+    /// Sends the hello, proves the secret if the node asks for that, and returns the node's answer.
     fn greet(
         &mut self,
         hello: &[u8],
@@ -318,7 +320,7 @@ impl AdminClient {
         self.receive(HANDSHAKE_BYTES_MAX)
     }
 
-    /// How long each call from now on may take.
+    /// Sets the time limit of each later call.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout.max(Duration::from_millis(1));
     }
@@ -328,9 +330,9 @@ impl AdminClient {
         self.node
     }
 
-    /// Asks, and blocks until the answer is there, at most as long as `connect` or
-    /// [`AdminClient::set_timeout`] was told. A node
-    /// answers a change within its own `stop_limit_ms`, so it pays to wait longer than that.
+    /// Sends a request and blocks until the answer arrives, at most for the timeout given to
+    /// `connect` or [`AdminClient::set_timeout`]. A node answers a change within its own
+    /// `stop_limit_ms`, so choose a longer timeout than that.
     ///
     /// # Errors
     ///
@@ -346,7 +348,7 @@ impl AdminClient {
         self.send(Kind::AdminRequest, frame)?;
         let (kind, payload) = self.receive(ADMIN_ANSWER_BYTES_MAX)?;
         if kind != Kind::AdminAnswer {
-            return Err(self.stranger("no answer to what was asked".to_string()));
+            return Err(self.stranger("no answer to the request".to_string()));
         }
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;
@@ -425,7 +427,7 @@ impl Stream {
         }
     }
 
-    /// Whether whoever is at the other end may say that it is `who`.
+    /// Whether the peer's certificate entitles it to act as `who`; always true without TLS.
     fn is_certified(&self, who: Who) -> bool {
         let Stream::Tls(tls) = self else { return true };
         let shown = tls.conn.peer_certificates().and_then(|chain| chain.first());
@@ -459,7 +461,7 @@ impl Write for Stream {
 }
 
 impl Timed {
-    /// The time left; never zero, which to a socket means for ever.
+    /// The time left; never zero, which a socket takes as no limit.
     fn left(&self) -> io::Result<Option<Duration>> {
         let left = self.deadline.saturating_duration_since(Instant::now());
         if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(Some(left)) }
@@ -498,7 +500,7 @@ impl Socket {
     fn connect(address: &Address, timeout: Duration) -> io::Result<Self> {
         match address {
             Address::Unix(path) => return UnixStream::connect(path).map(Socket::Unix),
-            // Only the job's own processes get there; they ask their own node.
+            // Only the job's own processes can reach it, and they ask their own node.
             Address::Mpi(..) => return Err(io::ErrorKind::Unsupported.into()),
             Address::Ip(..) | Address::Zoned(..) | Address::Name(..) => {}
         }

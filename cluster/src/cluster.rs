@@ -1,6 +1,6 @@
-//! The cluster as its operators see it, from inside a program: members, leadership, recovery.
+//! Operating a cluster from inside a program: members, leadership, recovery.
 //!
-//! The same as an [`AdminClient`](crate::AdminClient) does from outside; see there for the words.
+//! An [`AdminClient`](crate::AdminClient) sends the same requests from outside.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 use crate::database::Node;
 use crate::status::ClusterStatus;
 
-/// What an operator can ask of this node's cluster. Cheap to clone; from
+/// The operator's interface to this node's cluster. Cheap to clone; returned by
 /// [`Database::cluster`](crate::Database::cluster).
 ///
-/// Every call but [`Cluster::status`] needs a running listener and blocks until it is done, refused
-/// or late. A change of the members is one entry of the log: it is made once, whoever leads, and
-/// stays made; it takes effect by itself as soon as that is safe, one step after another, while
-/// transactions go on.
+/// Every call but [`Cluster::status`] needs a running listener, and blocks until it is done,
+/// refused or timed out. A membership change is one log entry: it is made once and is permanent,
+/// even if the leader changes. It takes effect by itself, step by step, as soon as that is safe,
+/// while transactions go on.
 ///
 /// ```no_run
 /// # fn example(db: &quorate_cluster::Database) -> Result<(), Box<dyn std::error::Error>> {
@@ -41,13 +41,13 @@ impl Cluster {
         Self { node }
     }
 
-    /// How the cluster is, as this node sees it now.
+    /// The status of the cluster, as this node sees it now.
     pub fn status(&self) -> Option<ClusterStatus> {
         self.node.status()
     }
 
-    /// Lists a new node under the next id, which is returned with the index of the change. It
-    /// counts for nothing until its process is there, holds the state and gets its rank.
+    /// Adds a node to the list, and returns its new id and the log index of the change. The node
+    /// counts in no quorum until its process runs, holds the state and gets its rank.
     ///
     /// # Errors
     ///
@@ -56,20 +56,20 @@ impl Cluster {
         self.change(AdminRequest::AddNode { addr: addr.to_string(), rank })
     }
 
-    /// Takes a node out of the list and the configuration: returns when no quorum needs it any
-    /// more. Its process, if there is one, ends with
-    /// [`ClusterError::Removed`](crate::ClusterError::Removed). Its id is not given out again.
+    /// Removes a node from the list and the configuration, and returns when no quorum needs it any
+    /// more. Its process, if it runs, ends with
+    /// [`ClusterError::Removed`](crate::ClusterError::Removed). Its id is not used again.
     ///
     /// # Errors
     ///
-    /// As [`Cluster::add_node`]; [`AdminError::TimedOut`] when the others cannot take the step now:
-    /// it is logged, and made as soon as they can.
+    /// As [`Cluster::add_node`]. [`AdminError::TimedOut`] if the other nodes cannot take the step
+    /// now: the change is logged, and takes effect as soon as they can.
     pub fn remove_node(&self, node: NodeId) -> Result<Index, AdminError> {
         self.change(AdminRequest::RemoveNode { node }).map(|(_, index)| index)
     }
 
-    /// Gives a node another quorum rank: returns when it counts. A node that is away gets it when
-    /// it is back.
+    /// Gives a node another quorum rank, and returns when the rank is in force. A node that is away
+    /// gets the rank when it is back.
     ///
     /// # Errors
     ///
@@ -78,8 +78,8 @@ impl Cluster {
         self.change(AdminRequest::SetRank { node, rank }).map(|(_, index)| index)
     }
 
-    /// Tells all nodes where a node is reached from now on. A link that is up stays up; restart the
-    /// node's process at its new address.
+    /// Gives a node a new address on all nodes. A link that is up stays up; restart the node's
+    /// process at its new address.
     ///
     /// # Errors
     ///
@@ -89,12 +89,13 @@ impl Cluster {
         self.change(request).map(|(_, index)| index)
     }
 
-    /// Lets another node lead: returns when it does. Commits wait for a round trip or two.
+    /// Makes another node the leader, and returns when it leads. Commits wait for a round trip or
+    /// two.
     ///
     /// # Errors
     ///
-    /// [`AdminError::CannotLead`] and others: the leader is as before, or somebody else by an
-    /// election.
+    /// [`AdminError::CannotLead`] and others: the leader is unchanged, unless an election chose
+    /// another node.
     pub fn transfer_leadership(&self, to: NodeId) -> Result<(), AdminError> {
         match self.request(AdminRequest::TransferLeadership { to }) {
             AdminAnswer::Transferred => Ok(()),
@@ -102,10 +103,11 @@ impl Cluster {
         }
     }
 
-    /// Forms the cluster again from this node, because the majority of rank is lost *for good*: in
-    /// a new epoch, with what this node holds. Choose the survivor whose status shows the greatest
-    /// index. What others acknowledged behind that is lost; [`Recovery`] says what is known. Nodes
-    /// of the old epoch that come back give up their state and join.
+    /// Forms the cluster again from this node after the majority of rank is lost *for good*: in a
+    /// new epoch, with this node's state. Choose the survivor whose status shows the greatest log
+    /// index. Commits that other nodes acknowledged after that index are lost; [`Recovery`]
+    /// describes the possible loss. Nodes of the old epoch that come back give up their state and
+    /// join.
     ///
     /// # Errors
     ///
@@ -117,7 +119,7 @@ impl Cluster {
         }
     }
 
-    /// Asks what an operator asks, and waits for the answer, at most about `stop_limit_ms`.
+    /// Sends any operator's request, and waits for the answer for about `stop_limit_ms` at most.
     pub fn request(&self, request: AdminRequest) -> AdminAnswer {
         self.node.admin(request)
     }

@@ -1,4 +1,4 @@
-//! A connection: one thread's way to work with a database, and to take its node through its life.
+//! A connection: one thread's handle for transactions, and for running and stopping the node.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::procedure::{CallError, CallHandle, CallOptions, CallResult, Route};
 pub struct Connection {
     engine: quorate_engine::Connection,
     node: Option<Arc<Node>>,
-    /// Lives as long as anybody may commit.
+    /// Keeps the disk writer alive as long as this connection can commit.
     _keeper: Option<Arc<Keeper>>,
     route: Route,
 }
@@ -37,15 +37,15 @@ impl Connection {
     /// until [`Connection::stop`] or [`Connection::detach`] of another connection is done, or the
     /// node cannot go on. Transactions run in other threads meanwhile.
     ///
-    /// A thread that commits does this one's work for a moment. Where threads have priorities,
-    /// those that commit should not be below this one's: the node would miss heartbeats while they
-    /// wait.
+    /// A committing thread may briefly do the listener's work. If threads have priorities,
+    /// committing threads should not have a lower one than the listener: the node would miss
+    /// heartbeats while they wait for the processor.
     ///
     /// # Errors
     ///
     /// [`ClusterError::Alone`] without a cluster, [`ClusterError::AlreadyListening`] if another
-    /// thread does, [`ClusterError::Ended`] after the node's end; else why the node cannot go on.
-    /// Its data can be read in any case.
+    /// thread listens, [`ClusterError::Ended`] after the node's end; otherwise the reason why the
+    /// node cannot go on. Its data can be read in any case.
     pub fn listen(&self) -> Result<(), ClusterError> {
         self.node()?.listen()
     }
@@ -57,14 +57,14 @@ impl Connection {
     /// # Errors
     ///
     /// [`ClusterError::NoQuorum`] if no quorum could agree within `stop_limit_ms`: the database can
-    /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs, or comes
+    /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs or starts
     /// within the commit time limit.
     pub fn stop(&self) -> Result<(), ClusterError> {
         self.node()?.end_and_wait(true)
     }
 
-    /// Leaves the cluster alone: its rank is taken out of the configuration, and the others go on.
-    /// Blocks until that is done.
+    /// Takes only this node out of the cluster: its rank is removed from the configuration, and the
+    /// other nodes go on. Blocks until that is done.
     ///
     /// # Errors
     ///
@@ -73,15 +73,14 @@ impl Connection {
         self.node()?.end_and_wait(false)
     }
 
-    /// Has the leader run a procedure, which it knows by its name
-    /// ([`Database::register`](crate::Database::register)), and waits for the outcome: what it
-    /// wrote is committed then, and visible here. It is run once, or not at all, as far as the
-    /// database is concerned: whatever happens to nodes and connections, it is never in the log
-    /// twice. Blocks at most as long as `options` and the cluster's parameters say.
+    /// Runs the procedure `name` ([`Database::register`](crate::Database::register)) on the leader
+    /// and waits for the outcome. On success its writes are committed and visible here. A call
+    /// takes effect at most once: no failure of nodes or connections puts it into the log twice.
+    /// `options` and the cluster's parameters limit how long this blocks.
     ///
-    /// All calls that wait in one queue are run one after another and committed as one
-    /// transaction, so they never conflict with each other; with other transactions they do, and
-    /// are run again before anybody hears of it. A call that fails is rejected alone.
+    /// All calls that wait in one queue run one after another and commit as one transaction, so
+    /// they never conflict with each other. If they conflict with another transaction, the leader
+    /// runs them again before it answers. A call that fails does not affect the others.
     ///
     /// A database alone runs the procedure in the calling thread.
     ///
@@ -105,8 +104,8 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// [`CallError`]; after all but `InDoubt` and `ResultLost` nothing of the call is anywhere. The
-    /// id in `InDoubt` can be given to [`Database::outcome`](crate::Database::outcome).
+    /// [`CallError`]. After any error but `InDoubt` and `ResultLost`, the call has written nothing.
+    /// Pass the id in `InDoubt` to [`Database::outcome`](crate::Database::outcome).
     pub fn call(
         &mut self,
         name: &str,
@@ -121,17 +120,18 @@ impl Connection {
         self.route.call_async(name, args, options)
     }
 
-    /// Waits until a transaction begun on this node sees at least that, and gives the index it will
-    /// see at least. Blocks until then, at most `limit`; without one, as long as a commit may take.
+    /// Waits until transactions that begin on this node are as fresh as `freshness` asks, and
+    /// returns a log index that they will see. Blocks for `limit` at most; without a limit, as long
+    /// as a commit may take.
     ///
     /// * [`Freshness::Local`] returns at once.
-    /// * [`Freshness::AtLeast`] waits until this node has applied that index. Carry the index of a
-    ///   commit from one node to another to read there what was written here.
+    /// * [`Freshness::AtLeast`] waits until this node has applied that log index. Pass the log
+    ///   index of a commit to another node to read the commit's writes there.
     /// * [`Freshness::Linearizable`] waits until this node has applied everything that any node had
-    ///   acknowledged before this call: reads from here on are linearizable with all commits. It
-    ///   costs one round of messages, which all readers of all nodes that wait at one moment share,
-    ///   and no entry of the log. It trusts no clock: a leader that was cut off, paused or replaced
-    ///   answers nobody, because each answer needs a quorum that still follows it.
+    ///   acknowledged before this call: later reads are linearizable with all commits. It costs no
+    ///   log entry, and one round of messages, which all concurrent readers of all nodes share. It
+    ///   trusts no clock: a leader that was cut off, paused or replaced cannot answer, because each
+    ///   answer needs a quorum that still follows it.
     ///
     /// # Errors
     ///
@@ -148,14 +148,14 @@ impl Connection {
             (_, Some(node)) => node.fresh(freshness, limit),
             (_, None) => match (freshness, self.route.guest()) {
                 (_, Some(guest)) => guest.desk.fresh(freshness, limit),
-                // Alone, an index is given out only once it is visible.
+                // A database alone returns a log index only once it is visible.
                 (Freshness::AtLeast(wanted), _) => Err(FreshError::NotGivenOut { wanted, visible }),
                 _ => Ok(visible),
             },
         }
     }
 
-    /// Begins a transaction that sees at least that; [`Connection::fresh`] and `begin` in one.
+    /// Calls [`Connection::fresh`], then begins a transaction.
     ///
     /// # Errors
     ///

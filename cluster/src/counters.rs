@@ -5,29 +5,29 @@
 pub struct Counters {
     /// Times this node became leader.
     pub elections_won: u64,
-    /// Times entries were cut off the log's end.
+    /// Times that entries were cut off the end of the log.
     pub truncations: u64,
-    /// Entries this follower proved committed before it was told.
+    /// Entries that this follower knew to be committed before the leader said so.
     pub early_commits: u64,
-    /// Images of which this node got the first piece.
+    /// Images whose first piece this node received.
     pub images_begun: u64,
     /// Images this node installed.
     pub images_installed: u64,
     /// Image transfers this node began as a sender.
     pub images_sent: u64,
-    /// Transfers that this sender went on with after their link broke, where they had stopped.
+    /// Transfers that this sender resumed after their link broke.
     pub transfers_resumed: u64,
     /// Pieces of images this node made. Each is sent once, unless a link breaks.
     pub pieces_sent: u64,
-    /// Pieces of images this node built in.
+    /// Pieces of images that this node received and added to its image.
     pub pieces_received: u64,
     /// Requests this leader refused as conflicts.
     pub conflicts: u64,
     /// Requests this leader had in its log already.
     pub duplicates: u64,
-    /// Own requests given to another leader after the first one's term ended without them.
+    /// Own requests sent to another leader because the first leader's term ended without them.
     pub resubmissions: u64,
-    /// Own requests given again to the leader of the same term, because the link broke.
+    /// Own requests sent again to the leader of the same term, because the link broke.
     pub repeats: u64,
     /// Own requests answered `InDoubt`.
     pub in_doubt: u64,
@@ -41,19 +41,19 @@ pub struct Counters {
     pub configs: u64,
     /// Joint configuration entries applied.
     pub joint_configs: u64,
-    /// Questions for fresh reads this node sent to its leader; readers share them.
+    /// Queries for fresh reads that this node sent to its leader; readers share them.
     pub reads_asked: u64,
-    /// Rounds this leader made for fresh reads; questions share them.
+    /// Rounds that this leader made for fresh reads; queries share them.
     pub read_rounds: u64,
     /// Fences applied.
     pub fences: u64,
     /// Calls of procedures applied, failed ones counted too.
     pub calls: u64,
-    /// Batches of calls this leader ran again, since others had written what they use.
+    /// Batches of calls that this leader ran again after a conflict.
     pub batches_lost: u64,
     /// Digests of other members' states that this node compared with its own.
     pub digests_compared: u64,
-    /// Newer dictionaries that the log brought and this node took its state over to.
+    /// Schema changes that this node applied from the log.
     pub dictionaries: u64,
 }
 

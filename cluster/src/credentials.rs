@@ -4,7 +4,7 @@ use crate::error::ParamsError;
 use crate::secret::{Secret, Secrets};
 use crate::tls::{Tls, TlsParams, VerifyMode, Who};
 
-/// Certificate and secret, by which nodes know an operator's program: for
+/// The certificate and secret with which an operator's program authenticates to nodes; for
 /// [`AdminClient::connect_as`](crate::AdminClient::connect_as).
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {
@@ -13,22 +13,22 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// For a cluster that uses TLS. The certificate is an operator's: it has the name
-    /// `operator.quorate`. `quorate cert operator` makes one. The node's is judged whatever
-    /// `verify_mode` says.
+    /// For a cluster that uses TLS. The certificate must be an operator's, with the name
+    /// `operator.quorate`; `quorate cert operator` makes one. The node's certificate is always
+    /// verified, regardless of `verify_mode`.
     pub fn with_tls(mut self, tls: TlsParams) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// For a cluster that has a secret ([`with_secret`](crate::ClusterParams::with_secret)).
-    /// A node that does not know it is not asked anything.
+    /// For a cluster that has a secret ([`with_secret`](crate::ClusterParams::with_secret)). No
+    /// request is sent to a node that does not know the secret.
     pub fn with_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.secret = Some(Secret::new(secret.as_ref()));
         self
     }
 
-    /// Reads the files, and checks what can be checked without a node.
+    /// Reads the files, and makes all checks that need no node.
     pub(crate) fn load(&self) -> Result<(Option<Tls>, Secrets), ParamsError> {
         let tls = self.tls.as_ref().map(|tls| {
             let tls = TlsParams { verify_mode: VerifyMode::Mutual, ..tls.clone() };

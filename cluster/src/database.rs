@@ -1,8 +1,8 @@
-//! The public face: a database alone or in a cluster, opened, listened for and stopped.
+//! The public [`Database`]: alone, as a node of a cluster, or as a guest.
 //!
-//! A [`Database`] is an engine's database plus, with [`ClusterParams`], a node that keeps it equal
-//! to the others. Everything about data is the engine's and reached through `Deref`; only what
-//! concerns the cluster is here.
+//! A [`Database`] is an engine's database plus, with [`ClusterParams`](crate::ClusterParams), a
+//! node that keeps it equal to the other copies. All methods for data belong to the engine and are
+//! reached through `Deref`; only the methods that concern the cluster are here.
 
 use std::fmt;
 use std::io;
@@ -42,11 +42,11 @@ use crate::storage::{Past, Storage};
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// What concerns the data.
+    /// The engine's parameters.
     pub database: DatabaseParams,
-    /// What concerns the cluster; none: the database is alone.
+    /// The cluster's parameters; `None` for a database alone.
     pub cluster: Option<ClusterParams>,
-    /// Where and how the data is kept on disk; none: in memory only.
+    /// Where and how the data is kept on disk; `None` for a database in memory only.
     pub durability: Option<Durability>,
 }
 
@@ -95,7 +95,7 @@ impl From<ClusterParams> for Options {
     }
 }
 
-/// A node that open waited for in vain.
+/// A node that `open` was still waiting for when it timed out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WaitingFor {
@@ -103,7 +103,7 @@ pub struct WaitingFor {
     pub node: NodeId,
     /// Its address.
     pub addr: String,
-    /// What is missing.
+    /// Why the node is not ready.
     pub why: String,
 }
 
@@ -123,13 +123,13 @@ pub enum OpenError {
     /// The cluster parameters cannot work.
     #[error(transparent)]
     Params(#[from] ParamsError),
-    /// What is on disk cannot be used.
+    /// The data on disk cannot be used.
     #[error(transparent)]
     Durable(#[from] DurableError),
     /// A backup cannot be restored.
     #[error(transparent)]
     Restore(RestoreError),
-    /// Somebody listens at this node's address already.
+    /// Another process already listens at this node's address.
     #[error(
         "address {addr} of node {node} is in use; stop the process that has it, or give the node \
          another address in every node list"
@@ -140,14 +140,14 @@ pub enum OpenError {
         /// Its address.
         addr: String,
     },
-    /// This node's address cannot be listened at.
+    /// This node cannot listen at its address.
     #[error("cannot listen at {addr}, the address of node {node}: {source}")]
     Bind {
         /// This node.
         node: NodeId,
         /// Its address.
         addr: String,
-        /// Why.
+        /// The system's error.
         source: io::Error,
     },
     /// Another node refuses this one, or this one had to refuse the other.
@@ -157,7 +157,7 @@ pub enum OpenError {
         node: NodeId,
         /// Its address.
         addr: String,
-        /// Why.
+        /// The reason for the refusal.
         reason: RejectReason,
     },
     /// The cluster was not ready within `connect_timeout_ms`.
@@ -171,7 +171,7 @@ pub enum OpenError {
     Timeout {
         /// How long open waited.
         waited_ms: u64,
-        /// For whom.
+        /// The nodes that were not ready.
         waiting_for: Vec<WaitingFor>,
     },
     /// [`Canceller::cancel`] was called before the cluster was ready.
@@ -183,7 +183,7 @@ pub enum OpenError {
     /// The operating system failed.
     #[error("{doing}: {source}; nothing was opened")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         doing: &'static str,
         /// How it failed.
         source: io::Error,
@@ -202,10 +202,10 @@ pub(crate) struct Node {
     parked: Mutex<Option<Runtime>>,
 }
 
-/// A database, alone or one node of a cluster. It belongs to the process that opened it: one that
-/// is forked opens databases of its own. Cheap to clone; when the last clone and the last
-/// [`Connection`] are gone, its sockets close, without a word to the other nodes: to leave in order
-/// is [`Connection::stop`] or [`Connection::detach`].
+/// A database, alone or one node of a cluster. It belongs to the process that opened it: a forked
+/// child must open its own. Cheap to clone. When the last clone and the last [`Connection`] are
+/// dropped, its sockets close without notice to the other nodes; to leave in order, call
+/// [`Connection::stop`] or [`Connection::detach`].
 ///
 /// Transactions, statistics and checks are the [engine's](quorate_engine::Database).
 ///
@@ -229,25 +229,25 @@ pub struct Database {
 }
 
 impl Database {
-    /// Opens an empty database in memory, or with [`Options::durable`] the one in that folder. That
-    /// blocks until all of it is read; and when the last clone and the last [`Connection`] are
-    /// dropped, until all is stored.
+    /// Opens an empty database in memory, or with [`Options::durable`] the database in that folder.
+    /// In that case `open` blocks until all data is read, and dropping the last clone and the last
+    /// [`Connection`] blocks until all data is stored.
     ///
-    /// With [`ClusterParams`] it also joins the cluster: binds this node's address and blocks until
-    /// the node holds the cluster's state and has its rank: at most `connect_timeout_ms`, or for as
-    /// long as more of that state arrives. The cluster forms as soon as all listed nodes are there;
-    /// a node that comes back is taken in while the others go on. From the return of `open` until
-    /// [`Connection::listen`] or [`Database::spawn_listener`] the node answers nobody: call one of
-    /// them at once.
+    /// With [`ClusterParams`] it also joins the cluster: it binds this node's address and blocks
+    /// until the node holds the cluster's state and has its rank. That takes `connect_timeout_ms`
+    /// at most, or longer while more of the state keeps arriving. The cluster forms as soon as all
+    /// listed nodes are there; a node that comes back joins while the others go on. After `open`
+    /// returns, the node answers no messages until [`Connection::listen`] or
+    /// [`Database::spawn_listener`] runs: call one of them at once.
     ///
     /// # Errors
     ///
     /// See [`OpenError`]. A node that is refused for good (another cluster, another node list)
     /// fails at once while the cluster forms, else when the time is over.
     ///
-    /// A cluster begins with one dictionary. Later a node can be opened with a newer one, which the
-    /// cluster then takes over while it runs, or with an older one, which then stands back; see
-    /// [`Dictionary::diff`]. [`ClusterError::Schema`] says why that cannot be.
+    /// A cluster begins with one schema. Later, opening a node with a newer schema starts a schema
+    /// change in the running cluster, and opening it with an older schema leaves the cluster's in
+    /// force; see [`Dictionary::diff`]. [`ClusterError::Schema`] reports schemas that do not fit.
     pub fn open(
         name: &str,
         dictionary: Dictionary,
@@ -270,7 +270,7 @@ impl Database {
         Ok(Self { engine, node: None, keeper, procedures, route: Route::Alone(Arc::new(alone)) })
     }
 
-    /// `backup`: with that the cluster is to begin.
+    /// Opens a node of a cluster. With a `backup`, the cluster starts from that backup.
     pub(crate) fn open_node(
         name: &str,
         dictionary: Dictionary,
@@ -288,8 +288,8 @@ impl Database {
         match storage.as_ref().map(Storage::past) {
             None | Some(Past::None) => {}
             Some(_) if birth.has_backup => return Err(RestoreError::NotEmpty.into()),
-            // Its transactions must have other ids than those of any run before, also of runs that
-            // the folder does not know of, as it was put back.
+            // The ids of its transactions must differ from those of all earlier runs, including
+            // runs that the folder does not know of because it was restored from a copy.
             Some(Past::Same { incarnation, .. }) => {
                 (birth.incarnation, birth.run) = (incarnation, birth.nonce as u32);
             }
@@ -344,9 +344,9 @@ impl Database {
         self.engine.connect().map(|engine| self.connection(engine))
     }
 
-    /// A connection for the threads of a library, which leaves all `max_connections` to the
-    /// program. It keeps the node alive as any connection does, but does not hinder `close`, after
-    /// which it begins no transaction. Never blocks.
+    /// A connection for the threads of a library; it does not count towards `max_connections`. It
+    /// keeps the node alive as any connection does, but does not prevent `close`, after which it
+    /// begins no transaction. Never blocks.
     ///
     /// # Errors
     ///
@@ -377,13 +377,13 @@ impl Database {
         Ok(ListenerHandle { thread })
     }
 
-    /// Gives a procedure a name under which [`Connection::call`] of any node finds it while this
-    /// node leads; so register the same ones on every node, best before it listens. One that had
-    /// the name before is replaced, for the calls that begin to run from now on.
+    /// Registers a procedure under a name. [`Connection::call`] on any node finds it while this
+    /// node leads, so register the same procedures on every node, preferably before it listens. An
+    /// earlier procedure of this name is replaced for all calls that have not begun to run.
     ///
-    /// It is run on a thread of its own, one call at a time. It must not call procedures itself,
-    /// and should return within its time limit: see [`CallContext::expired`]. What it writes must
-    /// be of replicated classes.
+    /// The procedure runs on a separate thread, one call at a time. It must not call procedures
+    /// itself, and should return within its time limit: see [`CallContext::expired`]. It may write
+    /// replicated classes only.
     pub fn register(
         &self,
         name: &str,
@@ -412,17 +412,17 @@ impl Database {
         self.procedures.register_in(queue, name, Arc::new(procedure));
     }
 
-    /// Sets the size of the batches that this node makes of a queue's calls from now on.
+    /// Sets the size of the batches in which this node runs a queue's calls from now on.
     pub fn configure_queue(&self, queue: &str, options: QueueOptions) {
         self.procedures.configure_queue(queue, options);
     }
 
-    /// Starts a call as [`Connection::call`] does, and gives a handle for its outcome. It needs no
-    /// connection, and waits for neither network, disk nor listener. A database alone in memory
-    /// runs the call in this thread, in turn with the other calls of its queue.
+    /// Starts a call as [`Connection::call`] does, and returns a handle for its outcome. It needs
+    /// no connection, and does not wait for the network, the disk or the listener. A database alone
+    /// in memory runs the call in this thread, in turn with the other calls of its queue.
     ///
-    /// A call may fail, or be overtaken after a fault, while a later call is done: start a call
-    /// that depends on another when that one is answered.
+    /// A call may fail, or be overtaken after a fault, while a later call succeeds. If one call
+    /// depends on another, start it only after the other is answered.
     ///
     /// ```
     /// # use quorate_cluster::{CallOptions, Database, Options};
@@ -438,25 +438,25 @@ impl Database {
         self.route.call_async(name, args, options)
     }
 
-    /// Tells how a transaction ended, of this node or another, of this life or one before: for a
-    /// program that heard `InDoubt`, or took over from one that did. A transaction that committed
-    /// never becomes one that did not, nor the reverse. If nothing is known of it,
-    /// the cluster logs a *fence*, behind which it can never commit; if its own node still waits
-    /// for it, the commit ends there with `Fenced`. Blocks until the fence is applied here, at most
-    /// as long as a commit may take.
+    /// Returns the outcome of a transaction of any node, also from before a restart: for a program
+    /// that got `InDoubt`, or took over from such a program. The answer is final: a committed
+    /// transaction is never reported as not committed, nor the reverse. If the transaction is
+    /// unknown, the cluster logs a *fence*, after which it can never commit; if its own node still
+    /// waits for it, the commit ends there with `Fenced`. Blocks until the fence is applied here,
+    /// at most as long as a commit may take.
     ///
-    /// `Forgotten` means that its node heard how it ended, and has committed something else since:
-    /// both other answers may turn into it. One that was in doubt is remembered on its own node, so
-    /// ask there first.
+    /// `Forgotten` means that the transaction's node learned the outcome, and has committed
+    /// something else since: both other answers may turn into it. A node remembers its own
+    /// transactions that were in doubt, so ask that node first.
     ///
-    /// A database alone answers at once: there a transaction has committed, or never will, as soon
-    /// as anybody can know its id. While its disk stores nothing, [`OutcomeError::NoQuorum`] says
-    /// why. If the disk failed for good, [`OutcomeError::Stopped`] says that only opening it again
-    /// can tell.
+    /// A database alone answers at once: by the time a caller can know the id, the transaction has
+    /// committed or never will. While the disk accepts no writes, [`OutcomeError::NoQuorum`] gives
+    /// the reason. If the disk failed for good, the answer is [`OutcomeError::Stopped`]: open the
+    /// database again to find out.
     ///
     /// # Errors
     ///
-    /// [`OutcomeError`]: the outcome stays open. It may be asked for again, and anywhere.
+    /// [`OutcomeError`]: the outcome stays open. Ask again, on any node.
     pub fn outcome(&self, id: TransactionId) -> Result<Outcome, OutcomeError> {
         if !(1..u64::MAX).contains(&id.sequence) {
             return Err(OutcomeError::NoSuchId(id));
@@ -483,13 +483,13 @@ impl Database {
         node.shared.final_outcome(id, known)
     }
 
-    /// How the cluster is, as this node sees it now; `None` if the database is alone. While a
-    /// listener runs, this asks it and waits for its answer.
+    /// The status of the cluster, as this node sees it now; `None` if the database is alone. While
+    /// a listener runs, this asks the listener and waits for its answer.
     pub fn cluster_status(&self) -> Option<ClusterStatus> {
         self.node.as_ref()?.status()
     }
 
-    /// What operators do to the cluster; `None` if the database is alone.
+    /// The operator's interface to the cluster; `None` if the database is alone.
     pub fn cluster(&self) -> Option<Cluster> {
         self.node.clone().map(Cluster::new)
     }
@@ -509,7 +509,7 @@ impl Database {
         self.route.guest()
     }
 
-    /// What stores commits, if the data is kept on disk.
+    /// The writer that stores commits, if the data is kept on disk.
     pub(crate) fn keeper(&self) -> Option<&Keeper> {
         self.keeper.as_deref()
     }

@@ -1,4 +1,4 @@
-//! The folder of a cluster's node: opened, and what is damaged there put aside.
+//! Opens the folder of a cluster's node, and puts a damaged log aside.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,14 +10,14 @@ use tracing::warn;
 
 use crate::storage::{Storage, StorageParams};
 
-/// Where Linux tells which boot this is.
+/// The file in which Linux identifies the current boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-/// A new log, until it is in the place of a damaged one.
+/// The name of a new log until it replaces a damaged one.
 const NEW: &str = "log.new";
 
-/// Opens the folder of a node. A log that is damaged is put aside: the other nodes have what it
-/// had, and this one takes part as somebody new.
+/// Opens the folder of a node. A damaged log is put aside: the other nodes have its entries, and
+/// this node rejoins as a new incarnation.
 pub(crate) fn open(durability: &Durability) -> Result<Storage, DurableError> {
     let params = storage_params(durability);
     let folder = &durability.folder;
@@ -27,7 +27,7 @@ pub(crate) fn open(durability: &Durability) -> Result<Storage, DurableError> {
     let opened = match Storage::open(disks, params) {
         Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
             let aside = begin_anew(&home, checkpoints, params)?;
-            drop(log); // until now nobody else could do the same
+            drop(log); // its lock kept other processes from doing the same
             warn!(%damage, aside = %aside.display(), "the log was put aside");
             Storage::open(Disks::open(durability)?, params)
         }
@@ -47,8 +47,8 @@ pub(crate) fn storage_params(durability: &Durability) -> StorageParams {
     }
 }
 
-/// Puts a new log, which knows what happened, in the place of the damaged one, whose new name this
-/// gives. One of the two is there at every moment.
+/// Replaces the damaged log with a new log that records the damage, and returns the damaged log's
+/// new path. One of the two logs is in place at every moment.
 fn begin_anew(
     home: &Home,
     checkpoints: [Arc<dyn Disk>; 2],
@@ -61,7 +61,7 @@ fn begin_anew(
     home.replace(LOG, NEW).map_err(failed)
 }
 
-/// Which boot of the machine this is; 0 if that cannot be known.
+/// Identifies the current boot of the machine; 0 if that is not possible.
 fn boot() -> u128 {
     let text = fs::read_to_string(BOOT_ID).unwrap_or_default();
     u128::from_str_radix(&text.trim().replace('-', ""), 16).unwrap_or(0)

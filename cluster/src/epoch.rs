@@ -1,27 +1,27 @@
-//! Epochs: which of a cluster's lives it is in.
+//! Epochs, which keep the histories of a cluster before and after a recovery apart.
 //!
-//! A cluster that lost the majority of its rank for good can be formed again from a survivor. What
-//! it does from then on is another history than the one the lost nodes may still hold, so it bears
-//! another epoch, and the two never mix.
+//! A cluster that lost the majority of its rank for good can be formed again from a survivor. Its
+//! history then differs from the history that the lost nodes may still hold, so it gets a new
+//! epoch, and the two never mix.
 
 use std::cmp::Ordering;
 use std::fmt;
 
-/// Which of its lives a cluster is in: counted, and told apart by random bits from another one that
-/// was begun behind its back with the same count.
+/// A cluster's epoch: a count of its recoveries, and random bits that distinguish two independent
+/// recoveries with the same count.
 ///
-/// The first life is `Epoch::default()`, with both 0.
+/// The first epoch is `Epoch::default()`, with both fields 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Epoch {
     /// How often the cluster was formed again.
     pub counter: u64,
-    /// 64 random bits, drawn when it was; 0 in the first epoch.
+    /// 64 random bits, drawn at the recovery; 0 in the first epoch.
     pub bits: u64,
 }
 
 impl Epoch {
-    /// How this epoch relates to another of the same cluster: a greater one replaces a lesser one;
-    /// `None`, equal counters with other bits, is two histories that can never meet.
+    /// Compares two epochs of the same cluster: the greater replaces the lesser. `None` means equal
+    /// counters with different bits: two histories that can never merge.
     pub fn compare(self, other: Self) -> Option<Ordering> {
         match self.counter.cmp(&other.counter) {
             Ordering::Equal if self.bits != other.bits => None,

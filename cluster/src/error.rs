@@ -1,6 +1,6 @@
-//! Errors of the cluster's public face, one enum per operation.
+//! The errors of the cluster's public API, one enum per operation.
 //!
-//! Each says what happened, what state the data is in and what to do next. Errors of transactions
+//! Each message names the event, the state of the data and the next step. Errors of transactions
 //! (`Conflict`, `NoQuorum`, `InDoubt`, ...) are the engine's.
 
 use std::io;
@@ -24,7 +24,7 @@ pub enum ParamsError {
     TooManyNodes {
         /// How many are listed.
         nodes: usize,
-        /// How many may be.
+        /// The most that may be listed.
         limit: usize,
     },
     /// `node_id` is not a position in `nodes`.
@@ -38,30 +38,30 @@ pub enum ParamsError {
         /// How many nodes are listed.
         nodes: usize,
     },
-    /// An address cannot be understood.
+    /// An address cannot be parsed.
     #[error(
         "ClusterParams.nodes[{node}].addr is {addr:?}: {why}; \
          give host:port, [ipv6]:port or unix:/path; over MPI mpi:/rank, or nothing"
     )]
     MalformedAddress {
-        /// Whose.
+        /// The node with this address.
         node: NodeId,
         /// The address given.
         addr: String,
-        /// What is wrong with it.
+        /// The mistake in it.
         why: &'static str,
     },
     /// A node's address belongs to another kind of network.
     #[error("ClusterParams.nodes[{node}].addr is {addr:?}, which does not go with {nw_type:?}")]
     OtherNetwork {
-        /// Whose.
+        /// The node with this address.
         node: NodeId,
         /// The address given.
         addr: String,
         /// `ClusterParams.nw_type`.
         nw_type: NetworkType,
     },
-    /// There is no network over MPI.
+    /// MPI cannot be used.
     #[error(transparent)]
     Mpi(#[from] MpiError),
     /// Two nodes have the same address.
@@ -69,9 +69,9 @@ pub enum ParamsError {
     DuplicateAddress {
         /// The address.
         addr: String,
-        /// Who has it.
+        /// The first node with this address.
         first: NodeId,
-        /// Who has it again.
+        /// The second node with it.
         second: NodeId,
     },
     /// Plain TCP would leave this machine.
@@ -80,27 +80,27 @@ pub enum ParamsError {
          anyone; give ClusterParams.tls, or set ClusterParams.insecure if the network is trusted"
     )]
     InsecureAddress {
-        /// Whose.
+        /// The node with this address.
         node: NodeId,
         /// The address given.
         addr: String,
     },
-    /// This node cannot listen there.
+    /// This node cannot use the address given to `with_listen`.
     #[error("the address to listen at is {addr:?}: {why}")]
     Listen {
         /// The address given.
         addr: String,
-        /// What is wrong with it.
+        /// The mistake in it.
         why: String,
     },
-    /// TLS cannot be spoken like that.
+    /// The TLS parameters cannot work.
     #[error("TlsParams.{field} is {value:?}: {why}")]
     Tls {
         /// The field.
         field: &'static str,
         /// Its value, or that of the file it names.
         value: String,
-        /// What is wrong with it, or with that file.
+        /// The mistake in the value, or in that file.
         why: String,
     },
     /// TLS without certificates, but not `insecure`.
@@ -117,11 +117,11 @@ pub enum ParamsError {
     Secret {
         /// The field.
         field: &'static str,
-        /// How many bytes were given, without the space around them.
+        /// The length given, without surrounding whitespace.
         bytes: usize,
-        /// How many there must be.
+        /// The shortest length allowed.
         min: usize,
-        /// How many there may be.
+        /// The longest length allowed.
         max: usize,
     },
     /// All ranks are zero.
@@ -154,14 +154,14 @@ pub enum ParamsError {
         field: &'static str,
         /// The value given.
         value: u64,
-        /// What it must be at least.
+        /// The smallest value that fits the other number.
         min: u64,
-        /// Why.
+        /// The reason for that minimum.
         why: &'static str,
     },
 }
 
-/// Why there is no network over MPI. Nothing was opened.
+/// Why MPI cannot be used. Nothing was opened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MpiError {
@@ -174,7 +174,7 @@ pub enum MpiError {
     /// MPI was finalised already.
     #[error("MPI was finalised; stop the node before that")]
     Finalized,
-    /// MPI does not allow calls of several threads.
+    /// MPI does not allow calls from several threads.
     #[error(
         "MPI allows too few threads to call it: initialise it with MPI_Init_thread and \
          MPI_THREAD_MULTIPLE; if that gives less, this MPI was built without it"
@@ -183,25 +183,25 @@ pub enum MpiError {
     /// This node's address is that of another process.
     #[error("the address is that of rank {rank}, but this process has rank {own}")]
     OtherRank {
-        /// Whose address it is.
+        /// The MPI rank in the address.
         rank: u32,
-        /// Who this process is.
+        /// The MPI rank of this process.
         own: u32,
     },
-    /// An address leads to a process that there is not.
+    /// An address names a process that does not exist.
     #[error("there is no rank {rank}: the job has {size} processes")]
     NoSuchRank {
-        /// Whose address it is.
+        /// The MPI rank in the address.
         rank: u32,
-        /// How many there are.
+        /// The number of processes in the job.
         size: u32,
     },
     /// MPI failed.
     #[error("{call} failed: {why}")]
     Call {
-        /// What was called.
+        /// The MPI function that failed.
         call: &'static str,
-        /// What MPI says.
+        /// MPI's error text.
         why: String,
     },
 }
@@ -222,11 +222,11 @@ pub enum OutcomeError {
         /// Why, for people.
         reason: String,
     },
-    /// The question did not get through in time. It may yet, and then the transaction, if it has
-    /// not committed by then, never will.
+    /// The request timed out. Its fence may still be logged; a transaction that has not committed
+    /// by then never will.
     #[error("the outcome is not known in time; the transaction may still commit, ask again")]
     TimedOut,
-    /// The cluster remembers as many outcomes of that origin as it may.
+    /// The cluster already remembers the most outcomes allowed for that transaction's origin.
     #[error(
         "{reason}; the outcome stays open: ask again when that node has committed other \
          transactions"
@@ -238,7 +238,7 @@ pub enum OutcomeError {
     /// No transaction has such an id.
     #[error("no transaction has the id {0}")]
     NoSuchId(TransactionId),
-    /// Nobody runs the listener, which alone could ask others.
+    /// No thread runs the listener, so the other nodes cannot be asked.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
     /// The node is stopped.
@@ -247,7 +247,7 @@ pub enum OutcomeError {
 }
 
 impl From<CommitError> for OutcomeError {
-    /// How the commit of the fence ended, for who asked.
+    /// Translates the failed commit of a fence for the caller that asked for the outcome.
     fn from(error: CommitError) -> Self {
         match error {
             CommitError::NoQuorum { reason } => Self::NoQuorum { reason },
@@ -262,10 +262,11 @@ impl From<CommitError> for OutcomeError {
 
 /// Why a peer was refused, or refused us, in the handshake.
 ///
-/// Its values are the other side's, whichever of the two refused: each knows its own.
+/// The fields hold the other side's values, no matter which side refused: each side knows its own.
 ///
-/// A refusal closes that connection and changes nothing else. Some pass by themselves (a node that
-/// restarts is refused until its former self is gone), others never do: [`RejectReason::is_final`].
+/// A refusal closes that connection and changes nothing else. Some reasons pass by themselves (a
+/// restarted node is refused until its old process is gone), others never do: see
+/// [`RejectReason::is_final`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Error)]
 #[non_exhaustive]
 pub enum RejectReason {
@@ -302,13 +303,13 @@ pub enum RejectReason {
         /// The other side's epoch.
         epoch: Epoch,
     },
-    /// It was opened with another dictionary.
+    /// It was opened with another schema.
     #[error(
         "its dictionary differs (digest {digest:032x}); a cluster begins with one dictionary, so \
          open all nodes with the same; a newer one can follow while the cluster runs"
     )]
     OtherDictionary {
-        /// Digest of the other side's dictionary.
+        /// The digest of the other side's schema.
         digest: u128,
     },
     /// Another process with the same node id is connected and alive.
@@ -329,7 +330,7 @@ pub enum RejectReason {
          node-<id>.quorate as a name in it"
     )]
     OtherCertificate,
-    /// Only an operator's certificate allows to ask a node for something.
+    /// Admin requests need an operator's certificate, and the caller showed another.
     #[error("the certificate shown is not an operator's; make one with `quorate cert operator`")]
     NoOperator,
     /// There is no encrypted connection.
@@ -359,22 +360,22 @@ pub enum RejectReason {
     /// The address leads back to the caller.
     #[error("the address leads back to this node itself; check the node list")]
     SelfConnection,
-    /// The lower of two ids waits and the higher dials; this one dialled the wrong way.
+    /// The node with the higher id dials the lower; this connection was dialled the other way.
     #[error("a node dials only lower ids; check that every node has its own id")]
     WrongDirection,
     /// The refusing side is shutting down.
     #[error("it is shutting down")]
     ShuttingDown,
-    /// As many admin connections as there may be are open, and all of them wait for an answer.
+    /// The limit of admin connections is reached, and all of them wait for an answer.
     #[error("{limit} admin connections wait for answers already; try again in a moment")]
     TooManyConnections {
-        /// How many there may be.
+        /// The limit.
         limit: u32,
     },
 }
 
 impl RejectReason {
-    /// True if trying again cannot help until someone changes a configuration.
+    /// True if a retry cannot succeed until an operator changes a configuration.
     pub fn is_final(&self) -> bool {
         match self {
             RejectReason::VersionUnsupported { .. }
@@ -391,7 +392,8 @@ impl RejectReason {
             | RejectReason::NoOperator
             | RejectReason::NoSecret
             | RejectReason::WrongDirection => true,
-            // The files may be mended meanwhile, and anybody on the way can break a handshake.
+            // The certificate files may be fixed meanwhile, and an attacker on the network path can
+            // break a handshake.
             RejectReason::NoTls
             | RejectReason::DuplicateNode
             | RejectReason::ShuttingDown
@@ -410,7 +412,7 @@ pub enum ClusterError {
     /// Another thread runs the listener.
     #[error("the listener runs already; one thread is enough")]
     AlreadyListening,
-    /// Nobody runs the listener, so nothing would answer.
+    /// No thread runs the listener, so the call cannot be answered.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
     /// The listener has ended, by stop, detach, an error, or because the database was dropped.
@@ -422,18 +424,18 @@ pub enum ClusterError {
          exists); give every node the same list; nothing was formed"
     )]
     NodesDiffer {
-        /// Who disagrees.
+        /// The node that sent the other list.
         peer: NodeId,
-        /// About whom.
+        /// The node on which the lists differ.
         node: NodeId,
     },
-    /// A cluster was to begin with a backup, and there is one already.
+    /// A cluster was to start from a backup, but it exists already.
     #[error(
         "node {peer} belongs to a cluster that runs already, so none can begin with this backup; \
          nothing was changed; open this node without it, or stop the others first"
     )]
     Running {
-        /// Who said so.
+        /// The member of the running cluster that answered.
         peer: NodeId,
     },
     /// The orderly end could not be agreed on in time.
@@ -442,7 +444,7 @@ pub enum ClusterError {
          can still be read, and the database can be closed"
     )]
     NoQuorum,
-    /// The node holds all the rank there is: without it nobody could commit.
+    /// The node holds all of the cluster's rank: without it no node could commit.
     #[error(
         "this node holds all the rank of the cluster, which could not go on without it; nothing \
          was changed, stop the cluster instead"
@@ -454,7 +456,7 @@ pub enum ClusterError {
          has to be added under a new id"
     )]
     Removed,
-    /// The cluster's data and the dictionary that this program brought do not fit.
+    /// The cluster's data does not fit this program's schema.
     #[error("this node does not take part, and the cluster is as it was: {0}")]
     Schema(#[source] EvolveError),
     /// An image does not fit this node.
@@ -466,17 +468,18 @@ pub enum ClusterError {
          state could differ; restart it to take the state from the others"
     )]
     CorruptWindow {
-        /// What is wrong with it.
+        /// The fault in the window.
         what: &'static str,
     },
-    /// This node's state is not what the same log made of it on a quorum of others.
+    /// This node's state differs from the state that a quorum of other nodes built from the same
+    /// log.
     #[error(
         "the state of this node behind index {index} differs from that of a quorum of the nodes, \
          by a fault of its memory or of its program; it left the cluster, and what it holds can be \
          read but may be wrong; restart it without state, then it takes the others'"
     )]
     Diverged {
-        /// Where the nodes compared. What made the difference came earlier, but seldom much.
+        /// The log index at which the nodes compared. The cause lies before it, usually not far.
         index: Index,
     },
     /// This node can store nothing more.
@@ -485,24 +488,24 @@ pub enum ClusterError {
          acknowledged; its data can still be read, open it again when the disk is mended"
     )]
     Disk {
-        /// How.
+        /// How the disk failed.
         reason: String,
     },
     /// A peer refused this node in the handshake, for good.
     #[error("node {node} refuses this node: {reason}")]
     Rejected {
-        /// Who refuses.
+        /// The peer that refused.
         node: NodeId,
-        /// Why.
+        /// Its reason.
         reason: RejectReason,
     },
-    /// The listener's thread panicked: a defect of this program, or of the memory it runs in.
+    /// The listener's thread panicked, because of a bug or faulty memory.
     #[error("the listener panicked; this node left the cluster, restart its process")]
     Panicked,
     /// The operating system failed.
     #[error("{doing}: {kind}; this node left the cluster, its data is still readable")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         doing: &'static str,
         /// How it failed.
         kind: io::ErrorKind,

@@ -1,6 +1,6 @@
-//! How a node tells its user about the cluster: the callbacks, and whom they hear of.
+//! The events that a node reports to its program, and the callbacks that receive them.
 //!
-//! Only the types live here; who delivers, and on which thread, is the runtime's business.
+//! Only the types are here; the runtime delivers the events, on its delivery thread.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,17 +22,17 @@ pub struct NodeInfo {
     pub qrank: u32,
 }
 
-/// Called with each event and the node it is about (this node, if it is about none other), on the
+/// Called with each event and the node that it concerns (this node, if it names no other), on the
 /// delivery thread, one at a time and in order. It may block: events then wait, and beyond a bound
 /// the oldest are dropped and reported by [`ClusterEvent::Lagged`]. A panic in it is caught, traced
 /// and counted.
 #[derive(Clone)]
 pub struct NotifyCallback(pub(crate) Arc<Notify>);
 
-/// Asked with the connected nodes, this one left out, whenever their set changes: may this node
-/// take part in commits? `false` is a veto: the node gives up leadership, does not campaign and
-/// refuses to commit; it still votes, stores and acknowledges. It can veto, never force. Until its
-/// first answer there is no veto.
+/// Decides whether this node may take part in commits. It is called with the other connected nodes
+/// whenever their set changes. `false` is a veto: the node gives up leadership, does not campaign
+/// and refuses to commit; it still votes, stores and acknowledges. The callback cannot force a
+/// quorum. Until its first answer there is no veto.
 #[derive(Clone)]
 pub struct QuorumCallback(pub(crate) Arc<AskQuorum>);
 
@@ -51,7 +51,7 @@ impl fmt::Debug for QuorumCallback {
     }
 }
 
-/// What notify callbacks and logs hear of.
+/// An event that is passed to the notify callback, and logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterEvent {
@@ -67,28 +67,29 @@ pub enum ClusterEvent {
     Joined(NodeId),
     /// The node left the configuration.
     Left(NodeId),
-    /// An operator added the node, removed it, or gave it another rank or address; or this node
-    /// learned of that only now, with the cluster's state. It is logged, and what counts follows as
-    /// soon as it safely can: [`Joined`](Self::Joined), [`Left`](Self::Left),
+    /// An operator added the node, removed it, or gave it another rank or address; or this node has
+    /// only now learned of that, with the cluster's state. The change is logged, and takes effect
+    /// as soon as that is safe: see [`Joined`](Self::Joined), [`Left`](Self::Left) and
     /// [`RankChanged`](Self::RankChanged).
     RosterChanged {
-        /// Which. Its address comes with the event.
+        /// The node. The callback's second argument has its address.
         node: NodeId,
         /// The rank it is to have; none if it is not to be a member any more.
         rank: Option<u32>,
     },
-    /// The node's rank, which counts in every quorum, is another now.
+    /// The node's rank, which counts in every quorum, has changed.
     RankChanged {
-        /// Which.
+        /// The node.
         node: NodeId,
-        /// Its rank.
+        /// Its new rank.
         rank: u32,
     },
     /// Another leader, or none.
     LeaderChanged(Option<NodeId>),
-    /// This node and those it is connected to have a quorum, with so much of the rank.
+    /// This node and the nodes connected to it form a quorum; the value gives their rank.
     QuorumGained(QuorumReason),
-    /// They no longer have, or the quorum callback forbids it: commits are refused here, and why.
+    /// The quorum is lost, or the quorum callback vetoes it: commits are refused here, for this
+    /// reason.
     QuorumLost(QuorumReason),
     /// State transfer makes progress (to `node` at the sender, from `node` at the receiver).
     StateTransfer {
@@ -101,11 +102,11 @@ pub enum ClusterEvent {
     },
     /// The node is silent while the others stop; it is no longer waited for.
     Departed(NodeId),
-    /// A process claims the id of this node although another one under it is connected and alive
-    /// (or the id of this node itself). It is kept out; stop one of the two.
+    /// A process claims the id of a node that is connected and alive, or this node's own id. It is
+    /// kept out; stop one of the two processes.
     DuplicateNode(NodeId),
-    /// The node's state is not what the same log made of it on a quorum of the others. It takes
-    /// part no longer, until it is restarted without state.
+    /// The node's state differs from the state that a quorum of other nodes built from the same
+    /// log. It takes no further part until it is restarted without state.
     Diverged(NodeId),
     /// The cluster was formed again from a survivor: this is its epoch now.
     EpochChanged(Epoch),

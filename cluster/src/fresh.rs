@@ -5,59 +5,59 @@ use thiserror::Error;
 
 use crate::reason::QuorumReason;
 
-/// What a transaction must see at least. See [`Connection::fresh`](crate::Connection::fresh).
+/// How fresh a transaction's snapshot must be. See [`Connection::fresh`](crate::Connection::fresh).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Freshness {
-    /// Whatever this node holds: a prefix of the log that includes the node's own commits and never
-    /// goes back. Asks nobody.
+    /// This node's current state: a prefix of the log that includes the node's own commits and
+    /// never goes back. Needs no messages.
     #[default]
     Local,
-    /// Everything up to this index, which some commit was acknowledged with, here or on another
-    /// node. Asks nobody, but waits until it is here.
+    /// Everything up to this log index, which a commit on any node returned. Needs no messages, but
+    /// waits until this node has applied it.
     AtLeast(Index),
     /// Everything that any node had acknowledged before the call. One round of messages.
     Linearizable,
 }
 
-/// Why a read cannot be as fresh as asked. Nothing was changed; a transaction begun without asking
-/// still sees what this node holds.
+/// Why a read cannot be as fresh as asked. Nothing was changed; a plain `begin` still sees this
+/// node's current state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FreshError {
-    /// Nobody can confirm that nothing newer is elsewhere.
+    /// No quorum can confirm that this node is up to date.
     #[error("no quorum: {reason}; this node may be behind, its data can be read as Local")]
     NoQuorum {
-        /// Why.
+        /// Why there is no quorum.
         reason: QuorumReason,
     },
-    /// It did not become visible here within the time limit.
+    /// The wanted state did not become visible here within the time limit.
     #[error(
-        "what was asked for is not here after {limit_ms} ms: this node holds everything up to \
-         index {visible}; try again, or read what is here as Local"
+        "the wanted state is not here after {limit_ms} ms: this node holds everything up to \
+         index {visible}; try again, or read its data as Local"
     )]
     TimedOut {
         /// The time limit.
         limit_ms: u64,
-        /// What this node holds.
+        /// The newest log index that is visible here.
         visible: Index,
     },
-    /// The database is alone and never gave out this index.
+    /// The database is alone and has not reached this log index.
     #[error(
         "index {wanted} was not given out by this database, whose newest is {visible}; it is of \
          another database, or of a life before this one"
     )]
     NotGivenOut {
-        /// What was asked for.
+        /// The log index asked for.
         wanted: Index,
-        /// The newest index there is.
+        /// The newest log index of the database.
         visible: Index,
     },
-    /// Nobody runs the listener, which alone could ask others.
+    /// No thread runs the listener, so the other nodes cannot be asked.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
     /// The node has left the cluster.
-    #[error("the node is stopped: what it holds can be read as Local, and becomes no newer")]
+    #[error("the node is stopped: its data can be read as Local, and becomes no newer")]
     Stopped,
     /// No transaction can be begun.
     #[error(transparent)]

@@ -9,7 +9,7 @@ use quorate_engine::{Index, Statistics};
 
 use crate::phase::Phase;
 
-/// How one node is, by its own account. Counts begin when its database is opened.
+/// The health of one node, as it reports it. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeHealth {
@@ -43,7 +43,7 @@ pub struct NodeHealth {
     pub failures: u64,
     /// How long its own commits and calls took, whatever their outcome. Empty for a database alone.
     pub latency: Latency,
-    /// How often it has seen a leader begin a term.
+    /// The number of terms in which it has seen a leader.
     pub leader_changes: u64,
     /// The address that its program gave it, if the cluster's list has another one.
     pub misplaced_at: Option<String>,
@@ -57,14 +57,14 @@ pub struct NodeHealth {
 pub enum StorageState {
     /// The node keeps nothing on disk.
     Memory,
-    /// The disk took the last write.
+    /// The last write succeeded.
     Ok,
-    /// The disk takes nothing for now. The node tries again by itself.
+    /// The disk accepts no writes for now. The node retries by itself.
     #[non_exhaustive]
     Stuck {
         /// Since when, in milliseconds since the Unix epoch; none for a database alone.
         since_unix_ms: Option<u64>,
-        /// The system's words, such as "No space left on device (os error 28)".
+        /// The system's error text, such as "No space left on device (os error 28)".
         reason: String,
     },
 }
@@ -131,8 +131,9 @@ impl NodeHealth {
 }
 
 impl crate::Database {
-    /// The health of this node, or of this database alone. While a listener runs, this asks it and
-    /// waits for its answer. [`cluster_status`](Self::cluster_status) has the health of all nodes.
+    /// The health of this node, or of this database alone. While a listener runs, this asks the
+    /// listener and waits for its answer. [`cluster_status`](Self::cluster_status) has the health
+    /// of all nodes.
     pub fn health(&self) -> NodeHealth {
         let own = self.cluster_status().and_then(|status| status.health().cloned());
         own.unwrap_or_else(|| {

@@ -1,17 +1,17 @@
-//! Many nodes: transport, node runtime, submission, ClusterParams.
+//! Replicates a database over several nodes: the public API, the node's runtime and its transport.
 //!
 //! ```text
-//!   Database, Connection   the public face
+//!   Database, Connection   the public API
 //!   runtime                one readiness loop: owns sockets, time and the replica
-//!   guest                  a copy that follows a node, and is no member
+//!   guest                  a copy that follows a node, and is not a member
 //!   replica                the node's part of the cluster, a pure state machine
 //!   storage                the node's disk, if it has one
 //!   transport, wire        links to the other nodes, and the bytes on them
-//!   tls                    certificates: whose they are, and whether they count
+//!   tls                    certificates: their owners and their validity
 //! ```
 //!
-//! Consensus decides the order of the log, the engine what a transaction does; this crate brings
-//! both to several machines and never looks inside a record.
+//! Consensus decides the order of the log, and the engine the effect of a transaction. This crate
+//! brings both to several machines, and never looks inside a record.
 
 mod address;
 mod admin;

@@ -1,6 +1,6 @@
-//! What a node must be told to take part in a cluster, and the one place where it is checked.
+//! The parameters with which a node takes part in a cluster, and their validation.
 //!
-//! Only parameters that do something are here. Nothing here opens a socket.
+//! Every parameter here has an effect. Nothing here opens a socket.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::secret::{Secret, Secrets};
 use crate::tls::{Tls, TlsParams, VerifyMode, Who};
 use crate::transport;
 
-/// Stands in a list for the address of a node that was removed from the cluster.
+/// The placeholder in a node list for the address of a removed node.
 const REMOVED: &str = "removed";
 
 /// The longest time any parameter can name: one day, so that sums of times cannot overflow.
@@ -44,7 +44,7 @@ impl ClusterNodeParams {
         Self { addr: addr.into(), qrank: 1 }
     }
 
-    /// What is listed in place of a node that was removed, so that later ones keep their ids.
+    /// The placeholder for a removed node, so that the nodes after it keep their ids.
     pub fn removed() -> Self {
         Self::new(REMOVED)
     }
@@ -69,7 +69,7 @@ pub struct ClusterParams {
     pub node_id: u32,
     /// Every node of the cluster, this one included; the same list on all of them.
     pub nodes: Vec<ClusterNodeParams>,
-    /// What the nodes speak to each other over; default TCP. The same on all of them.
+    /// The network between the nodes; default TCP. The same on all nodes.
     pub nw_type: NetworkType,
     /// How long open waits for the cluster, milliseconds; default 5000. A transfer of the data that
     /// makes progress may take longer.
@@ -81,20 +81,20 @@ pub struct ClusterParams {
     pub socket_send_buf_bytes: Option<u64>,
     /// Size of the operating system's receive buffer per connection, bytes; default: its choice.
     pub socket_recv_buf_bytes: Option<u64>,
-    /// After how much idle time TCP asks whether the peer is there, seconds; default 10.
+    /// The idle time after which TCP sends keep-alive probes, seconds; default 10.
     pub keep_alive_time_s: u64,
-    /// How many such questions may go unanswered; default 3.
+    /// How many keep-alive probes may go unanswered; default 3.
     pub keep_alive_probes: u32,
     /// An open window closes at this many bytes; default 1 MiB.
     pub window_bytes: u64,
     /// An open window closes at this many transactions; default 4096.
     pub window_transactions: u32,
-    /// How long an open window waits at most while another is on its way, milliseconds; default 0:
-    /// as long as that takes. With none on its way it closes at once.
+    /// The longest time that an open window waits while another is in flight, milliseconds; default
+    /// 0: until the other is through. With no window in flight it closes at once.
     pub window_timeout_ms: u64,
     /// How long silence of the leader is tolerated before an election, milliseconds; default 300.
     pub election_timeout_ms: u64,
-    /// How often a leader says that it is there, milliseconds; default 50.
+    /// The interval of a leader's heartbeats, milliseconds; default 50.
     pub heartbeat_ms: u64,
     /// How long a commit waits for its outcome before it is in doubt, milliseconds; default 5000.
     pub commit_limit_ms: u64,
@@ -102,17 +102,18 @@ pub struct ClusterParams {
     pub stop_limit_ms: u64,
     /// While others stop, a member silent for this long counts as gone, milliseconds; default 3000.
     pub departed_after_ms: u64,
-    /// About how large a piece of the state is when it is sent to a joining node, bytes; default
-    /// 256 KiB. A piece holds one object at least, however large. A commit waits for one piece at
-    /// most; 256 are under way at most, and about eight times this size.
+    /// The approximate size of a piece of the state that is sent to a joining node, bytes; default
+    /// 256 KiB. A piece holds at least one object, however large. A commit waits for one piece at
+    /// most. At most 256 pieces, and about eight times this size, are in flight.
     pub sync_msg_size_bytes: u64,
     /// How many objects a piece of the state holds at most; default 1024.
     pub sync_msg_objects: u32,
     /// How many bytes of state a leader sends in a second, to all joining nodes together; default
     /// 0: as many as it can, and while transactions commit one piece in three milliseconds.
     pub sync_rate_bytes_per_s: u64,
-    /// How much may wait to be sent on one connection, bytes; default 64 MiB. A peer that falls
-    /// further behind is disconnected and catches up when it is back; nobody else notices.
+    /// The most data that may wait to be sent on one connection, bytes; default 64 MiB. A peer that
+    /// falls further behind is disconnected and catches up when it is back; the other nodes are not
+    /// affected.
     pub cluster_send_buf_bytes: u64,
     /// How many guests this node serves at once, each with a thread and a queue of at most
     /// `cluster_send_buf_bytes`; default 16, at most 1024. With 0 it refuses guests.
@@ -120,26 +121,26 @@ pub struct ClusterParams {
     /// How much is read from one connection before the others get their turn, bytes; default
     /// 256 KiB.
     pub cluster_recv_buf_bytes: u64,
-    /// From which size on windows, requests and pieces of state are compressed (LZ4) on their way
-    /// to other nodes, bytes; default `None`: never. It pays where the network is slower than a
-    /// processor compresses, about a gigabit a second, and the data has repetitions: 4096 is a good
-    /// value there. What would not get shorter is sent as it is.
+    /// Windows, requests and pieces of state of at least this size are compressed (LZ4) on their
+    /// way to other nodes, bytes; default `None`: never. It pays if the data has repetitions and
+    /// the network is slower than compression, about a gigabit a second; 4096 is a good value then.
+    /// Data that would not shrink is sent as it is.
     pub compression_from_bytes: Option<u64>,
-    /// How much of the log is kept for nodes that were away, bytes; default 64 MiB. It is never
-    /// more than a quarter of the state, or 4 MiB if that is less: who needs more receives the
-    /// whole state, which takes less time. Until it has caught up behind that, as much log as the
-    /// state is long is kept for it, or twice this, and the double each time if that was not
-    /// enough, up to the sixteenfold. For a node that is connected four full windows
-    /// (`window_bytes`) are kept at least.
+    /// How much of the log is kept for nodes that were away, bytes; default 64 MiB. It is capped at
+    /// a quarter of the state's size or 4 MiB, whichever is more: a node that needs more receives
+    /// the whole state, which is faster. Until that node has caught up, the log is kept for it up
+    /// to the size of the state or twice this value. That allowance doubles each time it was not
+    /// enough, up to sixteen times. For a connected node at least four full windows
+    /// (`window_bytes`) are kept.
     pub log_keep_bytes: u64,
     /// Share of the database's connections that may have a commit under way at once, percent;
     /// default 50. The others wait.
     pub conn_pool_factor: u32,
-    /// Traces every message between nodes, at level TRACE with the target `quorate::protocol`: who,
-    /// what, how long, never the data; default false, which costs nothing.
+    /// Traces every message between nodes, at level TRACE with the target `quorate::protocol`:
+    /// peer, kind and length, never the data; default false, which costs nothing.
     pub debug_output: bool,
-    /// Encrypts every connection, and lets only those take part who have a certificate; default
-    /// none. All nodes must have it, or none.
+    /// Encrypts every connection, and admits only peers with a certificate; default none. Either
+    /// all nodes use it, or none.
     pub tls: Option<TlsParams>,
     /// Allows addresses beyond loopback without TLS; default false.
     pub insecure: bool,
@@ -147,10 +148,10 @@ pub struct ClusterParams {
     pub notify_callback: Option<NotifyCallback>,
     /// Asked when the set of connected nodes changes; default none, which never vetoes.
     pub quorum_callback: Option<QuorumCallback>,
-    /// After how long without an answer of the quorum callback a warning is traced, milliseconds;
-    /// default 1000. The previous verdict stands until an answer to the newest question is there.
+    /// A warning is traced if the quorum callback takes longer than this, milliseconds; default
+    /// 1000. The previous verdict stands until the callback has answered its newest call.
     pub quorum_callback_limit_ms: u64,
-    /// What can end an `open` that waits for the cluster; default none.
+    /// Can cancel an `open` that waits for the cluster; default none.
     pub canceller: Option<Canceller>,
     /// See [`ClusterParams::with_listen`].
     listen: Option<String>,
@@ -209,11 +210,11 @@ impl ClusterParams {
     /// Parameters with all defaults for a cluster over MPI: each process of the job is a node of
     /// rank 1, and its MPI rank is its node id.
     ///
-    /// The program initialises MPI before that, with `MPI_THREAD_MULTIPLE`, and finalises it when
-    /// its nodes have stopped; this library does neither. It uses a communicator of its own, which
-    /// takes a collective call on `MPI_COMM_WORLD`: when a process calls this, or opens a node over
-    /// MPI, for the first time, it waits until all processes of the job have done so. One that is
-    /// to be no node calls this all the same.
+    /// The program must initialise MPI first, with `MPI_THREAD_MULTIPLE`, and finalise it when its
+    /// nodes have stopped; this library does neither. It uses a communicator of its own, which
+    /// takes a collective call on `MPI_COMM_WORLD`: the first time that a process calls this, or
+    /// opens a node over MPI, it waits until all processes of the job have done so. A process that
+    /// will not be a node must call this too.
     ///
     /// If a process dies, MPI usually ends the whole job: use TCP where a node's death is to be
     /// survived.
@@ -237,7 +238,7 @@ impl ClusterParams {
         self
     }
 
-    /// What the nodes speak to each other over.
+    /// Sets the network between the nodes.
     pub fn with_nw_type(mut self, nw_type: NetworkType) -> Self {
         self.nw_type = nw_type;
         self
@@ -257,7 +258,7 @@ impl ClusterParams {
         self
     }
 
-    /// TCP's own questions on idle connections: after how many seconds, and how many.
+    /// TCP keep-alive: the idle time before the first probe, seconds, and the number of probes.
     pub fn with_keep_alive(mut self, time_s: u64, probes: u32) -> Self {
         self.keep_alive_time_s = time_s;
         self.keep_alive_probes = probes;
@@ -316,14 +317,14 @@ impl ClusterParams {
         self
     }
 
-    /// What may wait to be sent, and what is read in one turn, per connection, bytes.
+    /// Per connection, the most bytes that may wait to be sent, and the bytes read in one turn.
     pub fn with_cluster_buffers(mut self, send_bytes: u64, recv_bytes: u64) -> Self {
         self.cluster_send_buf_bytes = send_bytes;
         self.cluster_recv_buf_bytes = recv_bytes;
         self
     }
 
-    /// Compresses what is sent to other nodes from this size on, bytes.
+    /// Compresses messages to other nodes that have at least this many bytes.
     pub fn with_compression(mut self, from_bytes: u64) -> Self {
         self.compression_from_bytes = Some(from_bytes);
         self
@@ -359,28 +360,28 @@ impl ClusterParams {
         self
     }
 
-    /// Lets only those take part, and operate the cluster, who know this secret: 16 to 1024 bytes,
-    /// the same on all nodes. Without a secret and without TLS every user of the machine can, and
-    /// each container with the host's network.
+    /// Admits only nodes and operators that know this secret: 16 to 1024 bytes, the same on all
+    /// nodes. Without a secret and without TLS, every user of the machine and every container on
+    /// the host's network can join and operate the cluster.
     ///
-    /// Both sides of a connection prove that they know it when they connect; it is not sent, and
-    /// costs nothing after that. It hides and seals nothing: beyond one machine use TLS, which
-    /// needs no secret beside it. If there is one all the same, both are checked. Space around it
-    /// does not count, so it can be read from a file.
+    /// Both sides of a connection prove that they know the secret when they connect; it is not
+    /// sent, and costs nothing afterwards. It does not encrypt or authenticate the traffic: beyond
+    /// one machine use TLS, which needs no secret. If both are given, both are checked. Surrounding
+    /// whitespace is ignored, so the secret can be read from a file.
     pub fn with_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.secret = Some(Secret::new(secret.as_ref()));
         self
     }
 
-    /// Another secret that counts as well, while the nodes of a running cluster get a new one:
-    /// restart them one after the other with both, and then with the new one alone.
+    /// A second secret that is accepted too, for changing the secret of a running cluster: restart
+    /// the nodes one by one with both secrets, and then with the new secret alone.
     pub fn with_former_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.former_secret = Some(Secret::new(secret.as_ref()));
         self
     }
 
-    /// Lets those take part, too, who have no secret, while a running cluster gets its first one:
-    /// restart its nodes one after the other so, and then without this.
+    /// Also admits peers without a secret, for giving a running cluster its first secret: restart
+    /// the nodes one by one with this option, and then without it.
     pub fn with_secret_optional(mut self, is_optional: bool) -> Self {
         self.secret_optional = is_optional;
         self
@@ -411,7 +412,7 @@ impl ClusterParams {
         self
     }
 
-    /// Checks everything that can be checked without the network. Reads the files of `tls`.
+    /// Makes all checks that need no network. Reads the files of `tls`.
     ///
     /// # Errors
     ///
@@ -595,12 +596,12 @@ impl Checked {
         &self.params
     }
 
-    /// The node list as it is told to callbacks.
+    /// The node list as callbacks receive it.
     pub fn nodes(&self) -> Vec<NodeInfo> {
         self.by_id().into_iter().flatten().collect()
     }
 
-    /// The node list by id, without those that were removed.
+    /// The node list by id; `None` for a removed node.
     pub(crate) fn by_id(&self) -> Vec<Option<NodeInfo>> {
         let info = |(node_id, node): (NodeId, &ClusterNodeParams)| {
             let (addr, qrank) = (node.addr.clone(), node.qrank);
@@ -625,7 +626,7 @@ impl Checked {
         self.listen.as_ref()
     }
 
-    /// What makes TLS sessions.
+    /// The configuration of TLS sessions.
     pub(crate) fn tls(&self) -> Option<&Tls> {
         self.tls.as_ref()
     }
@@ -637,9 +638,9 @@ impl Checked {
         match self.params.insecure && !has_certificates {
             false => None,
             true if self.secrets.are_demanded() => {
-                Some("whoever gets between two nodes can read and change what they say")
+                Some("an attacker between two nodes can read and change their messages")
             }
-            true => Some("whoever reaches its address can take part in the cluster and operate it"),
+            true => Some("any program that reaches its address can join and operate the cluster"),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Where a node stands on its way through a cluster's life.
+/// The phase of a node's life in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Without state, waiting for all configured nodes or for a running cluster.
@@ -13,7 +13,7 @@ pub enum Phase {
     Member,
     /// In its orderly end.
     Stopping,
-    /// Over.
+    /// The node has ended.
     Ended,
 }
 

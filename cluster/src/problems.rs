@@ -11,10 +11,10 @@ use crate::health::{NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
-/// A connected node that leaves a question unanswered for so long counts as silent.
+/// A connected node that leaves a health query unanswered for this long counts as silent.
 const SILENT_FROM: Duration = Duration::from_secs(1);
 
-/// A node that has not caught up for so long counts as lagging.
+/// A node that has not caught up for this long counts as lagging.
 const LAGGING_FROM: Duration = Duration::from_secs(2);
 
 /// From this share of its limit on, a node's memory is a problem.
@@ -24,7 +24,7 @@ const MEMORY_PERCENT: u128 = 90;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// For programs.
+    /// The kind of problem, for programs.
     pub kind: ProblemKind,
     /// The node that has it; none for the whole cluster or a database alone.
     pub node: Option<NodeId>,
@@ -38,7 +38,7 @@ pub struct Problem {
 pub enum ProblemKind {
     /// The asked node reaches too few nodes to commit.
     NoQuorum,
-    /// A disk takes nothing.
+    /// A disk accepts no writes.
     Storage,
     /// A node runs at another address than the cluster's list has for it.
     WrongAddress,
@@ -57,7 +57,7 @@ pub enum ProblemKind {
 }
 
 impl ProblemKind {
-    /// A name that stays, for JSON and labels.
+    /// A stable name, for JSON and labels.
     pub fn name(self) -> &'static str {
         match self {
             Self::NoQuorum => "no_quorum",
@@ -112,12 +112,12 @@ fn is_stuck(health: &NodeHealth) -> bool {
 }
 
 impl ClusterMember {
-    /// Whether it is connected and has left a question unanswered for a second or more.
+    /// Whether the node is connected and has left a health query unanswered for a second or more.
     pub fn is_silent(&self) -> bool {
         self.connected && self.silent_for.is_some_and(|time| time >= SILENT_FROM)
     }
 
-    /// Its health, unless that is only the last word of a node that no longer answers.
+    /// The node's health, unless that is an old report of a node that no longer answers.
     fn present_health(&self) -> Option<&NodeHealth> {
         self.health.as_ref().filter(|_| self.connected && !self.is_silent())
     }
@@ -154,7 +154,7 @@ impl ClusterStatus {
         self.quorum.then_some((ranks.len() - needed - 1) as u32)
     }
 
-    /// All that is wrong, as the asked node sees it, the gravest first.
+    /// All problems that the asked node sees, the gravest first.
     pub fn problems(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         if !self.quorum {
@@ -207,7 +207,7 @@ impl ClusterStatus {
             );
             found.push((ProblemKind::WrongAddress, text));
         }
-        // Beside a quorum no node goes on forming, so such a report is out of date.
+        // No node stays in the phase `Forming` while there is a quorum, so such a report is stale.
         if !health.ready && !is_stuck && self.quorum && health.phase != Phase::Forming {
             let why = match self.waiting_for.first().filter(|_| node == self.node_id) {
                 Some((_, reason)) => format!("it waits for {reason}"),
@@ -282,7 +282,8 @@ mod tests {
     use super::*;
     use crate::{Counters, Database, Epoch, NodeInfo, Options, Role};
 
-    /// Node 0's diagnosis of three nodes, of which these are connected, and these store nothing.
+    /// Node 0's diagnosis of three nodes: the first `connected` are connected, and the first
+    /// `stuck` have a stuck disk.
     fn without_quorum(connected: u32, stuck: u32) -> String {
         let empty = Dictionary::parse("declare database d;").expect("a constant");
         let sound = Database::open("d", empty, Options::default()).expect("in memory").health();

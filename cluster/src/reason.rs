@@ -1,11 +1,11 @@
-//! Why a node cannot commit or read fresh: the reason in refusals and events, and what cures it.
+//! Why a node cannot commit or read fresh: the reason in refusals and events, and its remedy.
 
 use std::fmt;
 
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
 
-/// Why this node has no part in a quorum now, or has. Its text says what would cure it.
+/// Why this node is, or is not, part of a quorum now. The text of a refusal names the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum QuorumReason {
@@ -13,14 +13,14 @@ pub enum QuorumReason {
     NotConnected {
         /// The members with a rank that it is not linked to.
         missing: Vec<NodeId>,
-        /// The rank of this node and of those it is linked to.
+        /// The rank of this node and of the members linked to it.
         connected_rank: u64,
         /// The rank of all members. More than half of it is needed.
         total_rank: u64,
     },
     /// Enough rank is linked; an election, if one is under way, will be over soon.
     Connected {
-        /// The rank of this node and of those it is linked to.
+        /// The rank of this node and of the members linked to it.
         connected_rank: u64,
         /// The rank of all members.
         total_rank: u64,
@@ -35,32 +35,32 @@ pub enum QuorumReason {
         /// The leader.
         leader: NodeId,
     },
-    /// A leader is linked, and what it was asked for did not come through in time.
+    /// The leader is linked, but did not complete the request in time.
     LeaderSilent {
         /// The leader.
         leader: NodeId,
     },
-    /// Nodes are connected and promise nothing, as their disks take nothing for now; this one, or
-    /// so many others that the rest is no quorum.
+    /// Disks accept no writes for now, so their nodes acknowledge nothing: this node's disk, or the
+    /// disks of so many other nodes that the rest is not a quorum.
     Disks {
-        /// Which, and what their systems say.
+        /// The nodes, each with its system's error text.
         troubles: Vec<(NodeId, String)>,
     },
     /// The quorum callback of this node forbids it.
     Vetoed,
     /// The cluster has not formed yet, or this node does not hold its state yet.
     NoState,
-    /// The same log made another state of this node than of others, and no quorum has the same: who
-    /// is right is not known.
+    /// This node and others built different states from the same log, and no quorum agrees on one
+    /// state: it is not known which node is right.
     Disputed {
-        /// Where the nodes compared.
+        /// The log index at which the nodes compared.
         index: Index,
-        /// The members with a rank whose state is another than this node's.
+        /// The members with a rank whose state differs from this node's.
         others: Vec<NodeId>,
     },
     /// As many commits as allowed are under way, and none got through in time.
     Full {
-        /// How many.
+        /// The number of commits under way.
         in_flight: u32,
     },
     /// The database is a guest that has no node, or whose node has no part in a quorum.
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_reason_to_refuse_says_what_would_cure_it() {
+    fn every_reason_to_refuse_names_its_remedy() {
         let node = NodeId(2);
         let not_connected =
             QuorumReason::NotConnected { missing: vec![node], connected_rank: 1, total_rank: 3 };

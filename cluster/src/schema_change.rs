@@ -1,4 +1,4 @@
-//! Changing the dictionary of a database that is open: alone in memory or on disk, or as a node.
+//! Schema changes on an open database: alone in memory or on disk, or as a node.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,12 +13,12 @@ use crate::replica::{ChangeRequest, Progress};
 /// How long a node waits for its change to be applied. All nodes copy all records for it.
 const WAIT: Duration = Duration::from_secs(120);
 
-/// The request has no id, so it is repeated for the case that a leader or a link lost it.
+/// The request has no id, so it is repeated at this interval in case a leader or a link lost it.
 const REPEAT: Duration = Duration::from_secs(1);
 
 impl Database {
-    /// Changes the dictionary `from` into `to` for all connections and nodes, and returns the log
-    /// index of the change once it is stored and visible here.
+    /// Changes the schema `from` into `to` for all connections and nodes, and returns the log index
+    /// of the change once it is stored and visible here.
     ///
     /// `from` is [`dictionary`](quorate_engine::Database::dictionary) as the caller saw it. `to`
     /// may add classes, fields and indexes, leave out indexes, and `drop` classes and fields: see
@@ -76,7 +76,7 @@ impl Database {
     }
 }
 
-/// `to` as it is to be stored, unless records cannot follow it.
+/// Returns `to` in the form in which it is stored; fails if the records cannot be converted.
 fn marked(from: &Dictionary, to: &Dictionary) -> Result<Dictionary, SchemaChangeError> {
     let stamp = getrandom::u64().map_err(|error| unavailable(error.to_string()))?;
     let diff = from.diff(to);
@@ -84,7 +84,7 @@ fn marked(from: &Dictionary, to: &Dictionary) -> Result<Dictionary, SchemaChange
         return Err(EvolveError::Refused(diff).into());
     }
     let wanted = from.changed_to(to, stamp).ok_or_else(too_long)?;
-    // The data keeps first names, and only a program's own schema gives others.
+    // The data keeps the original names; only a program's own schema can rename.
     let seen = wanted.seen_by(from);
     for class in to.classes() {
         let found = seen.class_by_name(&class.name);
@@ -126,7 +126,7 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
             Some(Progress::Refused(error)) => return Err(error),
             Some(Progress::Open(applied)) => {
                 asked_at = if asks { Some(Instant::now()) } else { asked_at };
-                // Only a new index can bring news. Without one, the request is repeated.
+                // Only a new log index can change the answer. Without one, the request is repeated.
                 let _ = node.fresh(Freshness::AtLeast(applied.next()), Some(REPEAT));
             }
             None if asked_at.is_none() => return Err(unavailable("the node has stopped".into())),
@@ -136,11 +136,11 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
     Err(in_doubt("no leader applied it within two minutes; see the log of the leader"))
 }
 
-/// A node of the first release cannot read a dictionary that drops something, and would end. Nodes
-/// that report their health are of a later one.
+/// A node of the first release cannot read a schema that drops something, and would end. Nodes that
+/// report their health run a later release.
 fn all_can_drop(node: &Node) -> Result<(), SchemaChangeError> {
     let status = node.status().ok_or_else(|| unavailable("the node has stopped".into()))?;
-    // A question about health is under way only to a node that reads it.
+    // Health queries are sent only to nodes that understand them.
     let is_later = |member: &&crate::ClusterMember| {
         member.connected && (member.health.is_some() || member.silent_for.is_some())
     };

@@ -1,4 +1,4 @@
-//! What a node tells about its cluster when asked.
+//! The status that a node reports about its cluster.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use crate::event::NodeInfo;
 use crate::health::NodeHealth;
 use crate::phase::Phase;
 
-/// How the cluster is, as this node sees it at one moment.
+/// The status of the cluster, as this node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClusterStatus {
-    /// Version of the program it runs.
+    /// The version of this node's library.
     pub version: String,
     /// Its cluster; 0 while it has none.
     pub cluster_id: u128,
@@ -24,7 +24,7 @@ pub struct ClusterStatus {
     pub epoch: Epoch,
     /// This node.
     pub node_id: NodeId,
-    /// Where it stands: forming, joining, member, stopping, ended.
+    /// Its phase: forming, joining, member, stopping or ended.
     pub phase: Phase,
     /// Its role in consensus.
     pub role: Role,
@@ -32,17 +32,17 @@ pub struct ClusterStatus {
     pub term: u64,
     /// The leader it follows, if it knows one.
     pub leader: Option<NodeId>,
-    /// Whether it and those it is connected to are a quorum by rank, without a veto.
+    /// Whether it and the nodes connected to it form a quorum by rank, without a veto.
     pub quorum: bool,
     /// Whether it holds the newest state, has its rank, and can commit.
     pub ready: bool,
-    /// What keeps `ready` from being true: the node it is about, and why.
+    /// The reasons why `ready` is false, each with the node that it concerns.
     pub waiting_for: Vec<(NodeId, String)>,
     /// The newest transaction that can be read here.
     pub index: Index,
     /// Every node of the list, in order.
     pub members: Vec<ClusterMember>,
-    /// Place of the first and the last entry that the log in memory holds; 0 and 0 without state.
+    /// The positions of the first and the last entry of the log in memory; 0 and 0 without state.
     pub log_entries: (u64, u64),
     /// Counts since the database was opened.
     pub counters: Counters,
@@ -67,18 +67,18 @@ pub struct ClusterMember {
     pub rank: u32,
     /// Whether the configuration holds it.
     pub joined: bool,
-    /// Whether both connections to it are up (always, for the node itself).
+    /// Whether the link to it is up (always, for the node itself).
     pub connected: bool,
     /// Why the last attempt to connect it was refused, by either side.
     pub refusal: Option<RejectReason>,
     /// Its last report, which nodes exchange twice a second. None from a node of the first release,
     /// and from a node that was never connected.
     pub health: Option<NodeHealth>,
-    /// How many transactions it lacked in the last exchange, beside the node with the most.
+    /// How many transactions it was behind the most advanced node in the last exchange.
     pub lag: Option<u64>,
     /// For how long it has lacked transactions that another node had half a second earlier.
     pub behind_for: Duration,
-    /// The time from the asked node's last question to the answer; none for that node itself.
+    /// The round-trip time of the asked node's last health query; none for the asked node itself.
     pub round_trip: Option<Duration>,
     /// For how long it has not answered, or has not been connected; none while it answers.
     pub silent_for: Option<Duration>,
@@ -92,7 +92,7 @@ impl PartialEq for ClusterMember {
 }
 
 impl ClusterMember {
-    /// A member that is not connected, and of which nothing more is known.
+    /// A member that is not connected, and about which nothing more is known.
     pub(crate) fn unknown(info: NodeInfo) -> Self {
         Self {
             info,

@@ -13,8 +13,8 @@ use crate::storage::{Past, Storage};
 
 /// The data of a stopped node, with its whole log applied.
 ///
-/// A node learns of a commit after it has stored it, so the end of its log counts too. That end
-/// may hold transactions whose outcome no caller has heard.
+/// A node learns of a commit after it has stored it, so the end of its log is applied too. That end
+/// may hold transactions whose outcome no caller has received.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct StoppedNode {
@@ -22,8 +22,8 @@ pub struct StoppedNode {
     pub database: Database,
     /// The cluster that the node belongs to.
     pub cluster_id: u128,
-    /// The epoch's counter, the term and the index of the log's last entry. Among the nodes of a
-    /// quorum, the one with the greatest position has every acknowledged commit.
+    /// The epoch's counter, and the term and position of the log's last entry. Among the nodes of a
+    /// quorum, the node with the greatest value has every acknowledged commit.
     pub position: (u64, u64, u64),
     /// False if the node may have lost entries that it had confirmed, as in a power cut without
     /// synchronous writes.

@@ -1,13 +1,12 @@
-//! Text that others wrote, as it can be shown.
+//! Makes untrusted text safe to display.
 
 use std::borrow::Cow;
 
-/// Text of another node, a file or a user, as one line that can be shown on a terminal or written
-/// to a log: characters that would begin a new line, change what is there already or hide a part of
-/// the text are written as `\n` or `\u{1b}`.
+/// Turns text from another node, a file or a user into one line that is safe for a terminal or a
+/// log. Characters that would begin a new line, change earlier output or hide a part of the text
+/// are escaped, as in `\n` or `\u{1b}`.
 ///
-/// Texts in an [`AdminAnswer`](crate::AdminAnswer) that came over a connection are like that
-/// already.
+/// Texts in an [`AdminAnswer`](crate::AdminAnswer) that came over a connection are already escaped.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_steering) {
         return Cow::Borrowed(text);
@@ -23,8 +22,8 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// Whether a character is an order and not a sign: controls but for the tabulator, ends of lines
-/// and of paragraphs, and changes of the direction of writing.
+/// Whether a character controls the display: a control character other than tab, a line or
+/// paragraph separator, or a change of the writing direction.
 fn is_steering(char: char) -> bool {
     let is_control = char.is_control() && char != '\t';
     let turns = matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}');
@@ -36,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_steers_is_written_otherwise() {
+    fn only_characters_that_control_the_display_are_escaped() {
         for text in ["", "unix:/run/db 1\t", "\u{4eac}\u{5e9c} caf\u{e9}", "C:\\new"] {
             assert!(matches!(printable(text), Cow::Borrowed(same) if same == text));
         }

@@ -11,7 +11,7 @@ use quorate_schema::Dictionary;
 
 use crate::wire::guest::INDEX_MAX;
 
-/// The most indexes that are passed over at once. A node tells far more often how far it is.
+/// The most log indexes that may be skipped at once. A node reports its progress far more often.
 const GAP_MAX: u64 = 1 << 24;
 
 /// See the module.
@@ -21,13 +21,13 @@ pub(super) struct Copy {
 }
 
 enum Stage {
-    /// No commit fits before an image has come.
+    /// No commit can be applied before an image has arrived.
     Waiting,
     Building(Box<ImageBuilder>),
     Following,
 }
 
-/// The dictionary that a node sent.
+/// Parses the schema that a node sent.
 pub(super) fn parse(ddl: &str) -> io::Result<Dictionary> {
     let unreadable = "this program cannot read the cluster's schema, and may be too old";
     Dictionary::parse(ddl).map_err(|_| io::Error::other(unreadable))
@@ -38,7 +38,7 @@ impl Copy {
         Self { applier, stage: Stage::Waiting }
     }
 
-    /// Shows all that is applied, and tells up to where that is.
+    /// Makes all applied commits visible, and returns the visible log index.
     pub(super) fn publish(&self) -> Index {
         if self.applier.applied() > self.visible_index() {
             self.applier.publish();
@@ -61,7 +61,7 @@ impl Copy {
     }
 
     pub(super) fn begin_image(&mut self, ddl: &str) -> io::Result<()> {
-        self.stage = Stage::Waiting; // frees what was built before
+        self.stage = Stage::Waiting; // frees an unfinished image
         let dictionary = parse(ddl)?;
         let builder = if dictionary_digest(&dictionary) == self.applier.dictionary_digest() {
             self.applier.image_builder()
@@ -72,8 +72,8 @@ impl Copy {
         Ok(())
     }
 
-    /// Takes a piece in. Gives how many objects of the image are here, or `None` if it was the last
-    /// piece and the image is the visible state now.
+    /// Adds a piece to the image. Returns the number of objects received, or `None` if this was the
+    /// last piece and the image is now the visible state.
     pub(super) fn piece(&mut self, piece: &[u8]) -> io::Result<Option<u64>> {
         let Stage::Building(mut builder) = std::mem::replace(&mut self.stage, Stage::Waiting)
         else {
@@ -103,7 +103,7 @@ impl Copy {
         applied.map_err(io::Error::other)
     }
 
-    /// Passes over the indexes up to this one.
+    /// Skips the log indexes up to this one.
     pub(super) fn reach(&self, index: Index) -> io::Result<()> {
         let applied = self.applier.applied().0;
         let gap = index.0.checked_sub(applied);

@@ -1,5 +1,6 @@
-//! Where the program's threads meet the follower: they leave questions and wait for the answers,
-//! and they read what the follower knows of its node. For the engine this is the commit path.
+//! The desk between the program's threads and the follower. The threads leave questions here, wait
+//! for the answers, and read the follower's view of its node. For the engine this is the commit
+//! path.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +27,7 @@ use crate::wire::guest::Request;
 /// Data that may be older than this counts as a problem.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
-/// How much longer than its node a commit with a limit waits: the node's answer says more.
+/// A commit with a limit waits this much longer than its node, whose answer is more informative.
 const ANSWER_SLACK: Duration = Duration::from_secs(1);
 
 /// The origin of the ids of commits that got none from a node, and are refused.
@@ -51,12 +52,12 @@ pub(super) struct State {
     pub(super) has_ended: bool,
     pub(super) node: Option<NodeId>,
     pub(super) address: String,
-    /// Why the guest has no node, or what its node says of itself.
+    /// Why the guest has no node, or the trouble that its node reports.
     pub(super) trouble: Option<String>,
     /// See [`GuestStatus::age`].
     pub(super) confirmed_at: Option<Instant>,
     pub(super) images: u64,
-    /// The most objects that have come of one image.
+    /// The most objects received of any one image.
     pub(super) objects: u64,
     /// Why the first connection ended.
     pub(super) first_loss: Option<String>,
@@ -79,7 +80,7 @@ impl Desk {
         self.state.lock()
     }
 
-    /// Changes the state so that threads which wait for it notice.
+    /// Changes the state, and wakes the threads that wait for a change.
     pub(super) fn announce(&self, change: impl FnOnce(&mut State)) {
         change(&mut self.state.lock());
         self.changed.notify_all();

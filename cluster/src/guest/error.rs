@@ -1,4 +1,4 @@
-//! Why a visit did not begin.
+//! The errors of starting a visit.
 
 use std::io;
 
@@ -17,16 +17,16 @@ pub enum GuestError {
     /// The node runs a release without guests.
     #[error("the node at {addr} runs a release without guests; upgrade it, or visit another node")]
     Unsupported {
-        /// Where.
+        /// The node's address.
         addr: String,
     },
-    /// The node has as many guests as it takes.
+    /// The node has reached its limit of guests.
     #[error(
         "the node at {addr} takes no more guests: its max_guests is {limit}; end another visit, \
          visit another node, or raise that parameter"
     )]
     TooManyGuests {
-        /// Where.
+        /// The node's address.
         addr: String,
         /// [`ClusterParams::max_guests`](crate::ClusterParams::max_guests).
         limit: u32,
@@ -36,23 +36,23 @@ pub enum GuestError {
     UnknownClass {
         /// The name given.
         name: String,
-        /// The classes that there are.
+        /// The classes of the schema.
         known: Vec<String>,
     },
     /// The node cannot serve a guest now.
     #[error("the node at {addr} cannot serve the guest: {why}; try again, or visit another node")]
     Unable {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// Why not.
+        /// The node's reason.
         why: String,
     },
-    /// The connection ended, or the data could not be taken in, before all of it was here.
+    /// The connection ended, or the data could not be loaded, before all of it had arrived.
     #[error("the visit to {addr} ended before the data was here: {why}; nothing was opened")]
     Broken {
-        /// Where.
+        /// The node's address.
         addr: String,
-        /// Why.
+        /// Why the visit ended.
         why: String,
     },
     /// The node did not answer, or no more data came, within the time limit.
@@ -61,7 +61,7 @@ pub enum GuestError {
          node runs its listener, or allow more time"
     )]
     TimedOut {
-        /// Where.
+        /// The node's address.
         addr: String,
         /// How long the guest waited, milliseconds.
         waited_ms: u64,

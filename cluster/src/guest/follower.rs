@@ -1,8 +1,9 @@
-//! The guest's thread: it applies what the node sends, asks what the program wants to know, and
-//! has another node looked for when this one is gone, silent or without a quorum.
+//! The guest's thread: it applies the node's commits, sends the program's questions, and starts a
+//! search for another node when its node is gone, silent or without a quorum.
 //!
-//! Twice a second it asks the node for its standing. Once the guest shows the index in the answer,
-//! its data is at least as new as the node's was when the question left: that gives the age.
+//! Twice a second it asks the node for its standing. Once the log index in the answer is visible on
+//! the guest, the guest's data is at least as new as the node's was when the ping left: that gives
+//! the age.
 
 use std::collections::VecDeque;
 use std::io;
@@ -40,7 +41,7 @@ const DIAL: Duration = Duration::from_secs(3);
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// How many answers to pings wait until the guest has caught up with them.
+/// The most answers to pings that are kept until the guest has caught up with them.
 const UNCONFIRMED_MAX: usize = 64;
 
 /// See the module.
@@ -55,16 +56,16 @@ pub(super) struct Follower {
     given: String,
     listed: Vec<String>,
     cluster_id: u128,
-    /// As the data names them.
+    /// The chosen classes, by their stored names.
     classes: Option<Vec<String>>,
     start: Instant,
     ping_at: Instant,
-    /// The index that the node showed at a time after each of these moments.
+    /// For each ping, the log index that the node answered with, and when the ping was sent.
     unconfirmed: VecDeque<(Index, Instant)>,
     troubled_since: Option<Instant>,
     search: Option<Receiver<Result<Found, String>>>,
     search_at: Instant,
-    /// The pause behind the next round that fails.
+    /// The pause after the next round that fails.
     pause: Duration,
 }
 
@@ -178,7 +179,7 @@ impl Follower {
         Ok(())
     }
 
-    /// The node tells how it was at some time after `asked_at`.
+    /// Records the standing that the node had at some time after `asked_at`.
     fn note(&mut self, standing: Standing, asked_at: Instant) {
         let Standing { index, trouble, mut addresses } = standing;
         addresses.truncate(NODES_MAX);
@@ -198,8 +199,8 @@ impl Follower {
         self.desk.state().trouble = trouble;
     }
 
-    /// Shows what was applied, and tells the threads that waited for it. `is_alone` says that the
-    /// guest has no node.
+    /// Publishes the applied commits, and answers the threads that waited for them. `is_alone` says
+    /// that the guest has no node.
     fn settle(&mut self, is_alone: bool) {
         let visible = self.copy.publish();
         let mut state = self.desk.state();
@@ -285,7 +286,7 @@ impl Follower {
         if !addresses.contains(&self.given) {
             addresses.insert(0, self.given.clone());
         }
-        // The node that failed is asked last, and one that is still there not at all.
+        // The node that failed is asked last, and a node that is still connected not at all.
         let at = addresses.iter().position(|address| *address == last);
         addresses.rotate_left(at.map_or(0, |at| at + 1));
         addresses.retain(|address| self.line.is_none() || *address != last);
@@ -301,13 +302,13 @@ impl Follower {
             let _ = sender.send(search::round(&addresses, DIAL, &credentials, &visit));
             desk.wake();
         };
-        // Without a thread the sender is gone, which the receiver tells.
+        // If no thread starts, the sender is dropped, and the receiver reports that.
         let _ = thread::Builder::new().name("quorate-search".into()).spawn(search);
         receiver
     }
 }
 
-/// Also after a panic no thread is left waiting, and the data does not pass for current.
+/// Even after a panic no thread is left waiting, and the data is not reported as current.
 impl Drop for Follower {
     fn drop(&mut self) {
         let why = "the guest follows the cluster no longer";

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! The follower is one thread. It owns the connection and is the engine's applier. The program's
-//! threads read the engine like any database, and leave what needs the node at the desk.
+//! threads read the engine like any database, and leave requests for the node at the desk.
 //!
 //! Invariants:
 //!
 //! * the guest's state is one that the cluster had, in its chosen classes, and never goes back;
-//! * an answer of the node is passed on only when the guest shows all that the node showed then;
+//! * an answer of the node is passed on only when the guest has caught up with the node's state at
+//!   the time of the answer;
 //! * a commit is sent once. If its answer is lost, the next node is asked for its outcome.
 //!
 //! The node's side is `runtime::guests`, and the messages are in `wire::guest`.
@@ -101,8 +102,8 @@ impl Database {
         self.guest().is_some()
     }
 
-    /// Which node a guest follows and how old its data can be; `None` if the database is no guest.
-    /// Asks nobody and never blocks.
+    /// Which node a guest follows and how old its data can be; `None` if the database is not a
+    /// guest. Sends no message and never blocks.
     pub fn guest_status(&self) -> Option<GuestStatus> {
         Some(self.guest()?.desk.status(self.visible_index()))
     }

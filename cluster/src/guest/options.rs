@@ -7,7 +7,7 @@ use quorate_engine::DatabaseParams;
 use crate::cancel::Canceller;
 use crate::credentials::Credentials;
 
-/// The longest time limit: as good as for ever, and deadlines do not overflow.
+/// The longest time limit: practically unlimited, and deadlines do not overflow.
 pub(super) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);
 
 /// The options of [`Database::visit`](crate::Database::visit). The default is a guest without
@@ -56,7 +56,7 @@ impl GuestOptions {
     }
 
     /// How long `visit` waits for a node, or for more of the data; default 10 s. It is also the
-    /// limit of commits, fresh reads and questions for outcomes that have none of their own.
+    /// default limit of commits, fresh reads and requests for outcomes.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout.clamp(Duration::from_millis(1), LIMIT_MAX);
@@ -72,9 +72,9 @@ impl GuestOptions {
         self
     }
 
-    /// The other nodes that the guest may use, from the start on, in place of those that the
-    /// cluster lists: for a guest that reaches them by other addresses than they reach each other.
-    /// With an empty list it only ever uses the address that it visits.
+    /// The other nodes that the guest may use, from the start, in place of the cluster's node list:
+    /// for a guest that reaches the nodes by other addresses than they use among themselves. With
+    /// an empty list it only ever uses the address that it visits.
     #[must_use]
     pub fn with_addresses<S: Into<String>>(mut self, others: impl IntoIterator<Item = S>) -> Self {
         self.addresses = Some(others.into_iter().map(Into::into).collect());

@@ -1,7 +1,7 @@
 //! The requests of the program's threads, from the desk to the node and back.
 //!
 //! ```text
-//!   unsent --> sent --> answered --> passed on, once the guest shows what the node showed
+//!   unsent --> sent --> answered --> passed on, once the guest has caught up with the answer
 //!      ^---------' the connection is lost, or the node is in doubt: a commit becomes the question
 //!                  for its outcome
 //! ```
@@ -65,7 +65,7 @@ enum Progress {
 pub(super) struct Questions {
     open: BTreeMap<u64, Question>,
     newest: u64,
-    /// Reserved ids that the node may forget, and has not been told of.
+    /// Reserved ids that the node may forget; the node has not been notified yet.
     heard: Vec<TransactionId>,
 }
 
@@ -75,13 +75,13 @@ impl Question {
         Self { request, reply, deadline: now + limit, progress: Progress::Unsent(now) }
     }
 
-    /// A reader that asks nobody, and waits until `index` is visible.
+    /// A reader that sends no request, and waits until `index` is visible.
     pub(super) fn for_index(index: Index, reply: Reply, limit: Duration) -> Self {
         let progress = Progress::Answered(index, Answer::Fresh(Ok(())));
         Self { progress, ..Self::new(Request::Fresh { limit_ms: 0 }, reply, limit) }
     }
 
-    /// Answers with what is known by now. `trouble` is why the guest's data may be old.
+    /// Answers as well as possible without the node. `trouble` is why the guest's data may be old.
     pub(super) fn give_up(self, visible: Index, trouble: Option<&str>) {
         let is_sent = !matches!(self.progress, Progress::Unsent(_));
         let is_answered = matches!(self.progress, Progress::Answered(..));
@@ -121,12 +121,12 @@ impl Question {
                 slot.fill(result.map(|()| visible).map_err(no_quorum));
             }
             (Reply::Outcome(slot), Answer::Outcome(result)) => slot.fill(result),
-            // A node that answers something else than it was asked has not answered.
+            // An answer of the wrong kind counts as no answer.
             (reply, _) => Self { reply, progress: Progress::Sent, ..self }.give_up(visible, None),
         }
     }
 
-    /// True while it takes room on the node: a commit does until it is passed on.
+    /// True while the question takes room on the node: a commit does until it is passed on.
     fn is_under_way(&self) -> bool {
         matches!(self.progress, Progress::Sent) || matches!(self.reply, Reply::Commit { .. })
     }
@@ -143,7 +143,7 @@ impl Questions {
         self.open.insert(self.newest, question);
     }
 
-    /// When something has to be done even if nothing arrives.
+    /// The earliest deadline of an open question.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.open.values().map(|question| question.deadline).min()
     }
@@ -163,7 +163,7 @@ impl Questions {
         Ok(())
     }
 
-    /// The node answers.
+    /// Records the node's answer.
     pub(super) fn answered(&mut self, token: u64, after: Index, answer: Answer) {
         let is_sent = |question: &&mut Question| matches!(question.progress, Progress::Sent);
         let Some(question) = self.open.get_mut(&token).filter(is_sent) else {
@@ -192,7 +192,8 @@ impl Questions {
         question.progress = Progress::Answered(after, Answer::Commit(result));
     }
 
-    /// The connection is gone: the next node is asked again, of commits only how they ended.
+    /// The connection is gone: the questions go to the next node, and a commit becomes a request
+    /// for its outcome.
     pub(super) fn lost(&mut self, now: Instant) {
         for question in self.open.values_mut().filter(|one| matches!(one.progress, Progress::Sent))
         {
@@ -232,7 +233,7 @@ impl Questions {
     }
 }
 
-/// How a commit ends that was in doubt, by its outcome.
+/// The result of a commit that was in doubt, given its outcome.
 fn ended(
     id: TransactionId,
     everywhere: bool,

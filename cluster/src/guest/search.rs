@@ -17,7 +17,7 @@ pub(super) struct Found {
     pub(super) node: NodeId,
     pub(super) address: String,
     pub(super) admitted: Admitted,
-    /// The node's standing is of a later moment.
+    /// When the request was sent; the node's standing is newer than this.
     pub(super) asked_at: Instant,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn round(
             Err(GuestError::Unable { addr, why } | GuestError::Broken { addr, why }) => {
                 format!("{addr}: {why}")
             }
-            // The advice behind the cause is for the caller of `visit`.
+            // The advice after the cause is meant for the caller of `visit`.
             Err(error) => error.to_string().split("; ").next().unwrap_or_default().to_owned(),
         });
     }

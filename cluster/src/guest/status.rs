@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
 
-/// How a guest is at one moment; see [`Database::guest_status`](crate::Database::guest_status).
+/// A guest's status at one moment; see [`Database::guest_status`](crate::Database::guest_status).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GuestStatus {
@@ -15,8 +15,9 @@ pub struct GuestStatus {
     pub address: String,
     /// The newest transaction that can be read here.
     pub index: Index,
-    /// So long ago a node with a quorum had nothing that the guest lacks now. It stays below a
-    /// second while all is well. `None` if no such node has served the guest yet.
+    /// The data's greatest possible age: this long ago, a node with a quorum had nothing that the
+    /// guest lacks now. It stays below a second while all is well. `None` if no such node has
+    /// served the guest yet.
     pub age: Option<Duration>,
     /// Why the data may be out of date, for people: the guest has no node, its node has no quorum,
     /// or `age` is above three seconds. `None` while all is well.

@@ -36,7 +36,7 @@ thread_local! {
     static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// See the module. The threads of queues end when this is dropped.
+/// Runs the calls of a database alone. The threads of the queues end when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Alone {
     engine: Database,
@@ -55,7 +55,7 @@ struct Queue {
     turn: RwLock<()>,
 }
 
-/// The answers of the calls that ran, and the end of their commit.
+/// The answers of the calls that ran, and the result of their commit.
 type Ran = (Vec<CallAnswer>, Result<Index, Error>);
 
 impl Alone {
@@ -150,8 +150,8 @@ impl Queue {
         }
     }
 
-    /// One try beside other calls. Here and below a procedure that calls another takes no turn,
-    /// since it would wait for its own.
+    /// One attempt, concurrent with other calls. Here and below, a procedure that calls another
+    /// takes no turn, since it would wait for itself.
     fn try_shared(&self, connection: &mut Connection, calls: &[Call]) -> Ran {
         let _turn = (!IS_INSIDE.get()).then(|| self.turn.read());
         match connection.begin(Access::ReadWrite, Isolation::Serializable) {
@@ -188,7 +188,7 @@ impl Queue {
     }
 }
 
-/// A batch takes no further call after this time: some syncs of a slow disk.
+/// A batch takes no further call after this time, which equals a few syncs of a slow disk.
 const BATCH_TIME: Duration = Duration::from_millis(50);
 
 fn was_too_much(error: &Error) -> bool {

@@ -14,7 +14,8 @@ use super::{
     ANSWER, CALL_BYTES_MAX, CallAnswer, CallContext, CallError, CallRequest, Procedures, QueueId,
 };
 
-/// Behind so many bytes of answers a batch ends: later calls would wait for its log.
+/// A batch ends after this many bytes of answers: later calls would have to wait until those are
+/// logged.
 const BATCH_ANSWER_BYTES: usize = 4 << 20;
 
 /// The longest write set of a batch, bytes, so that its entry fits a frame.
@@ -34,9 +35,9 @@ pub struct BatchContext {
 /// Calls to be run one after another in one transaction.
 #[derive(Clone, Debug)]
 pub struct CallBatch {
-    /// Names it in the answer.
+    /// Identifies the batch in its [`RanBatch`].
     pub number: u64,
-    /// No call may be told an earlier time.
+    /// No call may be given an earlier time.
     pub time_floor_ms: u64,
     /// The calls, in order; at least one.
     pub calls: Vec<(TransactionId, Arc<CallRequest>)>,
@@ -45,18 +46,18 @@ pub struct CallBatch {
 /// A batch that was run.
 #[derive(Clone, Debug)]
 pub struct RanBatch {
-    /// Its name.
+    /// The [`CallBatch::number`].
     pub number: u64,
-    /// The time that its calls were told.
+    /// The time that its calls were given.
     pub time_ms: u64,
     /// The answers of its first calls, at least one; the others were not run.
     pub answers: Vec<CallAnswer>,
-    /// Their writes and reads together, under the id of the first that is done; none if this
+    /// The writes and reads of all calls, under the id of the first successful call; none if this
     /// node's state changed in a way that needs another run.
     pub submission: Option<Submission>,
 }
 
-/// Where whoever runs a batch takes the time from.
+/// The source of time for running a batch.
 #[derive(Clone, Copy)]
 pub struct Clock<'a> {
     /// Now, in milliseconds since the Unix epoch.
@@ -77,9 +78,9 @@ impl Procedures {
         self.run_in(BatchContext::default(), applier, batch, clock)
     }
 
-    /// Runs a batch on the newest visible state, in the calling thread, for as long as it takes.
-    /// Fewer calls than given may have run: the batch ends early behind much work, and before a
-    /// call that would make it too large.
+    /// Runs a batch on the newest visible state, in the calling thread, for as long as it takes. It
+    /// may run fewer calls than given: the batch ends early after much work, and before a call that
+    /// would make it too large.
     pub fn run_in(
         &self,
         context: BatchContext,
@@ -108,7 +109,8 @@ impl Procedures {
         }
     }
 
-    /// Runs calls until the batch is full. Gives the time that they were told, and their answers.
+    /// Runs calls until the batch is full. Returns the time that they were given, and their
+    /// answers.
     pub(super) fn run_calls<'a>(
         &self,
         tx: &Transaction<'_>,
@@ -155,7 +157,7 @@ impl Procedures {
     }
 }
 
-/// The submission of the calls that ran, under the id of the first that is done.
+/// The submission of the calls that ran, under the id of the first successful call.
 fn finish(
     work: Batch<'_>,
     calls: &[Call],
@@ -174,10 +176,10 @@ fn finish(
     Ok(submission)
 }
 
-/// The most bytes of a message that travel.
+/// The longest error message that is sent to other nodes, bytes.
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
-/// A message, cut at a length that may travel.
+/// A message, cut to [`MESSAGE_BYTES_MAX`].
 fn short(message: &impl fmt::Display) -> String {
     let mut text = message.to_string();
     if text.len() > MESSAGE_BYTES_MAX {

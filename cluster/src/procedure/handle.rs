@@ -22,11 +22,11 @@ pub(crate) type Called = Result<CallResult, CallError>;
 /// database. Dropping the handle lets the call go on unobserved.
 #[must_use = "the outcome of the call is heard here only"]
 pub struct CallHandle {
-    /// None once a poll has given the outcome.
+    /// None once a poll has returned the outcome.
     meeting: Option<Arc<Meeting>>,
 }
 
-/// The end that completes a call. Dropped unsent, it says that the call was not run.
+/// The end that completes a call. If it is dropped unsent, the call ends with `Stopped`.
 #[derive(Debug)]
 pub(crate) struct Reply {
     meeting: Arc<Meeting>,
@@ -57,7 +57,7 @@ impl CallHandle {
     ///
     /// # Panics
     ///
-    /// If a poll has given the outcome already.
+    /// If a poll has already returned the outcome.
     pub fn wait(self) -> Result<CallResult, CallError> {
         let meeting = self.meeting.as_ref().expect(TAKEN);
         let mut state = meeting.state.lock();
@@ -103,7 +103,7 @@ impl Future for CallHandle {
     }
 }
 
-/// Without the answer, which may be secret.
+/// Leaves out the answer, which may be secret.
 impl std::fmt::Debug for CallHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("CallHandle").field("done", &self.is_done()).finish()

@@ -68,7 +68,7 @@ impl CallRequest {
 }
 
 impl CallError {
-    /// The error for the caller, of one that the log has.
+    /// Translates an error from the log into the error that the caller gets.
     pub(crate) fn for_caller(self) -> Self {
         let Self::UnknownProcedure { name } = &self else { return self };
         let bytes = name.strip_prefix(UNSENT).and_then(|bytes| bytes.parse().ok());

@@ -1,13 +1,12 @@
-//! Procedures: functions that the program gives a name on every node, and that the leader runs.
+//! Procedures: functions that the program registers by name on every node, and the leader runs.
 //!
 //! A call travels to the leader instead of a write set. There all waiting calls run one after
-//! another as one batch, on the newest state, and the batch is certified and logged as one
-//! transaction, together with what each call answered. So callers that would only ever conflict
-//! with each other do not, and nobody runs anything twice: a batch that lost against others is
-//! run again by the leader before anybody hears of it.
+//! another as one batch, on the newest state. The batch is certified and logged as one transaction,
+//! together with each call's answer. So calls do not conflict with each other, and callers need not
+//! retry: the leader runs a batch again after a conflict, before it answers.
 //!
-//! Nodes apply what was written, never the code: a procedure may read clocks and files, and need
-//! not be the same on all nodes. It runs wherever the leader is, on the thread of its queue.
+//! Nodes apply the writes and never run the code: a procedure may read clocks and files, and need
+//! not be the same on all nodes. It runs on the leader, on the thread of its queue.
 //!
 //! A procedure must not wait for another call, which may need the same thread, or run for long,
 //! since its queue waits behind it. A procedure that never returns stops its queue while its node
@@ -42,11 +41,11 @@ pub const CALL_BYTES_MAX: usize = 1 << 20;
 /// The highest limit that [`CallOptions::max_bytes`] can set.
 pub const CALL_BYTES_CEILING: usize = 32 << 20;
 
-/// How long a procedure may run unless its caller says otherwise.
+/// How long a procedure may run unless its caller sets another limit.
 pub const RUN_LIMIT: Duration = Duration::from_secs(1);
 
-/// A procedure: reads and writes replicated classes in the transaction it is given, and answers
-/// bytes. If it fails or panics, what it wrote is taken back.
+/// A procedure: reads and writes replicated classes in the given transaction, and returns bytes. If
+/// it fails or panics, its writes are undone.
 pub type Procedure =
     dyn Fn(&Transaction<'_>, &[u8], &CallContext<'_>) -> Result<Vec<u8>, Error> + Send + Sync;
 
@@ -63,7 +62,7 @@ pub struct CallContext<'a> {
 impl CallContext<'_> {
     /// Milliseconds since the Unix epoch, by the leader's clock. It is never less than the time of
     /// an earlier call of the same queue, or of any call whose writes this call can see, whichever
-    /// node led then. All calls of one batch are told the same.
+    /// node led then. All calls of one batch get the same time.
     pub fn time_ms(&self) -> u64 {
         self.time_ms
     }
@@ -80,13 +79,12 @@ impl CallContext<'_> {
         self.batch.term
     }
 
-    /// The call's name: the same if it is run again.
+    /// The call's id, which stays the same if the call is run again.
     pub fn id(&self) -> TransactionId {
         self.id
     }
 
-    /// True once the time limit is over: what the call does from now on is in vain, so it should
-    /// return.
+    /// True once the time limit is over. The call's work will be discarded, so it should return.
     pub fn expired(&self) -> bool {
         (self.elapsed)().saturating_sub(self.began) > self.limit
     }
@@ -151,8 +149,8 @@ impl CallOptions {
 pub struct CallResult {
     /// The procedure's answer.
     pub bytes: Vec<u8>,
-    /// The place of the call in the order of all; calls of one batch share it. A transaction that
-    /// begins on this node from now on sees what the call wrote.
+    /// The log index of the call; calls of one batch share it. A transaction that begins on this
+    /// node from now on sees the call's writes.
     pub index: Index,
 }
 
@@ -189,37 +187,37 @@ pub enum CallError {
         /// Its limit.
         limit_ms: u32,
     },
-    /// The arguments, the answer, or what was written is too large.
+    /// The arguments, the answer, or the write set is too large.
     #[error("{what} of the call takes {bytes} bytes, more than {limit_bytes}; nothing was written")]
     TooLarge {
-        /// Which of them.
+        /// The part that is too large.
         what: &'static str,
         /// Its size, bytes.
         bytes: u64,
         /// The limit, bytes.
         limit_bytes: u64,
     },
-    /// The leader gave up, since others wrote what the call uses each time it ran.
+    /// The leader gave up, since the call conflicted with other transactions each time it ran.
     #[error(
-        "other transactions wrote what the call uses again and again; nothing was written, \
+        "the call conflicted with other transactions again and again; nothing was written, \
              call it again"
     )]
     Conflict,
-    /// The call was given up by who asked for its outcome; or it failed, and this node learned of
-    /// that from an image (state transfer), which does not say why.
-    #[error("call {0} was given up, or failed and nobody can say why; nothing was written")]
+    /// A request for the call's outcome fenced it; or it failed, and this node learned of that from
+    /// an image (state transfer), which does not hold the reason.
+    #[error("call {0} was given up, or failed for an unknown reason; nothing was written")]
     NotDone(TransactionId),
     /// The call is done, but its answer is lost: this node learned of it from an image (state
     /// transfer).
     #[error(
         "the call is done at index {index} and visible here, but its answer is lost; do not call \
-         it again, read what it wrote"
+         it again, read the records that it wrote"
     )]
     ResultLost {
-        /// Its index.
+        /// The call's log index.
         index: Index,
     },
-    /// The outcome was not known in time. It may be done yet.
+    /// The outcome was not known in time. The call may still succeed.
     #[error(
         "the outcome of call {0} is not known, as the other nodes did not answer in time; it may \
          be done or be done yet, so ask for its outcome by its id before calling again"
@@ -231,10 +229,10 @@ pub enum CallError {
         /// Why, for people.
         reason: String,
     },
-    /// Committing what it wrote was refused for another reason.
+    /// The commit of the call's writes was refused for another reason.
     #[error(transparent)]
     Commit(CommitError),
-    /// The database alone could not begin or end the transaction around it.
+    /// A database alone could not begin or end the call's transaction.
     #[error("{message}")]
     Refused {
         /// Why.
@@ -243,7 +241,7 @@ pub enum CallError {
     /// The node was stopped.
     #[error("the node is stopped; the call was not run, call on another node")]
     Stopped,
-    /// Nobody runs the listener.
+    /// No thread runs the listener.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
     /// Too many calls of `call_async`, or too many bytes of arguments, are under way on this node.
@@ -280,14 +278,14 @@ pub(crate) const ARGUMENTS: &str = "what is given to the procedure";
 pub(crate) const ANSWER: &str = "the answer";
 pub(crate) const WRITES: &str = "what was written";
 
-/// A call as it travels.
+/// A call as it is sent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallRequest {
     /// Sequences of its origin below this are settled.
     pub low_water: u64,
     /// How long the procedure may run.
     pub run_limit_ms: u32,
-    /// Which procedure; behind it the size limit, unless that is the default.
+    /// The procedure's name, followed by the size limit unless that is the default.
     pub name: String,
     /// Its arguments.
     pub args: Vec<u8>,
@@ -296,14 +294,14 @@ pub struct CallRequest {
 /// A call's answer; part of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallAnswer {
-    /// It is done.
+    /// The call succeeded, with this answer.
     Done(Vec<u8>),
-    /// It is not, and its id never will be.
+    /// The call failed, and will never succeed under its id.
     Failed(CallError),
 }
 
 impl CallAnswer {
-    /// True if what it wrote is part of the batch.
+    /// True if the call's writes are part of the batch.
     pub fn is_done(&self) -> bool {
         matches!(self, Self::Done(_))
     }

@@ -56,7 +56,7 @@ pub(crate) struct QueueId(pub(crate) u64);
 #[derive(Default)]
 pub struct Procedures {
     table: RwLock<Table>,
-    /// The newest time that a call on this node was told.
+    /// The newest time that a call on this node was given.
     newest_ms: AtomicU64,
 }
 
@@ -78,7 +78,7 @@ impl Table {
 }
 
 impl Procedures {
-    /// Gives a procedure a name, at any time; one that had it before is forgotten.
+    /// Registers a procedure, at any time; it replaces an earlier procedure of this name.
     pub fn register(&self, name: &str, procedure: Arc<Procedure>) {
         self.register_in("", name, procedure);
     }
@@ -114,8 +114,8 @@ impl Procedures {
         self.table.read().procedures.get(name).map(|(_, procedure)| Arc::clone(procedure))
     }
 
-    /// The time for a batch that has its snapshot already. Every batch of this node that the
-    /// snapshot shows came by here before, in whichever queue it ran.
+    /// The time for a batch that already has its snapshot. Every batch of this node that the
+    /// snapshot shows has called this before, in whichever queue it ran.
     pub(super) fn time_from(&self, least_ms: u64) -> u64 {
         self.newest_ms.fetch_max(least_ms, Ordering::Relaxed).max(least_ms)
     }

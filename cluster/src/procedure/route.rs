@@ -1,4 +1,4 @@
-//! The way that the calls of a database take: to its cluster's leader, or into this process.
+//! Routes the calls of a database: to its cluster's leader, or to this process.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ fn no_calls() -> CallError {
     CallError::Refused { message: message.to_owned() }
 }
 
-/// Without the arguments of waiting calls, which may be secret.
+/// Leaves out the arguments of waiting calls, which may be secret.
 impl std::fmt::Debug for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {

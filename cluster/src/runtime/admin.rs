@@ -1,8 +1,8 @@
-//! Admin requests: from a call inside the process or from an admin connection, to the replica, and
-//! the answer back to whoever asked.
+//! Admin requests: from a call inside the process or from an admin connection to the replica, and
+//! the answer back to the caller.
 //!
-//! The status is answered at once. Everything else gets a token, and a time limit here, so that an
-//! operator hears something whatever becomes of the replica.
+//! A status request is answered at once. Every other request gets a token and a time limit here, so
+//! that the operator gets an answer even if the replica never gives one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl AdminRequests {
         Self { waiting: BTreeMap::new(), next_token: 1, limit_ms }
     }
 
-    /// When the first of them has waited for too long.
+    /// The earliest deadline of a request.
     pub(super) fn next_deadline(&self) -> Ticks {
         self.waiting.values().map(|(deadline, _)| *deadline).min().unwrap_or(Ticks::MAX)
     }
@@ -89,14 +89,14 @@ impl Runtime {
         }
     }
 
-    /// The replica answers.
+    /// Passes the replica's answer on.
     pub(super) fn admin_answered(&mut self, token: u64, answer: AdminAnswer) {
         if let Some((_, reply)) = self.admin_requests.waiting.remove(&token) {
             self.admin_reply(&reply, answer);
         }
     }
 
-    /// Answers what has waited for too long.
+    /// Answers the requests that have timed out.
     pub(super) fn admin_tick(&mut self, now: Ticks) {
         if now < self.admin_requests.next_deadline() {
             return;
@@ -113,7 +113,7 @@ impl Runtime {
         }
     }
 
-    /// The node ends: nobody is left waiting.
+    /// Refuses all waiting requests, as the node ends.
     pub(super) fn admin_end(&mut self) {
         for (_, reply) in std::mem::take(&mut self.admin_requests.waiting).into_values() {
             self.admin_reply(&reply, AdminAnswer::Refused(AdminError::Stopped));

@@ -1,19 +1,19 @@
 //! How often the runtime tries a shortcut that may not pay.
 
-/// How many chances are passed over at most.
+/// The most chances that are skipped in a row.
 const PASSED_OVER_MAX: u32 = 1023;
 
-/// After each try in vain twice as many chances are passed over.
+/// Exponential backoff: after each failed try, twice as many chances are skipped.
 #[derive(Debug, Default)]
 pub(super) struct Backoff {
-    /// How many chances were to be passed over after the last try in vain.
+    /// How many chances were to be skipped after the last failed try.
     pause: u32,
     /// How many of them are left.
     left: u32,
 }
 
 impl Backoff {
-    /// There is a chance: true if it is to be used.
+    /// Counts a chance, and returns true if it is to be used.
     pub(super) fn may_try(&mut self) -> bool {
         let may = self.left == 0;
         self.left = self.left.saturating_sub(1);

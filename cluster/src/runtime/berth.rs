@@ -1,24 +1,23 @@
 //! Where a runtime is while its listener waits for sockets.
 //!
 //! A commit passes from thread to thread four times: to the listener, to a follower, back, and to
-//! the client again. Waking a thread costs more than all the work there is to do for one commit. So
-//! a client that finds the listener asleep, and nobody else's commit under way, does what the
-//! listener would do with its command: it takes the runtime out of its berth, steps the replica,
-//! sends, and puts it back. A lone call does the same, and so does the thread that ran it.
+//! the client again. Waking a thread costs more than all the work for one commit. So a client that
+//! finds the listener asleep, and no other commit under way, handles its own command: it borrows
+//! the idle runtime, steps the replica, sends, and puts the runtime back. A lone call does the
+//! same, and so does the thread that ran it.
 //!
 //! ```text
 //!   listener   ... rest -------- epoll ----------- leave ...     blocks in `leave` for a client
 //!   client              take, step, send, put back               never blocks
 //! ```
 //!
-//! The price: a client that the operating system takes off the processor in the middle of this
-//! holds the listener up for as long. It happens only while the node has no other commits under
-//! way.
+//! The price: if the operating system preempts a client in the middle of this, the listener is held
+//! up for as long. It happens only while the node has no other commits under way.
 //!
 //! A client does not read sockets, dial or tick, unless it has a [`lease`](super::lease). If its
-//! turn brings anything that the listener has to do earlier than it meant to wake, it wakes it. A
-//! client that panics in the replica takes the runtime with it, as the listener itself would:
-//! everybody is answered, and the listener finds the berth empty.
+//! turn creates work that is due before the listener would wake, it wakes the listener. A client
+//! that panics in the replica drops the runtime, as the listener itself would: all clients are
+//! answered, and the listener finds the runtime gone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,15 +40,16 @@ impl Berth {
         assert!(before.is_none(), "two listeners have one berth");
     }
 
-    /// The runtime, once no client has it. None if one panicked with it.
+    /// Takes the runtime, once no client has it. None if a client panicked with it.
     pub(super) fn leave(&self) -> Option<Box<Runtime>> {
         self.0.lock().take()
     }
 
-    /// Does for the listener what commands ask for. False if the listener has to be woken: it is
-    /// awake, or there is more to do than a client does.
+    /// Handles the waiting commands in the listener's place. False if the listener has to be woken:
+    /// the runtime is in use, or there is more work than a client does.
     pub(super) fn stand_in(&self) -> bool {
-        // The first of many who come back together leaves them to the listener; see `crowd`.
+        // The first of several clients that return together leaves the work to the listener; see
+        // `arrivals`.
         self.borrow(|runtime| runtime.crowd.answered <= 1 && runtime.stand_in())
     }
 
@@ -64,7 +64,7 @@ impl Berth {
 }
 
 impl Runtime {
-    /// Waits for the next turn, with the runtime in its berth.
+    /// Waits for the next turn, while clients may borrow the runtime.
     ///
     /// # Errors
     /// [`ClusterError::Panicked`]: a client took it and did not bring it back.
@@ -133,7 +133,7 @@ pub(super) mod tests {
     use super::*;
     use crate::{ClusterNodeParams, ClusterParams, Connection, Database, Freshness};
 
-    /// A cluster of one, whose runtime nobody runs yet.
+    /// A cluster of one node, whose runtime no thread runs yet.
     pub(in super::super) fn alone() -> (Database, tempfile::TempDir) {
         let folder = tempfile::tempdir().unwrap();
         let address = format!("unix:{}", folder.path().join("node").display());
@@ -160,14 +160,14 @@ pub(super) mod tests {
         shared.berth.rest(runtime);
         let mut con = db.connect().unwrap();
         for _ in 0..3 {
-            insert(&mut con).unwrap(); // nobody else would ever answer
+            insert(&mut con).unwrap(); // no other thread would ever answer
         }
         drop(shared.berth.leave().expect("each client brought it back"));
         assert!(insert(&mut con).is_err(), "the node has ended");
     }
 
     #[test]
-    fn the_first_of_many_who_come_back_leaves_them_to_the_listener() {
+    fn the_first_of_several_returning_clients_leaves_the_work_to_the_listener() {
         let (db, _folder) = alone();
         let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
         runtime.crowd.answered = 3;
@@ -185,11 +185,11 @@ pub(super) mod tests {
         let mut runtime = shared.berth.leave().unwrap();
         runtime.work();
         assert!(slots.iter().all(|slot| slot.try_wait().is_some_and(|answer| answer.is_ok())));
-        assert_eq!(runtime.crowd.answered, 2, "so many are expected next");
+        assert_eq!(runtime.crowd.answered, 2, "two are expected next");
     }
 
     #[test]
-    fn a_listener_waits_for_who_was_answered_with_others_unless_it_has_no_other_nodes() {
+    fn a_listener_waits_for_the_rest_of_a_group_unless_it_has_no_other_nodes() {
         for (others, waits_in_vain) in [(None, 0), (Some(NodeId(1)), 1)] {
             let (db, _folder) = alone();
             let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
@@ -211,7 +211,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_panic_on_a_clients_thread_answers_everybody_and_ends_the_listener() {
+    fn a_panic_on_a_clients_thread_answers_all_clients_and_ends_the_listener() {
         let (db, _folder) = alone();
         let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
         runtime.sleeps_until = runtime.next_turn();
@@ -223,7 +223,10 @@ pub(super) mod tests {
         assert!(insert(&mut con).is_err(), "an error, no panic");
         let (told, hear) = std::sync::mpsc::channel();
         thread::spawn(move || told.send(slot.wait().is_none()));
-        assert!(hear.recv_timeout(Duration::from_secs(5)).is_ok(), "who is behind it waits");
+        assert!(
+            hear.recv_timeout(Duration::from_secs(5)).is_ok(),
+            "the client behind the panic still waits"
+        );
         assert!(shared.berth.leave().is_none());
     }
 

@@ -1,5 +1,5 @@
-//! The program's callbacks, as the loop sees them: it has events for the notify callback and
-//! questions for the quorum callback. The thread in [`delivery`](super::delivery) calls both.
+//! The loop's side of the program's callbacks: it has events for the notify callback and questions
+//! for the quorum callback. The thread in [`delivery`](super::delivery) calls both.
 
 use std::sync::Arc;
 

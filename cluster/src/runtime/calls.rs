@@ -1,9 +1,9 @@
 //! Calls of procedures: their way to the listener and back, and the threads that run them while
 //! this node leads.
 //!
-//! Programs' functions may take long, and the listener must not wait for them: one thread for each
-//! queue runs batch after batch and hands each back as a command. It starts with the first batch,
-//! and ends when the listener does, or when the function it is in returns.
+//! A procedure may take long, and the listener must not wait for it: one thread for each queue runs
+//! batch after batch and hands each back as a command. The thread starts with the first batch, and
+//! ends with the listener, once its current procedure has returned.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ impl Runner {
         Self { procedures, applier, shared, batches: BTreeMap::new() }
     }
 
-    /// Lets a batch run behind the earlier ones of its queue; its end comes as a command.
+    /// Runs a batch after the earlier batches of its queue; the result comes back as a command.
     pub(super) fn run(&mut self, context: BatchContext, batch: CallBatch) {
         let batch = match self.batches.get(&context.queue) {
             None => batch,

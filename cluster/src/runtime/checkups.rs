@@ -1,8 +1,8 @@
 //! Rounds in which a node asks the others for their health, so that any one node can describe all.
 //!
-//! A round asks all connected nodes at one moment. Lags compare the log indexes of one round:
-//! indexes of different moments would make every node of a busy cluster look behind. The replica
-//! hears nothing of this.
+//! A round asks all connected nodes at one moment. Lags compare the log indexes of one round: log
+//! indexes of different moments would make every node of a busy cluster look behind. The replica is
+//! not involved.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::wire::Checkup;
 /// The time between two rounds, ms.
 const ROUND_MS: Ticks = 500;
 
-/// For so long after a link came, a report of a node that is not ready is renewed every
-/// `QUICK_MS`. Else a cluster that has just formed would look ill for a whole round.
+/// For this long after a link came up, a report of a node that is not ready is renewed every
+/// `QUICK_MS`. Otherwise a cluster that has just formed would look ill for a whole round.
 const NEW_LINK_MS: Ticks = 3_000;
 const QUICK_MS: Ticks = 20;
 
@@ -42,9 +42,9 @@ pub(super) struct Checkups {
     stuck: Option<(u64, String)>,
     /// When the applied transactions were counted last, how many there were, and their rate before.
     counted: (Ticks, u64, u64),
-    /// The greatest index of the last round.
+    /// The greatest log index of the last round.
     newest: Index,
-    /// This node too, whose `index` is that of the moment at which it asked.
+    /// Includes this node, with its log index at the moment at which it asked.
     nodes: BTreeMap<NodeId, Patient>,
 }
 

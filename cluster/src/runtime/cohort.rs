@@ -7,7 +7,7 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The most requests in one cohort. It bounds the clients that an answer can wake in vain.
+/// The most requests in one cohort. It bounds the clients that an answer can wake needlessly.
 const MEMBERS_MAX: usize = 32;
 
 /// Where clients sleep. The locks are the standard library's, since its condition variable wakes
@@ -28,7 +28,7 @@ pub(super) struct Cohorts {
 impl Cohort {
     /// Sleeps until `is_answered`, or for `limit`. [`Cohort::wake`] must follow each answer.
     pub(super) fn sleep(&self, is_answered: impl Fn() -> bool, limit: Option<Duration>) {
-        // The answer is looked for under the lock, which `wake` takes after the answer is there.
+        // The answer is checked under the lock, which `wake` takes after the answer is there.
         let mut sleepers = self.sleepers();
         *sleepers += 1;
         let goes_on = |_: &mut usize| !is_answered();

@@ -14,19 +14,19 @@ use crate::replica::{ChangeRequest, Progress};
 use crate::status::ClusterStatus;
 use crate::wire::guest::Standing;
 
-/// A command, with the slot for the answer if somebody waits for one.
+/// A command, with the slot for the answer if a thread waits for one.
 #[derive(Debug)]
 pub(super) enum Command {
     /// A client commits a transaction.
     Submit(Submission, CommitOptions, Arc<CommitSlot>),
-    /// A client asks what became of the transaction `wanted`.
+    /// A client asks for the outcome of the transaction `wanted`.
     Outcome { id: TransactionId, wanted: TransactionId, limit_ms: u64, slot: Arc<OutcomeSlot> },
     /// A client calls a procedure.
     Call { id: TransactionId, request: Arc<CallRequest>, limit_ms: Option<u64>, reply: Reply },
     /// The node's procedures were run.
     Ran(RanBatch),
     /// The node is to end: in order with the others, or alone. Answered when the listener has
-    /// ended, or at once if that cannot be.
+    /// ended, or at once if the request is refused.
     End { orderly: bool, slot: Arc<Slot<Result<(), ClusterError>>> },
     /// The quorum callback's answer to its newest question.
     Verdict { round: u64, allowed: bool },
@@ -34,7 +34,7 @@ pub(super) enum Command {
     Fresh { freshness: Freshness, limit_ms: u64, slot: Arc<FreshSlot> },
     /// A client or an operator asks for the status of the cluster.
     Status(Arc<Slot<Option<ClusterStatus>>>),
-    /// The thread of a guest asks how this node is.
+    /// The thread of a guest asks for this node's standing.
     Standing(Arc<Slot<Standing>>),
     /// An operator's request.
     Admin(AdminRequest, AdminReply),
@@ -42,11 +42,11 @@ pub(super) enum Command {
     Persisted { sequence: u64 },
     /// It is time for a checkpoint.
     CheckpointDue,
-    /// The disk takes nothing for now, and why; `None` once it does again.
+    /// The disk accepts no writes for now, and why; `None` once it does again.
     DiskTrouble(Option<String>),
-    /// How far a change of the dictionary has come; with `true` the leader is asked for it.
+    /// Asks for the progress of a schema change; with `true` the request is sent to the leader.
     Change(Arc<ChangeRequest>, bool, Arc<Slot<Option<Progress>>>),
-    /// The disk takes nothing any more, and why.
+    /// The disk has failed for good, and why.
     DiskFailed(String),
     /// The database was dropped.
     Abandon,

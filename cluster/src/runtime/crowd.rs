@@ -1,14 +1,15 @@
-//! Clients who come back together.
+//! Batches the requests of clients that return at nearly the same time.
 //!
-//! Whoever was answered together asks again together, but not at the same instant. Taken as they
-//! come, the first would get a window, a question or a batch of its own, and all others would wait
-//! until that is through. So if fewer ask than were answered last, and no client here waits for
-//! anything else, the listener waits for the others: for some microseconds, in which they have the
-//! processor. What other nodes ask or acknowledge meanwhile is late by as much.
+//! Clients that were answered together send their next requests together, but not at the same
+//! instant. If requests were handled as they arrive, the first would get a window, a read query or
+//! a batch of its own, and all others would wait until that is through. So if fewer requests are
+//! there than were answered last, and no other client of this node is waiting, the listener waits
+//! for the rest: for some microseconds, in which those clients have the processor. Requests and
+//! acknowledgements of other nodes are delayed by as much.
 //!
 //! A client that was answered alone never waits for this. If the others do not come, the next
-//! answer goes to fewer, and that many are expected then. After each wait in vain twice as many
-//! chances to wait are passed over, so that clients who do other things in between hardly notice.
+//! answer goes to fewer clients, and that many are expected then. After each useless wait twice as
+//! many chances to wait are skipped, so that clients with other work in between hardly notice.
 //!
 //! A listener that [lingers](super::linger) has waited for them already, without a timer.
 
@@ -22,22 +23,22 @@ use super::command::Command;
 /// How long to wait for the others. Timers of operating systems are late by about as much again.
 const WAIT: Duration = Duration::from_micros(40);
 
-/// How many chances to wait are passed over at most.
+/// The most chances to wait that are skipped in a row.
 const PASSED_OVER_MAX: u32 = 63;
 
-/// Who is likely to come back together.
+/// Predicts how many clients will return together.
 #[derive(Debug, Default)]
 pub(super) struct Crowd {
     /// How many clients were answered together last.
     pub(super) answered: usize,
-    /// How many chances to wait were passed over after the last wait in vain.
+    /// How many chances to wait were skipped after the last useless wait.
     pause: u32,
     /// How many of them are left.
     pub(super) left: u32,
 }
 
 impl Crowd {
-    /// Whether to wait, now that `asked` are there.
+    /// Whether to wait, now that `asked` requests are there.
     fn expects_more_than(&mut self, asked: usize) -> bool {
         let expects = 0 < asked && asked < self.answered;
         if expects && self.left > 0 {
@@ -47,7 +48,7 @@ impl Crowd {
         expects
     }
 
-    /// It was waited for.
+    /// Records the result of a wait.
     fn waited(&mut self, in_vain: bool) {
         self.pause = if in_vain { (2 * self.pause + 1).min(PASSED_OVER_MAX) } else { 0 };
         self.left = self.pause;
@@ -55,7 +56,7 @@ impl Crowd {
 }
 
 impl Runtime {
-    /// Takes in who is about to ask anyway, before what is at hand is sent.
+    /// Waits briefly for the requests that are about to arrive, so that all are sent together.
     pub(super) fn gather(&mut self, now: Ticks) {
         let asked = self.commands.len();
         if self.linger.is_on || !self.is_idle() || !self.crowd.expects_more_than(asked) {
@@ -64,15 +65,16 @@ impl Runtime {
         self.shared.await_commands(self.crowd.answered - asked, WAIT);
         self.shared.take_commands(&mut self.commands);
         self.crowd.waited(self.commands.len() == asked);
-        // Those of other nodes had the same time. A wait that fails will fail again, and say so.
+        // Clients of other nodes had the same time to return. If this wait fails, the next wait
+        // fails too, and reports it.
         if self.transport().wait(Some(Duration::ZERO)).is_ok() {
             self.transport().receive(now);
             self.link_events(now);
         }
     }
 
-    /// True if no client here waits for anything but what is asked in this turn. Without other
-    /// nodes nothing takes long enough to be shared.
+    /// True if the only waiting clients are those of this turn. False without other nodes: then no
+    /// step takes long enough to be worth sharing.
     fn is_idle(&self) -> bool {
         let is_by_client = |command: &Command| {
             matches!(command, Command::Submit(..) | Command::Fresh { .. } | Command::Call { .. })
@@ -92,15 +94,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_alone_or_with_all_others_does_not_wait() {
+    fn a_lone_client_or_a_complete_group_does_not_wait() {
         let mut crowd = Crowd::default();
-        assert!(!crowd.expects_more_than(1), "nobody was answered yet");
+        assert!(!crowd.expects_more_than(1), "no client was answered yet");
         crowd.answered = 1;
         assert!(!crowd.expects_more_than(1));
         crowd.answered = 3;
         assert!(crowd.expects_more_than(2));
         assert!(!crowd.expects_more_than(3));
-        assert!(!crowd.expects_more_than(0), "nobody asks");
+        assert!(!crowd.expects_more_than(0), "no client asks");
     }
 
     #[test]

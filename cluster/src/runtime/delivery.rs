@@ -1,8 +1,8 @@
 //! The delivery thread: it calls the user's callbacks, so that they can never slow the listener.
 //!
-//! Events wait in a bounded queue. When it is full the oldest goes, and the callback is told how
-//! many it missed. The newest question to the quorum callback waits apart: it is never dropped, a
-//! newer one replaces it.
+//! Events wait in a bounded queue. When it is full the oldest event is dropped, and the callback
+//! learns how many it missed. The newest question to the quorum callback is kept separately: it is
+//! never dropped, only replaced by a newer question.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -21,13 +21,13 @@ const QUEUE: usize = 1_024;
 
 /// Something for the delivery thread.
 enum Job {
-    /// An event and the node it is about, or this one.
+    /// An event and the node that it concerns, or this node.
     Notify(ClusterEvent, NodeInfo),
     /// Look at the question.
     Ask,
 }
 
-/// What the listener and the delivery thread share.
+/// The state that the listener and the delivery thread share.
 #[derive(Default)]
 struct Board {
     /// Events dropped since the last one delivered.
@@ -37,8 +37,8 @@ struct Board {
     question: Mutex<Option<(u64, Vec<NodeInfo>)>>,
 }
 
-/// The listener's end of the delivery thread. The thread ends when this is dropped and what waits
-/// is delivered.
+/// The listener's end of the delivery thread. The thread ends when this is dropped and all waiting
+/// events are delivered.
 pub(super) struct Delivery {
     jobs: Sender<Job>,
     /// The same queue's other end, to drop the oldest.
@@ -46,7 +46,7 @@ pub(super) struct Delivery {
     board: Arc<Board>,
 }
 
-/// What the thread needs.
+/// The program's callbacks, and this node's entry for events that name no other node.
 pub(super) struct Callbacks {
     pub(super) own: NodeInfo,
     pub(super) notify: Option<NotifyCallback>,
@@ -123,7 +123,7 @@ impl Callbacks {
         call(event, about);
     }
 
-    /// The answer; `None` if there is none, because nobody is asked or the callback panicked.
+    /// The callback's answer; `None` if there is no callback, or it panicked.
     fn ask(&self, board: &Board, neighbours: &[NodeInfo]) -> Option<bool> {
         let QuorumCallback(quorum) = self.quorum.as_ref()?;
         let answer = catch_unwind(AssertUnwindSafe(|| quorum(neighbours))).ok();

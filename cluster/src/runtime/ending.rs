@@ -21,8 +21,8 @@ const FAREWELL_MS: Ticks = 250;
 pub(super) type EndSlot = Slot<Result<(), ClusterError>>;
 
 impl Runtime {
-    /// Tells each call that asked this node to leave alone why it cannot. If a call to stop in
-    /// order, with the other nodes, came meanwhile, the replica takes that up.
+    /// Fails each pending detach call with `error`. If a call to stop came meanwhile, the replica
+    /// takes that up.
     pub(super) fn refuse_detach(&mut self, error: &ClusterError) {
         let (stops, detaches): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.ends).into_iter().partition(|(orderly, _)| *orderly);

@@ -1,20 +1,19 @@
 //! How long a node waits until it is ready.
 //!
-//! The time limit is for what may never come: nodes that are not there, a leader that does not
-//! answer. Much data simply takes long, and a node that gave up in the middle would have to begin
-//! anew. So while state still arrives the limit does not count; once nothing more does, the node
-//! waits a while for its sender to come back, or for what follows the state, such as its rank; and
-//! then it is over.
+//! The time limit is for events that may never come: missing nodes, or an answer of the leader. A
+//! large state simply takes long, and a node that gave up in the middle would have to begin again.
+//! So the limit does not count while state keeps arriving. Once that stops, the node waits a little
+//! longer, for the sender to come back or for the next step, such as its rank, and then gives up.
 
 use quorate_consensus::Ticks;
 
 use crate::replica::Headway;
 
-/// So long nothing of the state may arrive once the time limit is over, ms; if the limit is
-/// shorter, as long as that. A transfer whose link breaks goes on if it is back within this time.
+/// After the time limit, the longest pause in the arrival of state, ms; a shorter time limit caps
+/// it. A transfer whose link breaks goes on if the link is back within this time.
 const STILL_MS: Ticks = 10_000;
 
-/// So many images may begin once the time limit is over. More than that means that none arrives.
+/// The most images that may begin after the time limit. More mean that no image will complete.
 const IMAGES_MAX: u64 = 8;
 
 /// See the module.
@@ -50,7 +49,7 @@ impl Deadline {
         }
     }
 
-    /// When it is over, if nothing more happens.
+    /// When the node gives up, unless there is more progress.
     pub(super) fn at(&self) -> Ticks {
         let images = self.newest.map_or(0, |newest| newest.images);
         if images > self.images_in_time + IMAGES_MAX {
@@ -92,16 +91,16 @@ mod tests {
     }
 
     #[test]
-    fn taking_much_over_to_a_newer_schema_is_progress() {
+    fn a_long_schema_change_is_progress() {
         let mut deadline = Deadline::new(0, 300);
         deadline.note(10, headway(0, 0));
-        // The turn that did it took so long.
+        // The turn that applied the schema change took this long.
         deadline.note(2_900, headway(0, 0).map(|before| Headway { dictionaries: 1, ..before }));
         assert_eq!(deadline.at(), 3_200);
     }
 
     #[test]
-    fn what_follows_a_late_transfer_has_time_too() {
+    fn the_step_after_a_late_transfer_has_time_too() {
         let mut deadline = Deadline::new(0, 1_000);
         deadline.note(5_000, headway(5, 1));
         deadline.note(5_001, None);

@@ -15,7 +15,7 @@ use crate::replica::Input;
 use crate::transport::LinkEvent;
 
 impl Runtime {
-    /// Takes in everything that the links brought.
+    /// Handles all events of the links.
     pub(super) fn link_events(&mut self, now: Ticks) {
         while let Some(event) = self.transport().next_event() {
             let input = match event {

@@ -1,12 +1,11 @@
-//! The thread that stores what the replica wants stored, so that the listener never waits for a
-//! disk.
+//! The thread that stores the replica's log and state, so that the listener never waits for a disk.
 //!
-//! All that waits is written together and shares one sync. Checkpoints are written by a thread of
-//! their own meanwhile.
+//! All waiting entries are written together and share one sync. A separate thread writes
+//! checkpoints meanwhile.
 //!
-//! While the disk is in trouble that passes (no room, or it is away), what is to be stored waits
-//! and is tried again and again. The node says nothing that rests on it, and the replica tells the
-//! others why.
+//! While the disk has temporary trouble (it is full, or away), the data waits and the write is
+//! retried. The node sends no message that depends on that data, and the replica reports the reason
+//! to the other nodes.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
@@ -23,26 +22,27 @@ use super::shared::Shared;
 use crate::replica::{Checkpoint, Memory, Persist};
 use crate::storage::{CheckpointWriter, Ending, Storage};
 
-/// How often it is noted what is committed and synced.
+/// How often the committed and synced positions are recorded.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-/// Trouble with the disk that lasts longer is the replica's business.
+/// Trouble with the disk that lasts longer than this is reported to the replica.
 const TELL_AFTER: Duration = Duration::from_millis(300);
 
-/// So long the node stands still for something without which it can do nothing.
+/// The longest time that the listener waits for a stuck disk to store data that the node cannot
+/// work without.
 const HOLD_MAX: Duration = Duration::from_secs(3);
 
-/// What the thread is to do.
+/// A job for the thread.
 enum Job {
     Persist(Persist),
     Checkpoint(Checkpoint),
     Remember(Memory),
-    /// To be dropped when all before it is stored.
+    /// The sender is dropped when all earlier jobs are stored.
     Hold(Sender<()>),
     End(Ending),
 }
 
-/// The thread, as the listener knows it.
+/// The listener's handle to the thread.
 pub(super) struct Keeper {
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
@@ -89,14 +89,14 @@ impl Keeper {
         self.give(Job::Remember(memory));
     }
 
-    /// Blocks until all that it was given is stored, or nothing can be.
+    /// Blocks until all earlier jobs are stored, or the disk has failed.
     pub(super) fn wait(&self) {
         let (held, dropped) = bounded::<()>(0);
         self.give(Job::Hold(held));
         let _ = dropped.recv();
     }
 
-    /// Stores what it was given, and blocks until that is done.
+    /// Stores all earlier jobs and the ending, and blocks until that is done.
     pub(super) fn end(&mut self, ending: Ending) {
         self.give(Job::End(ending));
         if let Some(thread) = self.thread.take()
@@ -107,12 +107,12 @@ impl Keeper {
     }
 
     fn give(&self, job: Job) {
-        // If the thread is gone, it has said so.
+        // If the thread is gone, it has already reported that.
         let _ = self.jobs.send(job);
     }
 }
 
-/// Tells the listener if the thread panics: nothing would be stored any more.
+/// Notifies the listener if the thread panics: nothing would be stored any more.
 struct Guard(Arc<Shared>);
 
 impl Drop for Guard {
@@ -123,33 +123,33 @@ impl Drop for Guard {
     }
 }
 
-/// The thread's own.
+/// The state of the thread.
 struct Keeping {
     storage: Storage,
     shared: Arc<Shared>,
     queue: VecDeque<Persist>,
-    /// Those who wait until all is stored.
+    /// The senders of the [`Job::Hold`]s that wait until everything is stored.
     waiting: Vec<Sender<()>>,
-    /// One that is to be written when all before it is stored.
+    /// The checkpoint to write once all earlier jobs are stored.
     checkpoint: Option<Checkpoint>,
     writing: Option<JoinHandle<(CheckpointWriter, Result<(), LogError>)>>,
-    /// Of the checkpoint that is being written.
+    /// The pace of the checkpoint that is being written.
     pace: Pace,
     /// None if every batch is synced.
     sync_every: Option<Duration>,
     unsynced_since: Option<Instant>,
     marked_at: Instant,
-    /// No checkpoint is asked for before; the pauses grow while none can be written.
+    /// No checkpoint is asked for before this time; the pauses grow while none can be written.
     ask_after: Instant,
     asks: Pauses,
     trouble: Option<Trouble>,
     tries: Pauses,
 }
 
-/// The disk takes nothing for now.
+/// A period in which the disk accepts no writes.
 struct Trouble {
     since: Instant,
-    /// When it is tried next.
+    /// The time of the next retry.
     next_at: Instant,
     is_told: bool,
 }
@@ -220,7 +220,7 @@ impl Keeping {
         Ok(())
     }
 
-    /// The disk takes nothing for now. An error if somebody cannot wait for it.
+    /// Schedules a retry after a temporary error. Fails if the listener has waited for too long.
     fn worry(&mut self, error: LogError) -> Result<(), LogError> {
         let now = Instant::now();
         let next_at = now + self.tries.pause();
@@ -292,7 +292,7 @@ impl Keeping {
         Ok(())
     }
 
-    /// The replica alone can make one.
+    /// Only the replica can make a checkpoint.
     fn ask_for_checkpoint(&mut self) {
         let now = Instant::now();
         if self.writing.is_none() && now >= self.ask_after && self.storage.wants_checkpoint() {
@@ -305,7 +305,7 @@ impl Keeping {
         let Some(writer) = self.storage.checkpoint_writer(checkpoint)? else { return Ok(()) };
         self.pace = Pace::default();
         let mut rests = self.pace.rests();
-        // Given to the thread when there is one: else it would be lost with what could not start.
+        // The writer is sent once the thread runs: otherwise a failed spawn would drop it.
         let (give, given) = mpsc::sync_channel::<CheckpointWriter>(1);
         let write = move || {
             let mut writer = given.recv().expect("it is given as soon as this runs");
@@ -342,7 +342,7 @@ impl Keeping {
     }
 }
 
-/// The system's words; if it is not to blame, those of the log.
+/// The system's error text, or the log's if the system did not cause the error.
 fn said_by_system(error: &LogError) -> String {
     match error {
         LogError::Disk { error, .. }
@@ -353,7 +353,7 @@ fn said_by_system(error: &LogError) -> String {
     }
 }
 
-/// An error that passes, for those who cannot wait.
+/// Turns a temporary error into a permanent one, because the listener cannot wait any longer.
 fn lasting(error: LogError) -> LogError {
     let what = "storing how the cluster begins";
     match error {

@@ -1,4 +1,4 @@
-//! A client that commits again and again watches the sockets in the listener's stead.
+//! A client that commits again and again watches the sockets in the listener's place.
 //!
 //! ```text
 //!   listener   lend ---------- sleeps beside the sockets ---------- expired or recalled
@@ -10,13 +10,14 @@
 //! commits without a pause the listener lends the sockets out. The client then does whole turns of
 //! the loop while it waits for its commit, and no thread of this node wakes another.
 //!
-//! The lease ends at once when any other thread wants something of the listener or the client
-//! pauses, and [`TERM`] after the last answer. Nobody watches the sockets between two commits, so
+//! The lease ends at once when any other thread needs the listener or the client pauses, and
+//! otherwise [`TERM`] after the last answer. No thread watches the sockets between two commits, so
 //! after the last commit of a run other nodes may wait for this long. Leases that serve only a few
 //! commits become rare.
 //!
-//! A client asks the sockets without sleeping for [`SPIN`] at most. If answers take longer, because
-//! the line is long or the other nodes need this processor, it tries that less and less often.
+//! A client polls the sockets without sleeping for [`SPIN`] at most. If answers take longer,
+//! because the network is slow or the other nodes need this processor, it tries that less and less
+//! often.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -32,16 +33,16 @@ use super::{Runtime, Shared};
 /// How many lone commits must follow each other before the sockets are lent.
 const STREAK: u32 = 8;
 
-/// The longest time from an answer to the next commit. Nobody watches the sockets meanwhile.
+/// The longest time from an answer to the next commit. No thread watches the sockets meanwhile.
 const PAUSE_MAX: Duration = Duration::from_micros(100);
 
-/// How long a lease lasts behind the last answer.
+/// How long a lease lasts after the last answer.
 const TERM: Duration = Duration::from_millis(1);
 
-/// A lease that served fewer commits was in vain.
+/// A lease that served fewer commits did not pay.
 const SERVED_LEAST: u32 = 16;
 
-/// How long a client asks the sockets without sleeping.
+/// How long a client polls the sockets without sleeping.
 const SPIN: Duration = Duration::from_micros(100);
 
 /// Until when the sockets are lent, if they are.
@@ -110,7 +111,7 @@ impl Lone {
         self.streak = if is_lone && follows { self.streak.saturating_add(1) } else { 0 };
     }
 
-    /// Something else than a commit was asked for.
+    /// Ends the streak, because a command other than a commit arrived.
     pub(super) fn disturbed(&mut self) {
         self.streak = 0;
     }
@@ -134,7 +135,7 @@ impl Lone {
 }
 
 impl Runtime {
-    /// Prepares the lease that [`Lone::begins_lease`] granted. The runtime goes to its berth next.
+    /// Prepares the lease that [`Lone::begins_lease`] granted. The listener lends the runtime next.
     pub(super) fn begin_lease(&mut self) {
         self.linger.is_on = false;
         // Before the listener counts as asleep: a thread that wakes it must find the lease.
@@ -146,7 +147,7 @@ impl Runtime {
         self.sleeps_until = 1;
     }
 
-    /// Does turns until `slot` is filled. False if the listener has to go on with that.
+    /// Does turns until `slot` is filled. False if the listener has to take over.
     fn serve(&mut self, slot: &CommitSlot) -> bool {
         let Some(served) = self.lone.served else { return false };
         let spins_until = self.lone.spins.may_try().then(|| Instant::now() + SPIN);
@@ -179,7 +180,8 @@ impl Runtime {
 impl LoneTicket {
     /// Watches the sockets until the answer is there, or gives them back to the listener.
     fn serve(&self) {
-        // A panic ends the node, which answers all clients, this one too; the listener must hear.
+        // A panic ends the node, which answers all clients, this one too; the listener must be
+        // woken.
         let serve = || self.shared.berth.borrow(|runtime| runtime.serve(&self.slot));
         if !self.slot.is_filled() && !catch_unwind(AssertUnwindSafe(serve)).unwrap_or(false) {
             self.shared.wake();
@@ -288,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_when_nobody_will_watch_the_sockets_or_the_listener_is_wanted() {
+    fn a_lease_ends_when_no_client_will_watch_the_sockets_or_the_listener_is_wanted() {
         let Pair { own: _own, runtime, other: _other, _folder } = Pair::start();
         let shared = Arc::clone(&runtime.shared);
         shared.lease.begin();

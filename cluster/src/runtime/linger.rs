@@ -1,9 +1,9 @@
 //! While commits follow each other closely, the listener looks for the next before it sleeps.
 //!
-//! Waking a thread on a processor that has gone to sleep costs both sides more than a commit's
-//! work, in a virtual machine above all. A listener that stays awake has to be woken neither by
-//! other nodes nor by its clients. So it asks its sockets and its inbox for [`LIMIT`] at most, and
-//! yields the processor before each look: clients, and other nodes on this machine, run first.
+//! Waking a thread on a sleeping processor costs both sides more than a commit's work, above all in
+//! a virtual machine. A listener that stays awake need not be woken by other nodes or by its
+//! clients. So it polls its sockets and its inbox for [`LIMIT`] at most, and yields the processor
+//! before each poll: clients, and other nodes on this machine, run first.
 //!
 //! An awake listener also needs no timer to wait for some microseconds. It leaves commits in the
 //! inbox until all clients that were answered together are back. As a leader it keeps a short
@@ -13,7 +13,7 @@
 //! Three rules turn this off where it does not pay:
 //!
 //! * without a commit in the last [`WARM`] the listener sleeps at once, so an idle node stays idle;
-//! * after each wait in vain, twice as many chances to wait are passed over;
+//! * after each useless wait, twice as many chances to wait are skipped;
 //! * if a yield gave the processor away for [`LATE`], other programs keep the machine busy, and a
 //!   thread that sleeps is served sooner. The listener then does not linger for a growing time.
 
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_micros(150);
 /// Commits follow each other closely if this node applies them within this time.
 const WARM: Duration = Duration::from_micros(400);
 
-/// How many turns must have applied commits closely behind each other.
+/// How many turns must have applied commits in close succession.
 const STREAK: u32 = 4;
 
 /// A wait that took this long has lost the processor to a thread that does not give it back.
@@ -44,7 +44,7 @@ const FORGIVEN_AFTER: u32 = 256;
 /// Whether lingering pays. It reads no clock.
 #[derive(Debug, Default)]
 pub(super) struct Linger {
-    /// The listener itself does this turn, and may linger behind it.
+    /// The listener itself does this turn, and may linger after it.
     pub(super) is_on: bool,
     /// How many clients got the answers to their commits last, and have not sent the next ones.
     away: usize,
@@ -140,8 +140,8 @@ impl Runtime {
         self.linger.filling_since.is_some()
     }
 
-    /// Looks for work without sleeping, if that pays. True if there is some: then the sockets were
-    /// asked as by any wait.
+    /// Polls for work without sleeping, if that pays. True if there is work: the sockets have then
+    /// been polled as by any wait.
     pub(super) fn linger(&mut self) -> bool {
         let is_on = std::mem::take(&mut self.linger.is_on);
         if !is_on || !self.outputs.is_empty() {
@@ -153,7 +153,7 @@ impl Runtime {
             if !self.transport().is_busy() && !self.shared.has_commands(self.linger.away) {
                 thread::yield_now();
             }
-            // A wait that fails will fail again, and say so.
+            // If this wait fails, the next wait fails too, and reports it.
             if self.transport().wait(Some(Duration::ZERO)).is_err() {
                 return false;
             }

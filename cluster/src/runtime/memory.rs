@@ -1,18 +1,18 @@
 //! How much memory the nodes of a cluster have.
 //!
-//! The leader admits what grows, and the others must hold it. So each node says how large its
-//! segment may become, and a leader whose program gave no size goes by the smallest. Nodes of
-//! releases that do not say it have what was the default then.
+//! The leader admits commits that add data, and the other nodes must hold that data. So each node
+//! announces how large its segment may become, and a leader whose program gave no size uses the
+//! smallest. Nodes of releases that do not announce it count with the default of those releases.
 //!
 //! A node without a vote does not count: the cluster goes on without it, and a program that joins
-//! to read must not stop the others from writing. Nor does one that was never connected since this
-//! node started: nobody knows what it has.
+//! to read must not stop the others from writing. Nor does a node count that was never connected
+//! since this node started: its size is unknown.
 
 use super::Runtime;
 use crate::event::NodeInfo;
 
 impl Runtime {
-    /// The list of nodes changed, or one of them is connected and has said how much it has.
+    /// Called when the node list changes, or a node connects and announces its segment size.
     pub(super) fn compare_memory(&self) {
         let Some(transport) = &self.transport else { return };
         let counts = |info: &&NodeInfo| info.qrank > 0 && info.node_id != self.own;

@@ -6,10 +6,9 @@
 //!   clock ----> ticks -----+                      +--> events --> delivery thread
 //! ```
 //!
-//! One *turn* of the loop waits until something happens, feeds all of it to the replica, carries
-//! out what the replica wants, and writes. Frames leave before clients are answered, because other
-//! nodes wait for them. The loop decides nothing; it is the only place of the crate that reads the
-//! clock.
+//! One *turn* of the loop waits for events, feeds all of them to the replica, carries out the
+//! replica's outputs, and writes. Frames leave before clients are answered, because other nodes
+//! wait for them. The loop decides nothing; it reads the clock for the replica, which has none.
 //!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
@@ -17,7 +16,7 @@
 //! Under load threads avoid waking each other; see [`linger`], [`lease`] and [`cohort`].
 //!
 //! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
-//! carries out what comes back.
+//! carries out its outputs.
 
 mod admin;
 mod backoff;
@@ -85,7 +84,7 @@ pub(crate) use shared::{Shared, WRITE_SET_BYTES_MAX};
 pub(crate) use slot::Slot;
 pub(crate) use start::{Birth, Kept};
 
-/// The target of what the loop logs, in whichever module a step lives. Programs filter by it, and
+/// The log target of the loop, in whichever module a step lives. Programs filter by it, and
 /// Python's loggers are named after it.
 const LOG: &str = module_path!();
 
@@ -94,13 +93,13 @@ const LOG: &str = module_path!();
 /// Invariant: every slot in `slots` belongs to a submission the replica has not completed.
 pub(crate) struct Runtime {
     shared: Arc<Shared>,
-    /// `None` only while the runtime goes.
+    /// `None` only while the runtime ends.
     transport: Option<Transport>,
     replica: Replica,
     applier: Applier,
-    /// The cluster's nodes by id; a place is empty if its node was removed.
+    /// The cluster's nodes by id; `None` for a removed node.
     nodes: Vec<Option<NodeInfo>>,
-    /// Nodes that were removed: events to come may still be about them.
+    /// Removed nodes, kept so that later events can name them.
     former: Vec<NodeInfo>,
     /// The cluster and its epoch; 0 while there is none.
     stamp: (u128, Epoch),
@@ -108,7 +107,7 @@ pub(crate) struct Runtime {
     /// This node's address in the list that it was opened with, and in the cluster's newest list.
     opened_at: String,
     listed_at: Option<String>,
-    /// While the cluster's state is on its way here: how many bytes arrived, and of how many.
+    /// While the cluster's state is on its way here: the bytes that have arrived, and the total.
     arrived: Option<(u64, u64)>,
     /// The node whose folder this one was opened with by mistake.
     folder_of: Option<NodeId>,
@@ -126,7 +125,7 @@ pub(crate) struct Runtime {
     /// Readers that wait, by token, and the newest token.
     readers: HashMap<u64, Arc<FreshSlot>>,
     newest_reader: u64,
-    /// How long the node waited in vain to be ready, ms.
+    /// How long the node waited to be ready before it gave up, ms.
     pub(crate) waited_ms: Ticks,
     /// The role, members and images that were traced last.
     news: News,
@@ -141,11 +140,11 @@ pub(crate) struct Runtime {
     guests: Guests,
     /// Whether addresses beyond loopback are allowed.
     far: bool,
-    /// Whether `insecure` lets anybody in, or listen.
+    /// Whether `insecure` lets strangers join or eavesdrop.
     insecure: bool,
     network: NetworkType,
     finished: Option<Result<(), ClusterError>>,
-    /// A refusal by a node that will not change its mind, since the last look.
+    /// The last final refusal by another node.
     rejected: Option<(NodeId, RejectReason)>,
     commands: VecDeque<Command>,
     outputs: Vec<Output>,
@@ -209,7 +208,8 @@ impl Runtime {
         self.transport.as_mut().expect("there until the runtime goes")
     }
 
-    /// False without other nodes, whose answers polling is for, and over MPI, which polls anyway.
+    /// Whether polling can pay: not without other nodes, whose answers it waits for, and not over
+    /// MPI, which polls anyway.
     fn may_poll(&mut self) -> bool {
         !self.connected.is_empty() && !self.transport().has_mpi()
     }
@@ -242,9 +242,9 @@ impl Runtime {
         self.answer(answers);
     }
 
-    /// When the loop has something to do even if nothing happens; 0 for at once. Unless it is 0,
-    /// the listener counts as asleep from here on: a thread that brings a command must wake it, or
-    /// stand in for it.
+    /// Returns when the loop has work even without events; 0 for at once. Unless it is 0, the
+    /// listener counts as asleep from here on: a thread that brings a command must wake the
+    /// listener, or run the turn for it.
     fn next_turn(&mut self) -> Ticks {
         let busy = self.is_filling() || !self.shared.fall_asleep();
         let transport = self.transport.as_ref().expect("there until the runtime goes");
@@ -256,7 +256,7 @@ impl Runtime {
         next.min(late_at).min(self.checkups.due_at).min(self.admin_requests.next_deadline())
     }
 
-    /// How long the loop may wait for sockets; `None` is for ever.
+    /// How long the loop may wait for sockets; `None` is no limit.
     fn timeout(&self, next: Ticks) -> Option<Duration> {
         match next {
             0 => return Some(Duration::ZERO),

@@ -1,7 +1,7 @@
-//! What the node's log of events says about consensus: role, term, leader, members, images.
+//! Logs changes in the node's consensus status: role, term, leader, members, images.
 //!
-//! The replica is pure and traces nothing; the runtime looks at it after each turn and says what
-//! changed. Nothing here happens once a transaction: the levels above `debug` stay quiet while all
+//! The replica is pure and traces nothing; the runtime inspects it after each turn and logs the
+//! changes. Nothing here is logged per transaction: the levels above `debug` stay quiet while all
 //! is well.
 
 use quorate_consensus::{EntryIndex, NodeId, Role, Term};
@@ -10,7 +10,7 @@ use tracing::info;
 use crate::counters::Counters;
 use crate::replica::Replica;
 
-/// What was said last.
+/// The status that was logged last.
 #[derive(Debug, Default)]
 pub(super) struct News {
     standing: Option<Standing>,
@@ -30,7 +30,7 @@ struct Standing {
 }
 
 impl News {
-    /// Traces what changed since the last look.
+    /// Logs the changes since the last call.
     pub(super) fn look(&mut self, own: NodeId, replica: &Replica) {
         let Some(core) = replica.core() else { return };
         let leader = core.leader().map(|leader| leader.node);

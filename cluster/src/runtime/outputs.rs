@@ -102,7 +102,7 @@ impl Runtime {
     /// The commit is done on this node, and from now on waits for other nodes only.
     fn through(&mut self, id: TransactionId) {
         let waiting = self.slots.get_mut(&id.sequence);
-        let waiting = waiting.expect("the replica answers what it was given");
+        let waiting = waiting.expect("the replica reports only submitted commits");
         assert!(!std::mem::replace(&mut waiting.through, true), "{id} was through before");
         self.shared.through();
     }

@@ -15,7 +15,7 @@ use super::Runtime;
 use crate::wire::READS_PATCHES;
 
 impl Runtime {
-    /// The list of nodes changed, or a link came or went.
+    /// Called when the node list changes, or a link goes up or down.
     pub(super) fn decide_on_patches(&self) {
         let Some(transport) = &self.transport else { return };
         let mut others = self.nodes.iter().flatten().filter(|info| info.node_id != self.own);

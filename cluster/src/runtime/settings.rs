@@ -1,4 +1,5 @@
-//! What the parameters of a cluster mean to the transport, to clients and to the replica.
+//! Translates the cluster's parameters into settings for the transport, the clients and the
+//! replica.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,8 +22,8 @@ const ENTRY_BYTES_MAX: usize = 96 << 20;
 /// Appends per follower that may be under way.
 const APPENDS_IN_FLIGHT: usize = 64;
 
-/// Binds the address and makes what the database needs before the [`Runtime`], which needs the
-/// database.
+/// Binds the address and creates the commit path. The engine's database needs the commit path, and
+/// the [`Runtime`](super::Runtime) needs that database.
 pub(crate) fn bind(
     checked: &Checked,
     max_connections: u32,
@@ -81,14 +82,14 @@ pub(crate) fn bind(
     Ok((transport, Shared::new(origin, waker, limits, checked.nodes())))
 }
 
-/// After how long a link on which nothing arrives is broken. Long enough that a busy node is not
-/// taken for a dead one: leaders are suspected by the replica's own timers, this only finds
-/// connections that are dead on one side.
+/// The silence after which a link counts as broken. It is long enough that a busy node is not taken
+/// for dead: the replica's own timers detect a lost leader, and this only finds half-open
+/// connections.
 fn silence_ms(params: &ClusterParams) -> Ticks {
     (10 * params.election_timeout_ms).max(3_000)
 }
 
-/// What the replica is to go by.
+/// The replica's settings.
 pub(super) fn replica_settings(
     checked: &Checked,
     identity: Identity,
@@ -135,7 +136,7 @@ pub(super) fn replica_settings(
     }
 }
 
-/// What each of them does in the replica is shown by its own tests.
+/// The replica's own tests show the effect of each setting.
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -170,7 +171,7 @@ mod tests {
         assert_eq!((first.image_piece_bytes, first.image_piece_objects), (10_000, 11));
         assert_eq!((first.image_rate_bytes_per_s, first.log_keep_bytes), (12, 13));
         assert_eq!((first.ranks, first.addresses), (vec![5], vec!["localhost:1".to_string()]));
-        // A leader sends a follower no more at once than half of what may wait for it.
+        // A leader sends a follower at most half of the send buffer at once.
         for (send_buf_bytes, in_flight) in [(8 << 20, 4), (32 << 20, 16), (1 << 30, 64)] {
             params = params.with_cluster_buffers(send_buf_bytes, 1 << 20);
             assert_eq!(settings(&params).core.max_in_flight, in_flight);

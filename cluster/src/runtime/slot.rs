@@ -1,4 +1,5 @@
-//! The slot where one thread waits for one answer of another: clients for the listener's.
+//! The slot in which one thread waits for one answer of another, such as a client for the
+//! listener's.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::transport::Waker;
 pub(crate) struct Slot<T> {
     answer: Mutex<Option<T>>,
     cohort: Arc<Cohort>,
-    /// For a thread that waits for a socket too, and not here.
+    /// Wakes a thread that waits for a socket instead of sleeping here.
     waker: Option<Arc<Waker>>,
 }
 
@@ -91,7 +92,7 @@ pub(super) type CommitSlot = Slot<CommitResult>;
 /// How a commit ended.
 pub(super) type CommitResult = Result<Acknowledged, CommitError>;
 
-/// Where a client waits that asked what became of a transaction.
+/// Where a client waits that asked for the outcome of a transaction.
 pub(super) type OutcomeSlot = Slot<Result<Outcome, OutcomeError>>;
 
 /// Where a reader waits.

@@ -35,7 +35,7 @@ use crate::replica::{Input, Replica, ReplicaSettings, Stored};
 use crate::storage::Storage;
 use crate::transport::Transport;
 
-/// How often a canceller is looked at, ms.
+/// How often a canceller is checked, ms.
 const CANCELLED_MS: Ticks = 20;
 
 /// How long a node that is ready waits at most for links to all nodes with a rank. Nodes with
@@ -50,13 +50,13 @@ const UNKNOWN_MS: Ticks = 3_000;
 /// Random bits drawn once when a node starts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Birth {
-    /// This life of the node.
+    /// The node's incarnation.
     pub(crate) incarnation: u128,
-    /// A number for this process, random if others lived this life before.
+    /// A number for this process, random if other processes ran as this incarnation before.
     pub(crate) run: u32,
     /// The node holds a backup with which the cluster is to begin.
     pub(crate) has_backup: bool,
-    /// This process.
+    /// Identifies this process.
     pub(crate) nonce: u128,
     /// If this node forms the cluster, the cluster's id is made of it.
     pub(crate) cluster_id_seed: u128,
@@ -83,7 +83,7 @@ impl Birth {
     }
 }
 
-/// A node's disk, and what was on it.
+/// A node's disk, and the state that was stored on it.
 pub(crate) struct Kept {
     pub(crate) storage: Storage,
     pub(crate) mode: Mode,
@@ -179,9 +179,9 @@ impl Runtime {
         })
     }
 
-    /// Runs until the node is ready (`Ok(true)`), the time is over and no state arrives any more or
-    /// `canceller` says so (`Ok(false)`), or a node that will not change its mind refuses this one
-    /// while the cluster forms.
+    /// Runs until the node is ready (`Ok(true)`), or until it is cancelled or the time is over and
+    /// no more state arrives (`Ok(false)`). Fails if another node refuses this node for good while
+    /// the cluster forms.
     pub(crate) fn run_until_ready(
         &mut self,
         limit_ms: Ticks,

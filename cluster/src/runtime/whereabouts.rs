@@ -1,9 +1,9 @@
-//! Where the nodes are, and what is said when they do not find each other.
+//! The addresses of the nodes, and the warnings when nodes do not find each other.
 //!
-//! An address that is wrong shows in nothing but connections that do not come. So a node that waits
-//! for others says which they are, where it looks for them and how that ended, and one whose own
-//! address differs from the cluster's list says that too: its links may hold for now, but those who
-//! have to dial it after the next break will not find it.
+//! A wrong address shows only as a connection that never comes. So a waiting node logs which nodes
+//! it waits for, their addresses, and how the last attempt ended. A node also warns if its own
+//! address differs from the cluster's list: its links may hold for now, but nodes that have to dial
+//! it after the next break will not find it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,13 +20,13 @@ use crate::replica::Stored;
 use crate::text::printable;
 use crate::transport::{Place, look_aside, socket_addrs};
 
-/// After how long a node that waits for the cluster says so first, ms.
+/// How long a node waits for the cluster before its first warning, ms.
 const FIRST_WORD_MS: Ticks = 2_000;
 
-/// How often it says so again, ms.
+/// The interval of further warnings, ms.
 const NEXT_WORD_MS: Ticks = 10_000;
 
-/// When a node that waits for the cluster says next for whom.
+/// When a node that waits for the cluster warns next.
 #[derive(Debug)]
 pub(super) struct Patience {
     since: Ticks,
@@ -40,7 +40,7 @@ impl Patience {
 }
 
 impl Runtime {
-    /// Says for whom this node waits, if it is time to.
+    /// Logs the nodes that this node waits for, if a warning is due.
     pub(super) fn say_whom_it_waits_for(&self, patience: &mut Patience) {
         let now = self.now();
         if now < patience.speaks_at {
@@ -52,7 +52,7 @@ impl Runtime {
         warn!(node = self.own.0, ?waited, "the cluster is not ready; waiting for {waiting_for}");
     }
 
-    /// The nodes that keep this one from being ready, where it looks for them, and why not.
+    /// The nodes that keep this node from being ready, each with its address and the reason.
     pub(crate) fn waiting_for(&self) -> Vec<WaitingFor> {
         let waiting = |(node, why): (NodeId, String)| {
             let addr = self.node_info(node).map_or(String::new(), |info| info.addr.clone());
@@ -61,8 +61,8 @@ impl Runtime {
         self.reasons(self.replica.status().waiting_for).into_iter().map(waiting).collect()
     }
 
-    /// The replica's reasons to wait, with what is known of connections and transfers, and first
-    /// that this node was opened with another one's folder: then no waiting helps.
+    /// The replica's reasons to wait, with details of connections and transfers. If this node was
+    /// opened with another node's folder, that comes first: no waiting helps then.
     pub(super) fn reasons(&self, waiting_for: Vec<(NodeId, String)>) -> Vec<(NodeId, String)> {
         let of_folder = self.folder_of.filter(|_| !waiting_for.is_empty()).map(|other| {
             let why = "open each node with its own folder, which node_id and durable name together";
@@ -80,7 +80,7 @@ impl Runtime {
         of_folder.into_iter().chain(waiting_for.into_iter().map(explain)).collect()
     }
 
-    /// The cluster's nodes are others from now on.
+    /// Replaces the list of the cluster's nodes.
     pub(super) fn set_nodes(&mut self, mut nodes: Vec<Option<NodeInfo>>) {
         let place = |info: &Option<NodeInfo>| {
             let Some(info) = info else { return Place::Removed };
@@ -94,7 +94,7 @@ impl Runtime {
             )
         };
         self.transport().set_nodes(nodes.iter().map(place).collect());
-        // From here on they are for people.
+        // From here on the addresses are only displayed.
         for info in nodes.iter_mut().flatten() {
             info.addr = printable(&info.addr).into_owned();
         }
@@ -143,7 +143,7 @@ impl Runtime {
     }
 }
 
-/// The node that a folder belongs to, if that is another than this one.
+/// The node that a folder belongs to, if that is not this node.
 pub(super) fn folder_of(stored: &Stored, own: Identity) -> Option<NodeId> {
     let configs = stored.log.entries.iter().filter_map(|entry| match &entry.body {
         Body::Config(config) => Some(config),
@@ -156,8 +156,8 @@ pub(super) fn folder_of(stored: &Stored, own: Identity) -> Option<NodeId> {
     if nodes.contains(&own.node) { None } else { nodes.first().copied() }
 }
 
-/// Whether a node that has the address `own` in the list of its own program is found at `listed`,
-/// as far as names tell here. A program may give `0.0.0.0` for itself, to listen everywhere.
+/// Whether a node whose own program gives it the address `own` can be reached at `listed`, as far
+/// as names resolve here. A program may give `0.0.0.0` for itself, to listen everywhere.
 fn is_same_place(listed: &str, own: &str) -> bool {
     let (Ok(listed), Ok(own)) = (Address::listed(listed), Address::listed(own)) else {
         return listed == own;

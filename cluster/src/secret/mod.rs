@@ -9,17 +9,16 @@
 //!                                   <-----   welcome or refusal, and seal(hello, challenge, it)
 //! ```
 //!
-//! Proofs and seals are HMACs of all that was said before, different for the two sides: what one
-//! connection carries is of no use on another, and nobody hears the secret. A caller is judged by
-//! its hello only after its proof, and believes an answer only with its seal. Behind that a
-//! connection is as it would be without.
+//! Proofs and seals are HMACs of all earlier messages, and differ for the two sides: the bytes of
+//! one connection are useless on another, and the secret is never sent. A caller's hello is
+//! evaluated only after its proof, and the caller believes an answer only with its seal. After the
+//! handshake the connection is the same as without a secret.
 //!
-//! The exchange takes place if either side demands a secret. A program that has none, or is of a
-//! release that knew none, is refused by a side that demands one, and is as welcome as ever to one
-//! that does not. A node that was given no secret offers that of [its user](user) where one is
-//! demanded.
+//! The exchange takes place if either side demands a secret. A program without a secret, or of a
+//! release without secrets, is refused by a side that demands one, and accepted by a side that does
+//! not. A node that was given no secret offers [its user's](user) where one is demanded.
 //!
-//! Pure: bytes in, bytes out. The frames are the wire's.
+//! Pure: bytes in, bytes out. The frames are defined in `wire`.
 
 mod user;
 
@@ -32,8 +31,8 @@ use crate::wire::{Offer, PROOFS_MAX, Proof};
 
 pub use user::user_secret;
 
-/// The shortest secret, bytes: callers and called can be asked for proofs, and a short secret be
-/// guessed from one.
+/// The shortest secret, bytes: an attacker can get a proof from either side, and guess a short
+/// secret from it.
 const BYTES_MIN: usize = 16;
 
 /// The longest secret, bytes.
@@ -94,19 +93,19 @@ impl Secrets {
         if keys.is_empty() { Ok(Self::of_user()) } else { Ok(Self { keys, demands: !is_optional }) }
     }
 
-    /// Those that the user's other programs may demand.
+    /// The user's secrets, which the user's other programs may demand.
     pub(crate) fn of_user() -> Self {
         let key = |secret: String| Secret::new(secret.as_bytes()).key("").ok();
         let keys = user::known().into_iter().filter_map(key);
         Self { keys: keys.take(PROOFS_MAX).collect(), demands: false }
     }
 
-    /// Whether others have to show that they know one of them.
+    /// Whether peers must prove that they know one of the secrets.
     pub(crate) fn are_demanded(&self) -> bool {
         self.demands
     }
 
-    /// The end of a caller's hello.
+    /// The offer at the end of a caller's hello.
     pub(crate) fn offer(&self) -> Option<Offer> {
         let random = random().filter(|_| !self.keys.is_empty())?;
         Some(Offer { random, demands: self.demands })
@@ -131,9 +130,9 @@ impl Secrets {
 /// The answer to a caller, before its hello is judged.
 #[derive(Debug)]
 pub(crate) enum Greeting {
-    /// Nobody demands a secret.
+    /// Neither side demands a secret.
     Welcome,
-    /// It has to answer these random bits.
+    /// The caller has to answer these random bits.
     Challenge(u128, Box<Called>),
     /// One side has no secret, and the other one demands it.
     Refuse,
@@ -157,7 +156,7 @@ impl Called {
         self.shared.is_some()
     }
 
-    /// The seal that goes behind an answer; none before the caller's proof.
+    /// The seal that is appended to an answer; none before the caller's proof.
     pub(crate) fn seal(&self, answer: &[u8]) -> Option<Proof> {
         self.shared.as_ref().map(|key| sign(key, &[ANSWERS, &self.said, answer]))
     }
@@ -167,18 +166,18 @@ impl Called {
 #[derive(Debug)]
 pub(crate) struct Calling {
     secrets: Secrets,
-    /// The hello, and from the challenge on that too.
+    /// The hello, and the challenge once it has arrived.
     said: Vec<u8>,
     is_challenged: bool,
 }
 
 impl Calling {
-    /// A caller that says this hello.
+    /// A caller that sends this hello.
     pub(crate) fn new(secrets: &Secrets, hello: &[u8]) -> Self {
         Self { secrets: secrets.clone(), said: hello.to_vec(), is_challenged: false }
     }
 
-    /// Answers a challenge with a proof of each secret; only the first.
+    /// Answers the first challenge with a proof of each secret; `None` for any further challenge.
     pub(crate) fn prove(&mut self, challenge: u128) -> Option<Vec<Proof>> {
         if std::mem::replace(&mut self.is_challenged, true) {
             return None;
@@ -214,7 +213,7 @@ fn sign(key: &Key, parts: &[&[u8]]) -> Proof {
     tag.as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// Bits that nobody can foresee, or `None` if the system has none: then nothing is proved.
+/// Unpredictable bits, or `None` if the system has none: then nothing is proved.
 fn random() -> Option<u128> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).ok()?;
@@ -237,8 +236,9 @@ mod tests {
         Secrets::new(given.first(), given.get(1), is_optional).unwrap()
     }
 
-    /// How a whole handshake ends: what the called side thinks of the caller, and the caller of the
-    /// answer. Without a challenge both go by what they demand.
+    /// Runs a whole handshake. Returns whether the called side accepts the caller, and whether the
+    /// caller believes the answer. Without a challenge, each side accepts unless it demands a
+    /// secret.
     fn meet(caller: &Secrets, called: &Secrets) -> (bool, bool) {
         let mut calling = Calling::new(caller, b"hello");
         match called.greet(caller.offer(), b"hello") {
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_on_one_connection_proves_nothing_on_another() {
+    fn the_messages_of_one_connection_prove_nothing_on_another() {
         let both = secrets(&[NEW], false);
         let begin = |hello: &[u8]| match both.greet(both.offer(), hello) {
             Greeting::Challenge(random, called) => (random, called),

@@ -1,8 +1,8 @@
-//! A secret that the programs of one user share, and nobody else on the machine knows.
+//! A secret that the programs of one user share, and no other user of the machine knows.
 //!
-//! It stands in a file that only this user can read. The folder does not depend on variables:
-//! tests, services and a terminal have different ones. Where a user has no home, as in some
-//! containers, the folders for running programs take its place.
+//! It is kept in a file that only this user can read. The folder does not depend on environment
+//! variables, which differ between tests, services and a terminal. If the user has no home, as in
+//! some containers, a runtime folder takes its place.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, Read as _, Write as _};
@@ -16,10 +16,10 @@ use tracing::warn;
 
 use super::{BYTES_MAX, BYTES_MIN, random};
 
-/// Its name in its folder, which may hold files of other kinds.
+/// The file's name; its folder may hold other files too.
 const FILE: &str = ".secret";
 
-/// If there is no place to keep it: known to this process alone.
+/// The secret if no folder can keep it: only this process knows it.
 static UNKEPT: OnceLock<String> = OnceLock::new();
 
 /// The secret of this user, for clusters whose nodes are all programs of one user on one machine,
@@ -47,7 +47,7 @@ pub(super) fn known() -> Vec<String> {
     kept.chain(UNKEPT.get().cloned()).collect()
 }
 
-/// Where it may stand, the best place first.
+/// The folders that may hold the secret, the best first.
 fn folders() -> Vec<PathBuf> {
     let id = geteuid();
     let home = User::from_uid(id).ok().flatten().map(|user| user.dir.join(".quorate"));
@@ -55,13 +55,14 @@ fn folders() -> Vec<PathBuf> {
     home.into_iter().chain(others.map(PathBuf::from)).collect()
 }
 
-/// Puts it into a folder, and gives what is there then: another process may have been first.
+/// Stores the secret in a folder, and returns the secret found there afterwards: another process
+/// may have been first.
 fn keep(folder: &Path, secret: &str) -> io::Result<String> {
     match DirBuilder::new().mode(0o700).create(folder) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => check(&fs::symlink_metadata(folder)?)?,
     }
-    // Written whole before it has its name.
+    // The file gets its name only when it is complete.
     let draft = folder.join(format!("{FILE}-{:032x}", random().ok_or(io::ErrorKind::Other)?));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
     let written = file.write_all(secret.as_bytes()).and_then(|()| file.sync_all());
@@ -74,12 +75,12 @@ fn keep(folder: &Path, secret: &str) -> io::Result<String> {
     kept
 }
 
-/// Puts the draft in the place of a file that is cut off, and gives what is there then.
+/// Replaces a truncated file with the draft, and returns the secret found there afterwards.
 fn replace(folder: &Path, draft: &Path, error: io::Error) -> io::Result<String> {
     if error.kind() != io::ErrorKind::InvalidData {
         return Err(error);
     }
-    // One process at a time: the next one finds what this one put there.
+    // One process at a time: the next process finds this one's secret.
     let turn = Flock::lock(File::open(folder)?, FlockArg::LockExclusive);
     let _turn = turn.map_err(|(_, error)| error)?;
     read(folder).or_else(|_| {
@@ -99,7 +100,7 @@ fn read(folder: &Path) -> io::Result<String> {
     if is_whole { Ok(secret) } else { Err(io::ErrorKind::InvalidData.into()) }
 }
 
-/// Refuses what is not this user's alone.
+/// Refuses a file or folder that is not private to this user.
 fn check(found: &Metadata) -> io::Result<()> {
     let is_own = found.uid() == geteuid().as_raw() && found.mode() & 0o077 == 0;
     if is_own { Ok(()) } else { Err(io::ErrorKind::PermissionDenied.into()) }
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_power_cut_left_of_it_is_replaced() {
+    fn a_file_truncated_by_a_power_cut_is_replaced() {
         let place = tempfile::tempdir().unwrap();
         let folder = place.path().join("quorate");
         keep(&folder, "0123456789abcdef").unwrap();
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_can_read_or_put_there_does_not_count() {
+    fn a_file_that_others_can_read_or_replace_is_ignored() {
         let place = tempfile::tempdir().unwrap();
         let (folder, file) = (place.path().join("quorate"), place.path().join("quorate/.secret"));
         keep(&folder, "0123456789abcdef").unwrap();

@@ -1,7 +1,7 @@
-//! Checkpoints: when one is due, who writes it, and which entries the log may then forget.
+//! Checkpoints: when one is due, how it is written, and which entries the log may then forget.
 //!
-//! A checkpoint is written beside everything else, in any thread; until it is whole, the one before
-//! counts.
+//! A checkpoint is written concurrently with other work, in any thread. Until it is complete, the
+//! previous checkpoint counts.
 
 use quorate_log::LogError;
 
@@ -26,8 +26,8 @@ impl Storage {
             && self.grown_bytes >= self.params.checkpoint_bytes
     }
 
-    /// How far the log has grown since the last checkpoint was begun, as a share of what it may
-    /// until the next one is due.
+    /// The growth of the log since the last checkpoint began, as a share of the growth at which the
+    /// next checkpoint is due.
     pub fn growth(&self) -> f64 {
         self.grown_bytes as f64 / self.params.checkpoint_bytes.max(1) as f64
     }
@@ -44,7 +44,7 @@ impl Storage {
         &mut self,
         checkpoint: Checkpoint,
     ) -> Result<Option<CheckpointWriter>, LogError> {
-        // A checkpoint of an earlier generation may have waited for its turn.
+        // A checkpoint of an earlier disk generation may have waited for its turn.
         let is_of_now = checkpoint.identity.incarnation.0 == self.life.incarnation
             && checkpoint.sequence >= self.begun;
         if self.slots.len() < 2 || !is_of_now {
@@ -68,8 +68,8 @@ impl Storage {
             self.grown_bytes = self.grown_bytes.max(self.params.checkpoint_bytes);
         }
         self.slots.push(writer.slot);
-        // Entries that both checkpoints have are needed no more: if one is damaged, the log goes on
-        // from the other.
+        // Only entries that both checkpoints cover are released: if one checkpoint is damaged, the
+        // log goes on from the other.
         let generation = self.life.generation;
         let last = |slot: &Slot| slot.label.filter(|l| l.generation == generation).map(|l| l.last);
         if let Some(last) = self.slots.iter().map(last).min().flatten() {
@@ -80,7 +80,7 @@ impl Storage {
         Ok(())
     }
 
-    /// The place whose checkpoint is missed least.
+    /// The slot whose checkpoint is least valuable.
     pub(super) fn oldest_slot(&mut self) -> &mut Slot {
         let generation = self.life.generation;
         let worth = |slot: &Slot| {
@@ -102,7 +102,7 @@ impl CheckpointWriter {
         self.write_slowly(|| {})
     }
 
-    /// The same, and calls `rest` before each piece.
+    /// As [`CheckpointWriter::write`], but calls `rest` before each piece.
     ///
     /// # Errors
     ///

@@ -1,16 +1,16 @@
-//! The note that a sync failed for which nobody had waited.
+//! The note that a background sync failed.
 //!
-//! A node that does not wait for its disk has told others of entries by then that may be gone when
-//! its process is. The next process finds the note, and counts as somebody new.
+//! A node that does not wait for its disk has by then acknowledged entries that may be lost when
+//! its process ends. The next process finds the note, and rejoins as a new incarnation.
 
 use std::io;
 
 use quorate_log::{Disk, LogError};
 
-/// The file that has something in it as long as the note counts.
+/// The note's file; it is not empty while the note applies.
 const NAME: &str = "doubt";
 
-/// Writes the note, or takes it back.
+/// Writes the note, or clears it.
 pub(super) fn note(disk: &dyn Disk, is_there: bool) -> io::Result<()> {
     let content: &[u8] = if is_there { b"a sync failed" } else { b"" };
     disk.create(NAME, content, content.len() as u64).map(drop)

@@ -3,12 +3,13 @@
 //! ```text
 //!   state:   version 1 | incarnation 16 | run 4 | generation 4 | commit 8 | boot 16 |
 //!            waits for its disk 1 | ending 1 | term 8 | has voted 1, for node 4, incarnation 16
-//!   entry:   generation 4 | kind 1 | what a window is: first index 8, count 4, then its payload
+//!   entry:   generation 4 | kind 1 | for a window: first log index 8, count 4, then its payload
 //!   label:   generation 4 | last entry 8
 //! ```
 //!
-//! Numbers are little-endian. A window's payload is that of the wire. A *generation* is what was
-//! stored since the node's state last came from elsewhere: what is of another one is void.
+//! Numbers are little-endian. A window's payload has the wire format. A *disk generation* is
+//! everything stored since the node's state last came from elsewhere; data of another disk
+//! generation is void.
 
 use quorate_consensus::{
     Body, Entry, EntryIndex, HardState, Identity, Incarnation, NodeId, Payload, Term,
@@ -24,19 +25,19 @@ const NOOP: u8 = 0;
 const WINDOW: u8 = 1;
 const CONFIG: u8 = 2;
 
-/// What a node must know of itself besides its log.
+/// The node's persistent state besides its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Life {
     pub(super) incarnation: u128,
-    /// How many processes lived it before this one.
+    /// How many processes ran as this incarnation before this one.
     pub(super) run: u32,
     pub(super) generation: u32,
     pub(super) hard: HardState,
-    /// Entries up to here are committed, and are those that are stored.
+    /// The stored entries up to here are committed.
     pub(super) commit: EntryIndex,
     /// Which boot of the machine wrote this.
     pub(super) boot: u128,
-    /// What it says is on stable storage before it says it.
+    /// The node syncs entries to stable storage before it acknowledges them.
     pub(super) is_sync: bool,
     pub(super) ending: Ending,
 }
@@ -44,20 +45,20 @@ pub(super) struct Life {
 /// How a node ended, as far as its disk knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// It did not, or nobody could say so.
+    /// The node did not end, or could not record its end.
     None,
     /// All is on stable storage.
     Closed,
-    /// It may lack what it promised: it never comes back as the same.
+    /// It may lack entries that it acknowledged: it must come back as a new incarnation.
     Doubtful,
-    /// Its state is not that of the others, and must not be used again.
+    /// Its state differs from that of the other nodes, and must not be used again.
     Wrong,
 }
 
 const ENDINGS: [Ending; 4] = [Ending::None, Ending::Closed, Ending::Doubtful, Ending::Wrong];
 
 impl Life {
-    /// One that has not begun.
+    /// The state of a node that has stored nothing yet.
     pub(super) fn new(params: &StorageParams) -> Life {
         Life {
             incarnation: 0,
@@ -117,7 +118,7 @@ impl Life {
     }
 }
 
-/// Which state a checkpoint has.
+/// Identifies the state in a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Label {
     pub(super) generation: u32,
@@ -160,7 +161,7 @@ pub(super) fn encode_entry(generation: u32, body: &Body) -> Vec<u8> {
     writer.finish()
 }
 
-/// An entry, or None if it is of another generation.
+/// An entry, or None if it belongs to another disk generation.
 pub(super) fn decode_entry(
     generation: u32,
     index: EntryIndex,
@@ -191,7 +192,7 @@ mod tests {
     use quorate_consensus::{Config, Member};
 
     #[test]
-    fn what_is_written_is_read() {
+    fn life_label_and_entries_survive_encoding() {
         let voter = Identity::new(2, 77);
         for vote in [None, Some(voter)] {
             let life = Life {

@@ -1,13 +1,13 @@
-//! The file beside a node's log that holds what the node knows of others and of itself as a witness
-//! (see [`Trust`](crate::replica::Trust)).
+//! The file beside a node's log that holds the node's memory, as a witness, of the other nodes and
+//! of itself (see [`Trust`](crate::replica::Trust)).
 //!
 //! ```text
-//!   place 16 | crc32c of what follows 4 | version 1 | incarnation 16 | in question 1 | count 4 |
-//!     of each node: node 4, incarnation 16, run 4, tag 4, held 8, came back with less 1
+//!   place 16 | crc32c of the rest 4 | version 1 | incarnation 16 | in question 1 | count 4 |
+//!     per node: node 4, incarnation 16, run 4, tag 4, held 8, came back with less 1
 //! ```
 //!
-//! The *place* names the file itself, as the system does. It is written anew by each process, so in
-//! a copy, wherever it is put, stands the place of another file.
+//! The *place* is the file system's identity of the file itself. Each process writes it anew, so a
+//! copy of the file, wherever it is put, holds the place of another file.
 //!
 //! A file that cannot be read may have said that the node is in question, or may be a copy. So the
 //! node is in question then.
@@ -25,7 +25,7 @@ const NAME: &str = "seen";
 
 const VERSION: u8 = 1;
 
-/// Bytes of what is known of one node.
+/// The size of one node's record, bytes.
 const SEEN_BYTES: usize = 4 + 16 + 4 + 4 + 8 + 1;
 
 /// The memory of this incarnation. It is in question if the file says so, is a copy, or cannot
@@ -44,7 +44,7 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
     let (place, mut memory) = match decode(Reader::new(&bytes)) {
         Ok(decoded) => decoded,
         Err(error) => {
-            warn!(%error, "what was known of other nodes cannot be read");
+            warn!(%error, "the memory of other nodes cannot be read");
             let incarnation = Incarnation(incarnation);
             return Ok(Memory { incarnation, is_in_question: true, ..Memory::default() });
         }
@@ -54,11 +54,11 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
     Ok(memory)
 }
 
-/// Stores it.
+/// Stores the memory.
 ///
 /// # Errors
 ///
-/// Those of the file system; then the one before is there.
+/// Errors of the file system; the previous memory is then still stored.
 pub(super) fn write(disk: &dyn Disk, memory: &Memory) -> io::Result<()> {
     let bytes = encode(memory);
     let mut file = disk.create(NAME, &bytes, bytes.len() as u64)?;
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_a_copy_is_known_for_one() {
+    fn the_memory_is_read_back_and_a_copied_file_is_detected() {
         let place = tempfile::tempdir().unwrap();
         let (here, there) = (place.path().join("here"), place.path().join("there"));
         let seen = |run| Seen {
@@ -150,7 +150,7 @@ mod tests {
         let doubted = Memory { is_in_question: true, ..memory.clone() };
         assert_eq!(read(&copy, 5).unwrap(), doubted);
         assert_eq!(read(&copy, 6).unwrap(), memory, "of another incarnation");
-        // What is stored next is at its place, and says what the node knows by then.
+        // The next write records the copy's own place, and the node's memory at that time.
         write(&copy, &doubted).unwrap();
         assert_eq!(read(&copy, 5).unwrap(), doubted);
         write(&copy, &memory).unwrap();
@@ -173,7 +173,7 @@ mod tests {
             fs::write(&path, &whole[..at]).unwrap();
             assert!(read(&folder, 5).unwrap().is_in_question, "cut to {at} bytes");
         }
-        // The first 16 bytes are the place, of which file systems know more or less.
+        // The first 16 bytes are the place; file systems differ in how much of it they check.
         for at in 16..whole.len() {
             let mut damaged = whole.clone();
             damaged[at] ^= 1;

@@ -1,22 +1,23 @@
-//! A node's disk: its log, two checkpoints, and what it must know of itself.
+//! A node's disk: its log, two checkpoints, and its own persistent state.
 //!
 //! ```text
 //!   replica --- Persist ----> store: entries into the log, one sync; then the replica may speak
-//!           --- Checkpoint -> write_checkpoint, beside everything else; the log behind it stays
+//!           --- Checkpoint -> write_checkpoint, beside everything else; the log after it stays
 //!
-//!   open --> who was I? --> load: newest checkpoint, and the log behind it --> Replica::restored
+//!   open --> Past --> load: newest checkpoint, and the log after it --> Replica::restored
 //! ```
 //!
-//! A disk may take nothing for a while: no room, or it is away. The same call, made again, then
+//! A disk may accept no writes for a while, because it is full or away. Repeating the call then
 //! stores the rest.
 //!
 //! When a node's state comes from elsewhere (a cluster begins, an image arrives, an epoch begins) a
-//! new *generation* is stored: a checkpoint first, then the word that this is what counts. So the
-//! generation before counts until all of the new one is there.
+//! new *disk generation* is stored: first a checkpoint, then the record that makes it current. So
+//! the previous disk generation counts until the new one is complete.
 //!
-//! A node that comes back may have to be somebody new; see [`Past`].
+//! A node that comes back may have to be a new incarnation; see [`Past`].
 //!
-//! This module knows what is stored, not why. It must never know a socket, a thread or a clock.
+//! This module knows the stored data, but not its meaning. It must never use a socket, a thread or
+//! a clock.
 
 mod checkpoints;
 mod doubt;
@@ -39,22 +40,22 @@ use slot::{Left, Slot};
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
 
-/// The most bytes of entries that are written at once, if it is more than one.
+/// The most bytes of entries in one write, unless a single [`Persist`] is larger.
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// How a node's disk is used.
 #[derive(Clone, Copy, Debug)]
 pub struct StorageParams {
-    /// Entries must be on stable storage before the node speaks of them. Else it is enough that
-    /// they are written.
+    /// Entries must be on stable storage before the node acknowledges them. Otherwise it is enough
+    /// that they are written.
     pub is_sync: bool,
-    /// A checkpoint is due when the log has grown by so many bytes.
+    /// A checkpoint is due when the log has grown by this many bytes.
     pub checkpoint_bytes: u64,
-    /// Names this boot of the machine; 0 if that is not known.
+    /// Identifies this boot of the machine; 0 if that is not known.
     pub boot: u128,
     /// How the log uses its disk.
     pub log: Params,
-    /// A mistake to make.
+    /// The planted bug, if any.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<StorageBug>,
 }
@@ -81,7 +82,8 @@ pub enum Past {
         /// How many processes ran as this incarnation before.
         run: u32,
     },
-    /// The disk may lack something that the node promised: it is somebody new with old state.
+    /// The disk may lack something that the node promised: it rejoins as a new incarnation with the
+    /// old state.
     Doubtful,
     /// The node had a state, which is lost: it may take a cluster's, and must not begin a cluster.
     Lost,
@@ -92,25 +94,25 @@ pub enum Past {
 pub struct Storage {
     log: Log,
     disk: Arc<dyn Disk>,
-    /// The places for checkpoints but for one that is being written: two, or one.
+    /// The slots for checkpoints: two, or one while the other is being written.
     slots: Vec<Slot>,
     params: StorageParams,
     life: Life,
     past: Past,
-    /// The [`Persist::sequence`] with which the generation began, if that was in this run.
+    /// The [`Persist::sequence`] with which the disk generation began, if that was in this run.
     begun: u64,
-    /// The next entries are the first of their generation.
+    /// The next entries are the first of their disk generation.
     begins_anew: bool,
     /// Bytes of entries stored since the last checkpoint was begun.
     grown_bytes: u64,
     is_unsynced: bool,
-    /// The newest sequence that is written, if that was not told yet.
+    /// The newest sequence that is written but not yet reported.
     written: Option<u64>,
-    /// The sequence of a beginning whose image is stored, while its life is not.
+    /// The sequence of a beginning whose image is stored, while its [`Life`] is not.
     imaged: Option<u64>,
     /// Written entries may not even outlive the process: a write failed, and is to be repeated.
     is_unsure: bool,
-    /// The note of a sync that failed is there; see [`doubt`].
+    /// The note of a failed sync is on disk; see [`doubt`].
     has_doubt: bool,
     /// The newest commit that is stored with its entries, and was not noted yet.
     commit: EntryIndex,
@@ -125,14 +127,14 @@ impl Storage {
         self.past
     }
 
-    /// Stores everything in the queue, in order, and empties it; as the parameters say, blocks
-    /// until all is on stable storage. Gives the newest sequence stored.
+    /// Stores everything in the queue, in order, and empties it. With `is_sync`, blocks until all
+    /// of it is on stable storage. Returns the newest sequence stored.
     ///
     /// # Errors
     ///
-    /// If the error [passes](LogError::passes), call again, also if the queue is empty: entries in
-    /// it were not stored, and entries taken out of it may not be. After any other error nobody
-    /// knows what is on disk, and the node must end.
+    /// If the error [passes](LogError::passes), call again, even if the queue is empty: entries in
+    /// it were not stored, and entries taken out of it may not be. After any other error the
+    /// content of the disk is unknown, and the node must end.
     pub fn store(&mut self, queue: &mut VecDeque<Persist>) -> Result<Option<u64>, LogError> {
         // A beginning makes everything queued before it void, even if there was no room for that.
         if let Some(beginning) = queue.iter().rposition(|persist| persist.beginning.is_some()) {
@@ -162,7 +164,7 @@ impl Storage {
         self.written.is_some()
     }
 
-    /// Stores the first of the queue, as many as can be written at once.
+    /// Stores as many items from the front of the queue as can be written at once.
     fn store_some(&mut self, queue: &mut VecDeque<Persist>) -> Result<u64, LogError> {
         let mut entries: Vec<&quorate_consensus::Entry> = Vec::new();
         let (mut count, mut bytes) = (0, 0);
@@ -212,7 +214,8 @@ impl Storage {
         Ok(sequence)
     }
 
-    /// Another generation begins with this state. Until the life says so the old one counts.
+    /// Begins a new disk generation with this state. The old one counts until the [`Life`] is
+    /// saved.
     fn begin(
         &mut self,
         sequence: u64,
@@ -245,14 +248,14 @@ impl Storage {
         // A new incarnation is not in question, even if the one before was.
         self.memory.is_in_question &= before == self.life.incarnation;
         self.store_memory();
-        // The other place for a checkpoint is to have this state, too.
+        // The other checkpoint slot must get this state too.
         self.grown_bytes = self.grown_bytes.max(self.params.checkpoint_bytes);
         Ok(())
     }
 
     /// Stores the node's memory of others, and of itself.
     pub fn remember(&mut self, memory: Memory) {
-        // Until the new incarnation's state is stored, the disk has that of the one before.
+        // Until the new incarnation's state is stored, the disk holds the previous incarnation's.
         let is_in_question = if memory.incarnation.0 == self.life.incarnation {
             memory.is_in_question
         } else {
@@ -264,14 +267,14 @@ impl Storage {
         }
     }
 
-    /// As long as the memory is not stored, the node counts as one that was away.
+    /// While the memory is not stored, the node counts as a node that was away.
     fn store_memory(&mut self) {
         self.memory.incarnation = Incarnation(self.life.incarnation);
         let stored = memory::write(&*self.disk, &self.memory);
         if let Err(error) = &stored
             && self.is_memory_stored
         {
-            warn!(%error, "what is known of other nodes is not stored yet");
+            warn!(%error, "the memory of other nodes is not stored yet");
         }
         self.is_memory_stored = stored.is_ok();
     }
@@ -287,8 +290,8 @@ impl Storage {
         }
         if let Err(error) = self.log.sync() {
             if !self.params.is_sync && !self.has_doubt {
-                // Entries that others were told of may be gone when this process is. If the disk
-                // does not take a note of that either, nothing else can be done.
+                // Acknowledged entries may be lost when this process ends. If the disk does not
+                // accept a note of that either, nothing else can be done.
                 self.has_doubt = true;
                 let _ = doubt::note(&*self.disk, true);
             }
@@ -306,8 +309,9 @@ impl Storage {
         self.is_unsynced
     }
 
-    /// Notes the newest commit, and how far the log is synced: a start then need not ask others for
-    /// the one, and tells damage from a power cut by the other. To be called about once a second.
+    /// Records the newest commit, so that the next start need not ask other nodes for it, and how
+    /// far the log is synced, so that the next start can distinguish damage from a power cut. Call
+    /// it about once a second.
     ///
     /// # Errors
     ///
@@ -344,7 +348,7 @@ impl Storage {
         self.log.save_state(&self.life.encode())
     }
 
-    /// Another life counts once it is stored.
+    /// Replaces the [`Life`], in memory only once it is stored.
     fn save_life(&mut self, life: Life) -> Result<(), LogError> {
         self.log.save_state(&life.encode())?;
         self.life = life;

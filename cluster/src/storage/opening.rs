@@ -1,9 +1,9 @@
-//! How a node finds its state again: who it was, its newest checkpoint, and the log behind it.
+//! How a node finds its state again: its incarnation, its newest checkpoint, and the log after it.
 //!
-//! A node is the same as before if everything that it promised is there. It is not if the machine
-//! went down while the node stored without waiting for the disk, or if something is damaged. Then
-//! it must be somebody new ([`Past::Doubtful`]), who holds old state and takes part like any
-//! newcomer.
+//! A node keeps its incarnation if everything that it promised is there. That is not the case if
+//! the machine went down while the node stored without waiting for the disk, or if something is
+//! damaged. It must then be a new incarnation ([`Past::Doubtful`]), which holds old state and joins
+//! like any new node.
 
 use std::sync::Arc;
 
@@ -48,8 +48,8 @@ impl Storage {
         Ok(Storage::new((log, disk), slots, params, Some(life)))
     }
 
-    /// Opens the checkpoints of a node whose log was damaged, with a new log in its place, which
-    /// says from then on that this happened.
+    /// Opens the checkpoints of a node whose log was damaged, with a new log that records the
+    /// damage.
     ///
     /// # Errors
     ///
@@ -129,13 +129,13 @@ impl Storage {
         // Entries that were written and not waited for count from now on.
         self.log.sync()?;
         let known = memory::read(&*self.disk, self.life.incarnation);
-        self.memory = known.map_err(LogError::disk("reading what is known of other nodes"))?;
+        self.memory = known.map_err(LogError::disk("reading the memory of other nodes"))?;
         let mut stored = self.install_newest(applier)?;
         let is_same = matches!(self.past, Past::Same { .. });
         self.read_entries(&mut stored)?;
         let end = stored.log.entries.last().map_or(stored.last, |entry| entry.index);
         let (hard, commit) = (self.life.hard, self.life.commit.min(end).max(stored.last));
-        // A new incarnation has voted for nobody yet.
+        // A new incarnation has not voted yet.
         let hard = if is_same { hard } else { HardState { vote: None, ..hard } };
         (stored.log.hard, stored.log.commit) = (hard, commit);
         self.life = Life {
@@ -197,7 +197,7 @@ impl Storage {
         Err(DurableError::NoCheckpoint { first, why })
     }
 
-    /// Reads the entries behind the checkpoint.
+    /// Reads the entries after the checkpoint.
     fn read_entries(&mut self, stored: &mut Stored) -> Result<(), DurableError> {
         let mut next = stored.last.next();
         // A checkpoint can hold the effect of entries that never reached the log. The log may have

@@ -1,6 +1,6 @@
-//! A place for a checkpoint. There are two, so that one is whole while the other is written.
+//! A slot for a checkpoint. There are two, so that one is complete while the other is written.
 //!
-//! A place knows how a checkpoint is stored and installed, not when one is due.
+//! A slot knows how a checkpoint is stored and installed, not when one is due.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,13 +15,13 @@ use super::format::Label;
 use crate::replica::{Checkpoint, Memory, Stored, StoredLog};
 use crate::wire;
 
-/// A place for a checkpoint.
+/// A slot for a checkpoint.
 #[derive(Debug)]
 pub(super) struct Slot {
     pieces: Pieces,
     /// The state that the checkpoint has; `None` if there is none that can be used.
     pub(super) label: Option<Label>,
-    /// The rest of a beginning that the disk did not take for now.
+    /// The rest of a beginning that the disk has not accepted yet.
     pub(super) left: Option<Left>,
 }
 
@@ -61,8 +61,8 @@ impl Slot {
         Ok(())
     }
 
-    /// Writes the state with which the log begins anew. If its disk takes no more for now, the next
-    /// call with the same `sequence` goes on.
+    /// Writes the state with which the log begins anew. If the disk accepts no more for now, the
+    /// next call with the same `sequence` resumes.
     pub(super) fn begin(
         &mut self,
         sequence: u64,
@@ -86,7 +86,7 @@ impl Slot {
         written
     }
 
-    /// Installs the image into an empty database; gives the state that is stored beside it.
+    /// Installs the image into an empty database; returns the state that is stored beside it.
     pub(super) fn install(&self, label: Label, applier: &Applier) -> Result<Stored, DurableError> {
         let unfit = |why: &str| DurableError::Unfit { why: why.to_owned() };
         let mut pieces = self.pieces.read();
@@ -105,7 +105,7 @@ impl Slot {
     }
 }
 
-/// Opens both places.
+/// Opens both slots.
 pub(super) fn open_slots(disks: [Arc<dyn Disk>; 2], params: Params) -> Result<Vec<Slot>, LogError> {
     disks.into_iter().map(|disk| Slot::open(disk, params)).collect()
 }

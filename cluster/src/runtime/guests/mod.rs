@@ -5,8 +5,8 @@
 //!   listener <--inbox------------ visit's thread <--requests----------------- guest
 //! ```
 //!
-//! The listener only lets a guest in. From then on it never waits for one, and the replica does not
-//! know that guests exist: their commits are commits of this node.
+//! The listener only admits a guest. From then on it never waits for the guest, and the replica
+//! does not know that guests exist: their commits are commits of this node.
 
 mod requests;
 mod visit;
@@ -81,7 +81,7 @@ impl Runtime {
         }
     }
 
-    /// How this node is, for a guest.
+    /// This node's standing, as it is reported to a guest.
     pub(super) fn standing(&self) -> Standing {
         let status = self.replica.status();
         let trouble = (!status.ready || !status.quorum).then(|| {

@@ -1,8 +1,8 @@
 //! The requests of one guest, on their way to the listener and back.
 //!
-//! A guest's commit has an id of this node, since leaders take no others. The guest gets the id
+//! A guest's commit has an id of this node, since leaders accept no others. The guest gets the id
 //! first, so that it can ask any node for the outcome if the answer is lost. The cluster remembers
-//! that outcome until the guest has heard it, or for some seconds after the guest is gone.
+//! that outcome until the guest has received it, or for some seconds after the guest is gone.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -38,11 +38,11 @@ const GRACE: Duration = Duration::from_secs(10);
 /// See the module.
 pub(super) struct Requests<'h> {
     host: &'h Host,
-    /// With their tokens.
+    /// The requests under way, with their tokens.
     under_way: VecDeque<(u64, Awaited)>,
     /// Commits that wait for room among those of the node.
     queued: VecDeque<Queued>,
-    /// By sequence.
+    /// The reserved ids, by sequence.
     reserved: BTreeMap<u64, Reservation>,
     ping: Option<(u64, Arc<Slot<Standing>>)>,
 }
@@ -74,7 +74,7 @@ impl<'h> Requests<'h> {
         Self { host, under_way, queued, reserved, ping: None }
     }
 
-    /// True if a commit waits for room, of which nobody will tell this thread.
+    /// True if a commit waits for room. This thread is not woken when there is room, so it polls.
     pub(super) fn waits_for_room(&self) -> bool {
         !self.queued.is_empty()
     }
@@ -122,7 +122,7 @@ impl<'h> Requests<'h> {
                 self.under_way.push_back((token, awaited));
                 continue;
             };
-            // The node answers only when it shows the commit, or what the commit lost to.
+            // The node answers only when the commit, or the commit that it lost to, is visible.
             let visible = self.host.applier.database().visible_index();
             let after = if matches!(answer, Answer::Reserved(..)) { Index(0) } else { visible };
             line.send(FromNode::Answer { token, after, answer }.encode())?;

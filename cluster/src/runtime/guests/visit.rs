@@ -1,4 +1,4 @@
-//! The thread that serves one guest: admits it, sends it an image and the commits behind that.
+//! The thread that serves one guest: admits it, and sends it an image and the commits after that.
 //!
 //! More is taken from the tap only while little waits for the socket. So a slow guest fills its
 //! tap, which ends at its limit; the guest then gets a new image once it reads again.
@@ -16,10 +16,10 @@ use super::requests::Requests;
 use crate::transport::{Line, Waker, Watch};
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit};
 
-/// Nothing more is queued for the socket while so many bytes wait for it.
+/// Nothing more is queued for the socket while this many bytes wait for it.
 pub(super) const UNSENT_BYTES_MAX: usize = 1 << 20;
 
-/// How many things are taken from the tap before the guest is heard again.
+/// The most items that are taken from the tap before the guest's messages are read again.
 const TAKES_A_TURN: usize = 4096;
 
 /// The longest wait, after which silence is noticed.
@@ -39,13 +39,13 @@ pub(super) struct Host {
     /// Wakes this thread.
     pub(super) waker: Arc<Waker>,
     pub(super) queue_bytes: usize,
-    /// Tells this guest from the node's other ones.
+    /// Distinguishes this guest from the node's other guests.
     pub(super) number: u64,
 }
 
 /// The data on its way to the guest.
 struct Feed {
-    /// As the data names them.
+    /// The chosen classes, by their stored names.
     classes: Option<Vec<String>>,
     tap: Option<Tap>,
     next_tap_at: Instant,
@@ -77,7 +77,7 @@ fn run(
     let mut requests = Requests::new(host);
     let mut heard_at = Instant::now();
     loop {
-        // Looked at first: the answers and commits of a node that has ended still leave.
+        // Checked first, so that the answers and commits of a node that has ended are still sent.
         let has_ended = host.shared.ended().is_some();
         let has_read = line.read()?;
         while let Some(payload) = line.next_payload()? {
@@ -150,7 +150,7 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     FromNode::Admitted(Admitted { cluster_id, name, ddl, classes, standing })
 }
 
-/// The names that the data has for these classes of the node's program; or one that is no class.
+/// The stored names of these classes of the node's program; the error is a name that is no class.
 fn as_stored<'n>(dictionary: &Dictionary, names: &'n [String]) -> Result<Vec<String>, &'n String> {
     let stored = dictionary.as_stored();
     let of_data = |name: &'n String| {
@@ -162,7 +162,7 @@ fn as_stored<'n>(dictionary: &Dictionary, names: &'n [String]) -> Result<Vec<Str
 }
 
 impl Feed {
-    /// Queues what the tap has, as far as there is room; tells how many things it took.
+    /// Queues the tap's items, as far as there is room; returns how many it took.
     fn send(&mut self, host: &Host, line: &mut Line) -> io::Result<usize> {
         let (mut taken, mut reached) = (0, None);
         while taken < TAKES_A_TURN && line.unsent_bytes() < UNSENT_BYTES_MAX {

@@ -1,5 +1,5 @@
 //! The way of a guest's commit into the inbox. It never blocks, as the thread that serves the guest
-//! has more to do, and it never stands in for the listener.
+//! has more to do, and it never runs a turn for the listener.
 
 use std::sync::Arc;
 

@@ -19,7 +19,7 @@ pub(super) struct Ids {
     unsettled: BTreeSet<u64>,
     /// Sequences that guests have, and until when: the low water stays below them.
     reserved: BTreeMap<u64, Instant>,
-    /// How transactions that were in doubt ended, for clients that ask; the newest ones.
+    /// The outcomes of the newest transactions that were in doubt, for clients that ask.
     fates: BTreeMap<u64, Option<Index>>,
 }
 
@@ -57,8 +57,8 @@ impl Ids {
 }
 
 impl Shared {
-    /// Gives out an id and its low water for a guest. Until that moment the guest may submit a
-    /// commit with the id, and the cluster does not forget the outcome.
+    /// Reserves an id for a guest, and returns it with its low water. Until `until` the guest may
+    /// submit a commit with the id, and the cluster does not forget the outcome.
     pub(in super::super) fn reserve(&self, until: Instant) -> (TransactionId, u64) {
         let mut ids = self.ids.lock();
         let (id, low_water) = ids.give_out();
@@ -67,7 +67,7 @@ impl Shared {
         (id, low_water)
     }
 
-    /// Ends a reservation at that moment at the latest, or now.
+    /// Ends a reservation at `at` at the latest, or now.
     pub(in super::super) fn release(&self, sequence: u64, at: Option<Instant>) {
         let mut ids = self.ids.lock();
         match (ids.reserved.get_mut(&sequence), at) {
@@ -91,12 +91,12 @@ impl Shared {
         ids.fates.clear();
     }
 
-    /// A request met its fate, and nobody will ask for it any more.
+    /// A request has its outcome, and no client will ask for it any more.
     pub(in super::super) fn settled(&self, sequence: u64) {
         self.ids.lock().settle(sequence);
     }
 
-    /// A transaction that was in doubt has met its fate. The cluster may forget it from now on; the
+    /// A transaction that was in doubt has its outcome. The cluster may forget it from now on; the
     /// client that was left in doubt can still ask here.
     pub(in super::super) fn doubt_settled(&self, sequence: u64, committed: Option<Index>) {
         let mut ids = self.ids.lock();
@@ -117,8 +117,8 @@ impl Shared {
         Some(fate.map_or(Outcome::NotCommitted, Outcome::Committed))
     }
 
-    /// The outcome that the cluster told, unless this node knows better: while the question was
-    /// under way, a transaction of its own that was in doubt can have met its fate, after which the
+    /// The outcome that the cluster reported, unless this node knows better: while the request was
+    /// under way, an own transaction that was in doubt may have been settled, after which the
     /// cluster may forget it.
     pub(crate) fn remembered(&self, id: TransactionId, told: Outcome) -> Outcome {
         match told {

@@ -1,4 +1,4 @@
-//! The meeting place of clients' threads and the listener: the inbox, and whether a listener runs.
+//! The state that clients' threads share with the listener: the inbox, and whether a listener runs.
 //!
 //! ```text
 //!   client threads                                   listener
@@ -42,7 +42,7 @@ use ids::Ids;
 pub(crate) use commits::WRITE_SET_BYTES_MAX;
 pub(super) use commits::WaitingCommit;
 
-/// The longest a reader or caller may wait: as good as for ever, and deadlines do not overflow.
+/// The longest a reader or caller may wait: practically unlimited, and deadlines do not overflow.
 pub(super) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);
 
 /// How far the node's life has come, as its clients see it.
@@ -73,7 +73,7 @@ pub(super) struct Inbox {
     everywhere: u32,
     /// Calls of procedures under way.
     pub(super) calls: usize,
-    /// How the cluster was when the listener ended.
+    /// The cluster's status when the listener ended.
     last_status: Option<ClusterStatus>,
 }
 
@@ -87,8 +87,8 @@ impl Inbox {
 /// See the module.
 ///
 /// Invariants: every command pushed while the stage is not `Ended` is taken by the listener or
-/// answered at its end; `in_flight` counts the commits between push and answer, whether anybody
-/// waits or not.
+/// answered at its end; `in_flight` counts the commits between push and answer, whether a thread
+/// waits for them or not.
 #[derive(Debug)]
 pub(crate) struct Shared {
     inbox: Mutex<Inbox>,
@@ -99,7 +99,7 @@ pub(crate) struct Shared {
     /// There is room for one more commit, or the stage changed.
     room: Condvar,
     ids: Mutex<Ids>,
-    /// The cluster's nodes as they were last.
+    /// The newest list of the cluster's nodes.
     nodes: Mutex<Vec<NodeInfo>>,
     waker: Arc<Waker>,
     /// Where the runtime is while the listener sleeps.
@@ -234,7 +234,7 @@ impl Shared {
         commands.len() >= commits.max(1) || commands.iter().any(is_other)
     }
 
-    /// The listener, awake, waits until so many commands are there, or `limit` is over.
+    /// Makes the awake listener wait until `count` commands are there, or `limit` is over.
     pub(super) fn await_commands(&self, count: usize, limit: Duration) {
         let mut inbox = self.inbox.lock();
         if inbox.commands.len() < count {
@@ -332,7 +332,7 @@ impl Shared {
     }
 
     /// As `push`, for a command whose client waits: if nothing else is under way, the client's own
-    /// thread does what the sleeping listener would have to be woken for.
+    /// thread handles the command instead of waking the listener.
     pub(super) fn push_urgent(
         &self,
         mut inbox: MutexGuard<'_, Inbox>,
@@ -345,7 +345,8 @@ impl Shared {
         self.add(&mut inbox, command);
         let was_asleep = std::mem::take(&mut inbox.asleep);
         drop(inbox);
-        // A panic ends the node, which answers all clients, this one too; the listener must hear.
+        // A panic ends the node, which answers all clients, this one too; the listener must be
+        // woken.
         let stand_in = AssertUnwindSafe(|| self.berth.stand_in());
         if was_asleep && !catch_unwind(stand_in).unwrap_or(false) {
             self.wake();
@@ -360,7 +361,8 @@ impl Shared {
 
     pub(super) fn wake(&self) {
         self.lease.recall();
-        // Failing to wake is a broken eventfd: the listener's next timer finds what there is.
+        // Waking fails only if the eventfd is broken; the listener's next timer finds the work
+        // then.
         let _ = self.waker.wake();
     }
 

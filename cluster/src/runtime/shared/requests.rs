@@ -1,6 +1,6 @@
-//! Requests to the listener whose callers wait for the answer: to end, to do what an operator asks,
-//! to tell the status or the outcome of a transaction, to read fresh state. Calls of procedures are
-//! in [`calls`](super::super::calls).
+//! Requests to the listener whose callers wait for the answer: ending, admin requests, the status,
+//! the outcome of a transaction, and fresh reads. Calls of procedures are in
+//! [`calls`](super::super::calls).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use crate::replica::{ChangeRequest, Progress};
 use crate::status::ClusterStatus;
 
 impl Shared {
-    /// Asks for the orderly end, or to leave alone, and waits until the listener has ended.
+    /// Asks to stop in order or to detach, and waits until the listener has ended.
     pub(crate) fn end_and_wait(&self, orderly: bool) -> Result<(), ClusterError> {
         let slot = Slot::new();
         {
@@ -34,7 +34,7 @@ impl Shared {
         slot.wait()
     }
 
-    /// `count` calls that asked for the end were told that it cannot be.
+    /// `count` pending detach calls were refused.
     pub(in super::super) fn ends_refused(&self, count: usize) {
         let mut inbox = self.inbox.lock();
         inbox.ends_asked -= u32::try_from(count).expect("as many as asked");
@@ -55,7 +55,7 @@ impl Shared {
         slot.wait()
     }
 
-    /// How far a change of the dictionary has come; `None` while no listener runs.
+    /// The progress of a schema change; `None` while no listener runs.
     pub(crate) fn change(&self, request: &Arc<ChangeRequest>, asks: bool) -> Option<Progress> {
         let slot = Slot::new();
         let mut inbox = self.listening(Instant::now()).ok()?;
@@ -64,7 +64,7 @@ impl Shared {
         slot.wait()
     }
 
-    /// The status of the cluster, as the listener tells it or told it last; `None` before one runs.
+    /// The status of the cluster, from the listener or from its end; `None` before a listener runs.
     pub(crate) fn status(&self) -> Option<ClusterStatus> {
         let slot = Slot::new();
         {
@@ -78,8 +78,8 @@ impl Shared {
         slot.wait()
     }
 
-    /// Waits until transactions begun here see a state as fresh as asked for, and gives the visible
-    /// index. Without a `limit` it waits as long as a commit may take.
+    /// Waits until transactions begun here see a state as fresh as asked for, and returns the
+    /// visible log index. Without a `limit` it waits as long as a commit may take.
     pub(crate) fn fresh(
         &self,
         freshness: Freshness,
@@ -101,8 +101,8 @@ impl Shared {
         slot.wait()
     }
 
-    /// How a transaction ended, of which the visible state knows `known`. Asks the cluster unless
-    /// this node can tell.
+    /// The final outcome of a transaction; `known` is its outcome by the visible state. Asks the
+    /// cluster unless this node knows the outcome.
     pub(crate) fn final_outcome(
         &self,
         id: TransactionId,
@@ -116,7 +116,7 @@ impl Shared {
         Ok(self.remembered(id, told))
     }
 
-    /// Asks the cluster what became of a transaction, and makes sure that it stays so. Waits as
+    /// Asks the cluster for the outcome of a transaction, and makes that outcome final. Waits as
     /// long as a commit may take.
     pub(crate) fn outcome(&self, wanted: TransactionId) -> Result<Outcome, OutcomeError> {
         let (id, _) = self.next_id();

@@ -26,7 +26,7 @@ fn shared(in_flight: u32) -> (Arc<Shared>, Poll) {
 }
 
 #[test]
-fn the_low_water_stays_below_what_is_not_settled() {
+fn the_low_water_stays_below_every_unsettled_sequence() {
     let (shared, _poll) = shared(1);
     let ids: Vec<_> = (0..3).map(|_| shared.next_id()).collect();
     assert_eq!(ids.iter().map(|id| id.0.sequence).collect::<Vec<_>>(), [1, 2, 3]);
@@ -53,7 +53,7 @@ fn calls_without_a_listener_say_so() {
 }
 
 #[test]
-fn a_commit_nobody_waits_for_makes_room_and_settles_its_id_all_the_same() {
+fn an_unawaited_commit_makes_room_and_settles_its_id_all_the_same() {
     let (shared, _poll) = shared(1);
     shared.begin_listening();
     let slot = Slot::new();
@@ -63,7 +63,7 @@ fn a_commit_nobody_waits_for_makes_room_and_settles_its_id_all_the_same() {
         Err(CommitError::InDoubt(shared.transaction_id(3))),
     ] {
         let (id, low_water) = shared.next_id();
-        assert_eq!(id.sequence, low_water, "what is complete is settled");
+        assert_eq!(id.sequence, low_water, "a complete commit is settled");
         shared.inbox.lock().in_flight += 1; // as submitting does
         assert!(matches!(
             shared.admitted(CommitOptions::default()),
@@ -74,12 +74,12 @@ fn a_commit_nobody_waits_for_makes_room_and_settles_its_id_all_the_same() {
         shared.complete(vec![(id.sequence, waiting, outcome)]);
         assert!(shared.admitted(CommitOptions::default()).is_ok(), "no room behind {id}");
     }
-    assert_eq!(shared.next_id().1, 3, "what is in doubt is not settled");
+    assert_eq!(shared.next_id().1, 3, "a commit in doubt is not settled");
     assert_eq!(slot.try_wait(), Some(Ok(Acknowledged::from(Index(1)))), "the first stands");
 }
 
 #[test]
-fn who_waits_for_other_nodes_leaves_its_room_to_those_who_do_not() {
+fn a_commit_that_waits_for_other_nodes_leaves_its_room_to_plain_commits() {
     let (shared, _poll) = shared(1);
     shared.begin_listening();
     let (plain, patient) = (CommitOptions::default(), Acknowledge::AllLive);
@@ -88,7 +88,7 @@ fn who_waits_for_other_nodes_leaves_its_room_to_those_who_do_not() {
     assert!(shared.admitted(plain).is_err());
     shared.through();
     assert!(shared.admitted(plain).is_ok());
-    assert!(shared.admitted(patient).is_err(), "those who wait for others are bounded too");
+    assert!(shared.admitted(patient).is_err(), "commits that wait for others are bounded too");
     let waiting = WaitingCommit { slot: Slot::new(), through: true, since: Instant::now() };
     shared.complete(vec![(1, waiting, Ok(Acknowledged::from(Index(1))))]);
     assert!(shared.admitted(patient).is_ok());
@@ -96,7 +96,7 @@ fn who_waits_for_other_nodes_leaves_its_room_to_those_who_do_not() {
 }
 
 #[test]
-fn the_fate_of_what_was_in_doubt_is_remembered_up_to_a_bound() {
+fn the_outcome_of_a_commit_in_doubt_is_remembered_up_to_a_bound() {
     let (shared, _poll) = shared(1);
     let (id, _) = shared.next_id();
     assert_eq!(shared.fate(id), None);
