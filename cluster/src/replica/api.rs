@@ -1,4 +1,4 @@
-//! What goes into a replica and what comes out of it.
+//! The settings, inputs and outputs of a replica.
 
 use std::sync::Arc;
 
@@ -18,18 +18,18 @@ use crate::fresh::{FreshError, Freshness};
 use crate::phase::Phase;
 use crate::procedure::{CallBatch, CallError, CallRequest, CallResult, RanBatch};
 
-/// What a replica is told when it is made. Times are milliseconds.
+/// The settings with which a replica is created. Times are in milliseconds.
 #[derive(Clone, Debug)]
 pub struct ReplicaSettings {
-    /// This node in this life.
+    /// This node's id and incarnation.
     pub identity: Identity,
-    /// A number for this process, random if others lived this life before: see
+    /// A number for this process, random if earlier processes used the same incarnation: see
     /// [`ReplicaSettings::origin`].
     pub run: u32,
-    /// What it promises others must be on disk first: [`Output::Persist`].
+    /// Promises to other nodes must be on disk before they are sent: see [`Output::Persist`].
     pub is_durable: bool,
-    /// It may begin a cluster with others that hold nothing. Not so if it held something and lost
-    /// it: then it waits for a node that has it still.
+    /// The node may form a cluster with other blank nodes. False if the node has lost its state: it
+    /// then waits for a node that still has the state.
     pub may_form: bool,
     /// The configured quorum rank of every node, by node id.
     pub ranks: Vec<u32>,
@@ -41,21 +41,21 @@ pub struct ReplicaSettings {
     pub window_bytes: usize,
     /// ... or this many transactions ...
     pub window_transactions: u32,
-    /// ... or is this old; 0 leaves it open only while another window is under way.
+    /// ... or is this old. With 0 it stays open only while another window is in flight.
     pub window_timeout_ms: u64,
     /// How long a commit may wait for its outcome.
     pub commit_limit_ms: u64,
-    /// A member whose link broke is taken for live for so long, ms.
+    /// A member still counts as live for this long after its link broke, ms.
     pub silence_ms: u64,
-    /// How long an orderly end may wait for a quorum.
+    /// How long an orderly stop may wait for a quorum.
     pub stop_limit_ms: u64,
     /// While others stop, a member silent for this long counts as departed.
     pub departed_after_ms: u64,
-    /// About how many bytes a piece of an image has at most ...
+    /// The approximate size limit of one piece of an image, in bytes ...
     pub image_piece_bytes: usize,
-    /// ... and how many objects.
+    /// ... and in objects.
     pub image_piece_objects: usize,
-    /// How many bytes of images are made in a second; 0 for as many as commits allow.
+    /// The rate at which images are produced, in bytes per second; 0 for as fast as commits allow.
     pub image_rate_bytes_per_s: u64,
     /// How many bytes of applied entries are kept for followers that fall behind.
     pub log_keep_bytes: usize,
@@ -65,7 +65,7 @@ pub struct ReplicaSettings {
 }
 
 impl ReplicaSettings {
-    /// The origin of this node's transactions: none of another process has the same.
+    /// The origin of this node's transactions. No other process has the same origin.
     pub fn origin(&self) -> u128 {
         origin_of(self.identity, self.run)
     }
@@ -76,7 +76,7 @@ pub fn origin_of(identity: Identity, run: u32) -> u128 {
     identity.incarnation.0.wrapping_add(run.into())
 }
 
-/// Whether transactions of this origin are of this node, in whichever run.
+/// Whether transactions with this origin belong to this node, in any of its runs.
 pub(super) fn is_of(origin: u128, identity: Identity) -> bool {
     u32::try_from(origin.wrapping_sub(identity.incarnation.0)).is_ok()
 }
@@ -87,39 +87,39 @@ pub(super) fn is_of(origin: u128, identity: Identity) -> bool {
 pub enum ReplicaBug {
     /// A window proved by early commit is applied back to front.
     ApplyOutOfOrder,
-    /// A commit is taken for lost as soon as a newer term is heard of.
+    /// A commit counts as lost as soon as the node learns of a newer term.
     LostByTermAlone,
     /// The leader accepts requests that were meant for another term's leader.
     AnyTermAccepted,
-    /// A leader answers fresh reads with what it committed, although followers may be ahead.
+    /// A leader answers fresh reads with its own commit index, although followers may be ahead.
     ReadIndexIsCommit,
-    /// A leader answers fresh reads without asking whether it still leads.
+    /// A leader answers fresh reads without confirming that it still leads.
     ReadWithoutQuorum,
-    /// A fence is logged and answered, and nothing remembers it.
+    /// A fence is logged and answered, but not remembered.
     FenceNotRemembered,
     /// `AllLive` does not wait for one of the live members.
     AllLiveIgnoresOne,
-    /// A batch of calls that lost against the log is logged all the same.
+    /// A batch of calls that failed certification is logged anyway.
     LostBatchLogged,
-    /// Who installs an image keeps the roster that it had.
+    /// A node that installs an image keeps its old roster.
     RosterLostInImage,
-    /// A node does not notice that another one is in a newer epoch.
+    /// A node does not notice that a peer is in a newer epoch.
     OldEpochAccepted,
-    /// A node with a disk speaks before what it says is stored.
+    /// A durable node sends messages before the state that they depend on is stored.
     SpeaksBeforeStored,
-    /// A leader goes on logging behind a newer dictionary that it has not applied.
+    /// A leader goes on logging after a schema change that it has not applied.
     DictionaryOvertaken,
-    /// The item at index 10 is passed over instead of applied.
+    /// The item at log index 10 is skipped instead of applied.
     LosesTheTenth,
-    /// A node that found its state on disk takes that for the cluster's.
+    /// A node that restored its state from disk assumes that this state is current.
     ReadyTooEarly,
-    /// A caller hears of a conflict before it can see what it lost to.
+    /// A caller is told of a conflict before the winning transaction is visible.
     ConflictToldAtOnce,
-    /// Nobody notices that a node's disk was put back to an earlier state.
+    /// No node notices that a disk was rolled back to an earlier state.
     OlderDiskAccepted,
 }
 
-/// What happens to a replica.
+/// An event that a replica handles.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// Time passed; `random` feeds election jitter.
@@ -127,94 +127,94 @@ pub enum Input {
         /// 64 random bits.
         random: u64,
     },
-    /// The link to a peer is up: all channels, handshake done. At most one link a node.
+    /// The link to a peer is up: all channels are connected and the handshake is done. There is at
+    /// most one link per node.
     PeerUp {
-        /// Who.
+        /// The peer.
         peer: Identity,
-        /// What it said of the state that it began with, if it is of a release that does.
+        /// The peer's account of the state that it started with, if its release sends one.
         provenance: Option<Provenance>,
     },
-    /// The link broke; what was under way on it may or may not have arrived.
+    /// The link broke. Messages in flight on it may or may not have arrived.
     PeerDown {
-        /// Who.
+        /// The peer.
         peer: Identity,
     },
-    /// A peer said something.
+    /// A message from a peer arrived.
     Receive {
-        /// Who: the identity of the link's handshake.
+        /// The sender, as identified by the link's handshake.
         from: Identity,
-        /// What.
+        /// The message.
         message: PeerMessage,
     },
     /// All [`Output::Persist`] up to this one are on stable storage.
     Persisted {
-        /// Its sequence.
+        /// The sequence of the newest stored request.
         sequence: u64,
     },
-    /// The node's disk takes nothing for now, and why; or it does again.
+    /// The node's disk currently refuses writes, for this reason; `None` when it works again.
     DiskTrouble(Option<String>),
-    /// It is time for another checkpoint. Answered by [`Output::Checkpoint`], unless the node holds
-    /// no state, or one that may be wrong.
+    /// A checkpoint is due. Answered by [`Output::Checkpoint`], unless the node holds no state or
+    /// its state may be wrong.
     Checkpoint,
     /// A local transaction asks to be committed.
     Submit(Submission, CommitOptions),
-    /// Somebody here calls a procedure.
+    /// A local client calls a procedure.
     Call {
-        /// Names the call, and is its id in the log.
+        /// Identifies the call, also in the log.
         id: TransactionId,
-        /// What is called.
+        /// The procedure and its arguments.
         request: Arc<CallRequest>,
-        /// How long the caller waits; none for as long as a commit may take.
+        /// How long the caller waits; `None` for the commit time limit.
         limit_ms: Option<u64>,
     },
-    /// What [`Output::Run`] asked for was done. One for a batch of a term that is over changes
-    /// nothing.
+    /// The batch of an [`Output::Run`] has run. A batch of a past term is ignored.
     Ran(RanBatch),
-    /// Somebody here must know what became of a transaction.
+    /// A local client needs the final outcome of a transaction.
     Outcome {
-        /// Names the question; of the same sequence as the ids of own transactions.
+        /// Identifies the query; drawn from the same sequence as this node's transaction ids.
         id: TransactionId,
-        /// The transaction, of whatever origin.
+        /// The transaction in question, of any origin.
         wanted: TransactionId,
-        /// How long it waits.
+        /// How long the client waits.
         limit_ms: u64,
     },
-    /// A local reader wants to see at least that, within so many ms.
+    /// A local reader asks for a state of the given freshness.
     Fresh {
-        /// Names it in the answer; no two readers that wait have the same.
+        /// Identifies the reader in the answer; unique among waiting readers.
         token: u64,
-        /// What it wants to see.
+        /// How fresh the state must be.
         freshness: Freshness,
-        /// How long it waits.
+        /// How long the reader waits.
         limit_ms: u64,
     },
-    /// Nothing more is at hand: what waited for company leaves, be it an open window, a question
-    /// for readers or a batch of calls. To be given after other inputs, before anybody waits.
+    /// No more input is ready, so batched work is sent: the open window, the readers' query and the
+    /// next batch of calls. The driver gives this after other inputs, before it sleeps.
     Flush,
-    /// Begin the orderly end: returns when every live node has begun it.
+    /// Begin the orderly stop, which completes when every live node has begun it.
     Stop,
-    /// Leave the cluster alone.
+    /// Leave the cluster, which goes on without this node.
     Detach,
-    /// The user's quorum callback forbids, or allows again, to commit here.
+    /// The user's quorum callback forbids commits on this node, or allows them again.
     Veto {
         /// True forbids.
         on: bool,
     },
     /// An operator asks for something other than the status.
     Admin {
-        /// Names the request in its answer; never given twice.
+        /// Identifies the request in its answer; never reused.
         token: u64,
-        /// What is asked.
+        /// The request.
         request: AdminRequest,
-        /// An id of this node's, for the log, if the request leads there.
+        /// A transaction id of this node, used if the request enters the log.
         id: TransactionId,
         /// Sequences of this node below this are settled.
         low_water: u64,
-        /// 64 random bits: of a new epoch, if that is asked for.
+        /// 64 random bits for the new epoch, if the request begins one.
         random: u64,
     },
-    /// A node of this cluster is in a greater epoch: its handshake said so, and no link to it is
-    /// possible. Told again each time one is tried.
+    /// A node of this cluster is in a newer epoch, according to its handshake, so no link to it is
+    /// possible. Repeated for each attempt to link.
     NewerEpoch {
         /// Which node.
         node: NodeId,
@@ -228,73 +228,73 @@ pub enum Input {
     },
 }
 
-/// What a replica wants done.
+/// An action that a replica asks its driver to take.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Give this to the peer if its link is up, else forget it.
+    /// Send this message to the peer if its link is up; otherwise drop it.
     Send {
-        /// To whom.
+        /// The receiver.
         to: Identity,
-        /// What.
+        /// The message.
         message: PeerMessage,
     },
-    /// Put this on stable storage, and answer; if [`ReplicaSettings::is_durable`].
+    /// Put this on stable storage, then answer. Only if [`ReplicaSettings::is_durable`].
     Persist(Persist),
-    /// Put this on stable storage when it suits, in the place of what this said last.
+    /// Put this on stable storage when convenient, replacing the previous [`Memory`].
     Remember(Memory),
-    /// From now on handshakes say this of the state that the node began with.
+    /// From now on handshakes carry this account of the state that the node started with.
     Provenance(Provenance),
-    /// Close all connections to other nodes, and make them anew.
+    /// Close all connections to other nodes, and reconnect.
     Relink,
-    /// Put this on stable storage when it suits. What is stored of the log up to there is then
-    /// needed no more.
+    /// Put this on stable storage when convenient. The stored log up to the checkpoint is then no
+    /// longer needed.
     Checkpoint(Checkpoint),
-    /// The outcome of a [`Input::Submit`]; once for each. `Ok` comes after it became visible.
+    /// The outcome of an [`Input::Submit`], once for each. `Ok` comes after the commit is visible.
     Complete {
-        /// Which.
+        /// The transaction.
         id: TransactionId,
-        /// The index it got, or why not.
+        /// Its log index, or the reason why it has none.
         result: Result<Acknowledged, CommitError>,
     },
     /// The transaction is committed and visible here, and waits for other nodes only
     /// (`Acknowledge::AllLive`): the answer is still to come.
     Through {
-        /// Which.
+        /// The transaction.
         id: TransactionId,
     },
-    /// Run these calls, beside everything else and for as long as it takes, and answer with
-    /// [`Input::Ran`]; those of one queue in the order of their numbers.
+    /// Run these calls concurrently with other work, for as long as they take, and answer with
+    /// [`Input::Ran`]. Batches of one queue must run in the order of their numbers.
     Run(CallBatch),
-    /// The outcome of an [`Input::Call`]; once for each. `Ok` comes after it became visible.
+    /// The outcome of an [`Input::Call`], once for each. `Ok` comes after its writes are visible.
     Called {
-        /// Which.
+        /// The call.
         id: TransactionId,
-        /// What it answered, or why not.
+        /// The procedure's result, or the error.
         result: Result<CallResult, CallError>,
     },
-    /// The answer to a [`Input::Outcome`]; once for each. Never `Unknown`.
+    /// The answer to an [`Input::Outcome`], once for each. Never `Unknown`.
     Outcome {
-        /// Which.
+        /// The query.
         id: TransactionId,
-        /// What became of it, or why that is not known.
+        /// The transaction's outcome, or the reason why it is not known.
         result: Result<Outcome, OutcomeError>,
     },
-    /// The answer to a [`Input::Fresh`]; once for each. `Ok` is the visible index: a transaction
-    /// begun from now on sees what was asked for.
+    /// The answer to an [`Input::Fresh`], once for each. `Ok` holds the visible log index: a
+    /// transaction that begins from now on has the requested freshness.
     Fresh {
-        /// Which.
+        /// The reader.
         token: u64,
-        /// How far this node is, or why it does not know.
+        /// The visible log index, or the reason why the node cannot confirm freshness.
         result: Result<Index, FreshError>,
     },
-    /// A transaction answered `InDoubt` before has met its fate and may be forgotten.
+    /// A transaction that was answered with `InDoubt` now has an outcome and may be forgotten.
     Settled {
-        /// Which.
+        /// The transaction.
         id: TransactionId,
-        /// Its index if it committed.
+        /// Its log index, if it committed.
         committed: Option<Index>,
     },
-    /// Something the application or an operator wants to know.
+    /// An event for the application or an operator.
     Event(ClusterEvent),
     /// From now on the node belongs to this cluster in this epoch: stamp and check frames with
     /// them. A cluster id of 0 makes the node blank again.
@@ -304,33 +304,33 @@ pub enum Output {
         /// Its epoch.
         epoch: Epoch,
     },
-    /// From now on the cluster consists of these nodes, by id; a place that is `None` belonged to
-    /// one that was removed. Own place included. Their addresses can be parsed.
+    /// From now on the cluster consists of these nodes, by id, including this node. `None` marks a
+    /// removed node. All addresses can be parsed.
     Nodes(Vec<Option<NodeInfo>>),
-    /// The node belongs to a new epoch of its cluster, or forgot what it was: it is somebody else
-    /// from now on. All its links are to be closed, and made anew under this identity. Its data can
-    /// be read as before until it holds the cluster's.
+    /// The node has a new identity, because it joins a new epoch of its cluster or lost its
+    /// promises. The driver must close all links and reconnect under this identity. The node's old
+    /// data stays readable until it holds the cluster's.
     Reborn {
-        /// Who it is.
+        /// The new identity.
         identity: Identity,
     },
     /// The answer to an [`Input::Admin`]; once for each.
     AdminAnswer {
-        /// Which.
+        /// The token of the request.
         token: u64,
         /// The answer.
         answer: AdminAnswer,
     },
-    /// The end that was asked for cannot be; the node goes on as before.
+    /// The requested stop or detach is impossible; the node goes on as before.
     EndRefused(ClusterError),
-    /// The listener's end. Nothing comes out of the replica afterwards.
+    /// The listener ends. The replica takes no further part in the cluster.
     Finished(Result<(), ClusterError>),
 }
 
-/// What a node knows of its cluster at this moment.
+/// A node's current view of its cluster.
 #[derive(Clone, Debug)]
 pub struct Status {
-    /// Where the node stands.
+    /// The node's phase.
     pub phase: Phase,
     /// Its role in consensus.
     pub role: Role,
@@ -338,24 +338,24 @@ pub struct Status {
     pub term: Term,
     /// The leader it follows, if it knows one.
     pub leader: Option<NodeId>,
-    /// Whether it and those it is connected to have a quorum and no veto.
+    /// Whether the node and its connected peers form a quorum, and no veto is in force.
     pub quorum: bool,
-    /// Everyone configured.
+    /// All nodes of the roster.
     pub members: Vec<MemberStatus>,
-    /// Reasons that keep `ready` from being true, and nodes whose disks take nothing for now.
+    /// The reasons why `ready` is false, and the nodes with a disk that currently refuses writes.
     pub waiting_for: Vec<(NodeId, String)>,
-    /// It holds the state as of its own term, has its rank, and can commit.
+    /// The node holds the state as of its current term, has its rank, and can commit.
     pub ready: bool,
 }
 
-/// What a node knows of another (or itself).
+/// A node's view of one member, which may be itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
     /// The node.
     pub node: NodeId,
-    /// Its address, once an operator set it; else it is as the node list says.
+    /// Its address, if an operator set one; otherwise the node list applies.
     pub addr: Option<String>,
-    /// Its rank by the roster: the one it should have.
+    /// The rank that the roster assigns to it.
     pub wanted_rank: u32,
     /// Its rank in the configuration in force; 0 if it is not in it.
     pub rank: u32,
@@ -365,26 +365,26 @@ pub struct MemberStatus {
     pub connected: bool,
 }
 
-/// How much of the cluster's state has come to a node that waits for it.
+/// The progress of a node that waits for the cluster's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headway {
-    /// Images of which it got the first piece.
+    /// How many images it began to receive.
     pub images: u64,
-    /// Pieces of images that it built in.
+    /// How many pieces of images it processed.
     pub pieces: u64,
-    /// The newest transaction applied there, until the node has caught up: what others commit from
-    /// then on brings it nothing that it waits for.
+    /// The newest applied transaction, until the node has caught up. Later commits of other nodes
+    /// are not progress towards the awaited state.
     pub applied: Index,
-    /// Newer dictionaries to which it took its state over.
+    /// How many schema changes it applied.
     pub dictionaries: u64,
 }
 
 impl Output {
-    /// The shortest form of a send.
+    /// Shorthand for [`Output::Send`].
     pub(super) fn send(to: Identity, message: PeerMessage) -> Self {
         Self::Send { to, message }
     }
 }
 
-/// The moment nothing waits for.
+/// A deadline that never comes.
 pub(super) const NEVER: Ticks = Ticks::MAX;

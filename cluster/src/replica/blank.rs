@@ -1,16 +1,18 @@
 //! Forming: how configured nodes without state become a cluster, in two steps.
 //!
-//! The lowest node id proposes a beginning (cluster id, identities, ranks) once it is linked to
-//! every configured node and all are blank. Each promises it, one promise at a time, dropped when
-//! the proposer's link breaks. With all promises in hand the proposer *is* a member, and says so;
-//! whoever finds its own identity in a member's beginning starts too. That stays safe however late
-//! it comes: the identity is in the configuration, and it has forgotten nothing, because it never
-//! was anything. Whoever restarts meanwhile has a new identity, finds members, and joins them.
-//! There is no way to form with fewer nodes, nor with one that lost what it had on its disk.
+//! The node with the lowest id proposes a genesis (cluster id, identities, ranks) once it is linked
+//! to every configured node and all are blank. Each node promises to accept it. A node holds one
+//! promise at a time, and drops it when the proposer's link breaks. With all promises in hand the
+//! proposer *is* a member, and announces that. A node that finds its own identity in a member's
+//! genesis starts too. That is safe however late it happens: the identity is in the configuration,
+//! and it cannot have forgotten anything, because it never had state. A node that restarts
+//! meanwhile has a new identity, finds members, and joins them. A cluster cannot form with fewer
+//! nodes, nor with a node that lost the state on its disk.
 //!
-//! A cluster can begin with a backup that one of the nodes holds. That one waits for all others to
-//! be there and blank, too, and is the cluster then; they join it. It does not call itself blank,
-//! so nobody proposes anything meanwhile, and of two with a backup neither begins.
+//! A cluster can begin from a backup that one node holds. That node waits until all others are
+//! linked and blank, and then forms the cluster alone; the others join it. It does not report
+//! itself as blank, so no other node proposes meanwhile, and if two nodes hold a backup, neither
+//! begins.
 
 use std::collections::BTreeSet;
 
@@ -21,34 +23,34 @@ use super::node::Node;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 
-/// What a node without state has said so far.
+/// The promise and the proposal of a node without state.
 #[derive(Debug, Default)]
 pub(super) struct Blank {
-    /// What it holds is a backup, with which the cluster is to begin.
+    /// The node holds a backup from which the cluster is to begin.
     has_backup: bool,
-    /// The beginning this node promised, and to whom. One at a time.
+    /// The proposer and the genesis that this node promised. One at a time.
     promise: Option<(Identity, Genesis)>,
-    /// The beginning this node proposes, and who promised it.
+    /// The genesis that this node proposes, and the nodes that promised it.
     proposal: Option<(Genesis, BTreeSet<NodeId>)>,
-    /// How many beginnings this node has proposed; makes their ids differ.
+    /// How many proposals this node has made; keeps their cluster ids distinct.
     proposals: u32,
-    /// When it last repeated what it says, because messages can be lost.
+    /// When the node last repeated its messages, which can be lost.
     said_at: Ticks,
 }
 
-/// How often a node without state repeats what it said, ms.
+/// How often a node without state repeats its messages, ms.
 const REPEAT_MS: Ticks = 100;
 
-/// What follows for the stage.
+/// The next stage of a blank node.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// Nothing.
+    /// The node stays blank.
     Stay,
-    /// The node is a member of a cluster that begins like this.
+    /// The node is a member of the cluster with this genesis.
     Start(Genesis),
-    /// The node is the only member of a cluster that begins like this, with the state it holds.
+    /// The node is the only member of the cluster with this genesis, and keeps its state.
     Found(Genesis),
-    /// There is a cluster without this identity: ask it.
+    /// A cluster exists without this identity: ask to join it.
     Join(Genesis, Epoch),
     /// Waiting cannot help.
     Fail(ClusterError),
@@ -59,7 +61,7 @@ impl Blank {
         Self { has_backup: true, ..Self::default() }
     }
 
-    /// Proposes as soon as everybody is there and blank.
+    /// Proposes a genesis as soon as all nodes are linked and blank.
     pub(super) fn try_propose(&mut self, node: &mut Node, seed: u128) -> Next {
         let proposes = node.identity().node == NodeId(0) || self.has_backup;
         if !proposes || self.proposal.is_some() || !node.settings.may_form {
@@ -70,7 +72,7 @@ impl Blank {
         if node.links.len() < others || !node.links.values().all(blank) {
             return Next::Stay;
         }
-        // A node that is not listed here belongs to a cluster, whatever it says of itself.
+        // A node that is not listed here belongs to a cluster, even if it reports itself as blank.
         let listed = |id: &NodeId| (id.0 as usize) < node.settings.ranks.len();
         if !node.links.keys().all(listed) {
             return Next::Stay;
@@ -92,7 +94,7 @@ impl Blank {
         Next::Stay
     }
 
-    /// Says again what it is and what it proposes: a member answers with what it belongs to.
+    /// Repeats this node's standing and proposal. A member answers with its own standing.
     pub(super) fn repeat(&mut self, node: &mut Node) {
         if node.now < self.next_repeat() {
             return;
@@ -193,8 +195,7 @@ impl Blank {
     }
 }
 
-/// Of two nodes that would form a cluster one has another dictionary, and nobody can say which is
-/// meant.
+/// Two nodes that would form a cluster have different schemas, and neither takes precedence.
 fn other_dictionary(from: Identity, digest: u128) -> ClusterError {
     let reason = RejectReason::OtherDictionary { digest };
     ClusterError::Rejected { node: from.node, reason }
@@ -212,7 +213,7 @@ fn members(node: &Node) -> Vec<Member> {
     members
 }
 
-/// The first node about which this node's list and a proposed beginning disagree.
+/// The first node about which this node's list and a proposed genesis disagree.
 fn first_difference(ranks: &[u32], genesis: &Genesis) -> Option<NodeId> {
     let proposed = |position: usize| genesis.members.get(position);
     (0..ranks.len().max(genesis.members.len()))

@@ -1,4 +1,4 @@
-//! Calls of procedures as bytes: requests on the wire, and what became of a batch in the log.
+//! The encoding of procedure calls: requests on the wire, and a batch's answers in the log.
 
 use quorate_engine::{Settled, TransactionId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -6,22 +6,22 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::window::{is_transaction, read_id, write_id};
 use crate::procedure::{ANSWER, ARGUMENTS, CallAnswer, CallError, CallRequest, WRITES};
 
-/// What the log says of one call.
+/// The log's record of one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
-    /// Which.
+    /// The call.
     pub(super) id: TransactionId,
     /// Sequences of its origin below this are settled.
     pub(super) low_water: u64,
-    /// What it answered.
+    /// The procedure's answer.
     pub(super) answer: CallAnswer,
 }
 
-/// The smallest line: an id, a low water, a kind and an empty text.
+/// The smallest line: an id, a low-water mark, a kind and an empty text.
 const LINE_BYTES_MIN: usize = 16 + 8 + 8 + 1 + 4;
 
 impl Line {
-    /// What it says of its id: one that failed will never be done.
+    /// The outcome of the call's id. A call that failed never commits.
     pub(super) fn settled(&self) -> Settled {
         let Line { id, low_water, ref answer } = *self;
         Settled { id, low_water, committed: answer.is_done() }
@@ -77,7 +77,7 @@ fn write_answer(writer: &mut Writer, answer: &CallAnswer) {
             writer.u64(*limit_bytes);
         }
         CallAnswer::Failed(CallError::Failed { message }) => write_failed(writer, message),
-        // No run ends with another error; its text says as much.
+        // No run ends with any other error, so its text is enough.
         CallAnswer::Failed(error) => write_failed(writer, &error.to_string()),
     }
 }
@@ -87,7 +87,7 @@ fn write_failed(writer: &mut Writer, message: &str) {
     writer.str(message);
 }
 
-/// What can be too large, by number.
+/// The parts of a call that can be too large, by their number in the encoding.
 const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
 
 fn read_answer(reader: &mut Reader<'_>) -> Result<CallAnswer, Malformed> {
@@ -115,7 +115,7 @@ impl CallRequest {
         writer.bytes(&self.args);
     }
 
-    /// Reads what [`CallRequest::encode`] wrote, of whomever.
+    /// Reads the output of [`CallRequest::encode`]. The bytes are untrusted.
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (low_water, run_limit_ms) = (reader.u64()?, reader.u32()?);
         let (name, args) = (reader.str()?.to_owned(), reader.bytes()?.to_vec());

@@ -1,10 +1,10 @@
-//! Epochs: forming a cluster again from one survivor, and what it means to everybody else.
+//! Epochs: forming a cluster again from one survivor, and the effect on the other nodes.
 //!
-//! When a majority of rank is lost for good, no rule of consensus can go on. An operator can: the
-//! survivor of choice begins a new *epoch* of the cluster, alone, with its state and its whole log,
-//! and with indexes far behind any that the old epoch gave. Whoever still holds state of an older
-//! epoch gives it up for this one: it becomes a new incarnation that joins, and never counts as
-//! what it was. Nodes of one cluster in different epochs are never linked.
+//! When a majority of rank is lost for good, consensus cannot go on. An operator can then choose a
+//! survivor to begin a new *epoch* of the cluster. The survivor starts alone, with its state and
+//! its whole log, at log indexes far beyond any of the old epoch. A node that still holds state of
+//! an older epoch gives it up: it joins as a new incarnation, and never counts as its old one.
+//! Nodes of one cluster in different epochs are never linked.
 
 use std::cmp::Ordering;
 
@@ -26,15 +26,15 @@ use crate::event::ClusterEvent;
 use crate::fresh::FreshError;
 use crate::reason::QuorumReason;
 
-/// How far behind the survivor's newest index a new epoch begins: farther than the lost nodes can
-/// have come.
+/// The gap between the survivor's newest log index and the first of a new epoch: more than the lost
+/// nodes can have committed.
 const EPOCH_INDEXES: u64 = 1 << 32;
 
 impl Replica {
-    /// Another node of this cluster is in a greater epoch, or says so.
+    /// Another node of this cluster reports a newer epoch.
     pub(super) fn newer_epoch(&mut self, epoch: Epoch) {
         if self.node.epoch.compare(epoch) != Some(Ordering::Less) {
-            return; // the other one learns the same of this node
+            return; // the peer learns of this node's epoch in the same way
         }
         match &self.stage {
             Stage::Member(member) => {
@@ -49,7 +49,8 @@ impl Replica {
         }
     }
 
-    /// This node gives up its state for that of a newer epoch. It stays readable until it has it.
+    /// Gives up this node's state for the cluster's in `epoch`, and joins as a new incarnation. The
+    /// old state stays readable until the new one has arrived.
     pub(super) fn be_reborn(&mut self, genesis: Genesis, epoch: Epoch) {
         if self.node.ending != Ending::No {
             return self.end(Err(ClusterError::NoQuorum));
@@ -73,13 +74,13 @@ impl Replica {
         self.join(genesis, epoch);
     }
 
-    /// Begins a new epoch with this node alone: what it holds is what the cluster holds.
+    /// Begins a new epoch with this node alone: its state becomes the cluster's.
     pub(super) fn recover(&mut self, random: u64) -> Result<Recovery, AdminError> {
         let Stage::Member(member) = &mut self.stage else { return Err(AdminError::NotMember) };
         if self.node.ending != Ending::No {
             return Err(AdminError::Stopped);
         }
-        // One that is in question does nothing with its quorum, even if that is its own rank alone.
+        // A node in question cannot use its quorum, even if its own rank alone is one.
         if member.has_quorum() && !self.node.witness.is_in_question() {
             return Err(AdminError::StillQuorum);
         }
@@ -101,7 +102,7 @@ impl Replica {
             self.node.links.remove(&peer);
             self.node.event(ClusterEvent::Disconnected(peer));
         }
-        self.be_cleared(); // an operator says that this is the newest there is
+        self.be_cleared(); // the operator declares this node's state to be the newest
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch });
         self.node.event(ClusterEvent::EpochChanged(epoch));
         self.begin_alone(genesis, last, last_term);
@@ -114,10 +115,10 @@ impl Replica {
         Ok(Recovery::new(epoch, index, survivor_index, may_be_lost))
     }
 
-    /// The cluster begins, or begins again, with this node alone and what it holds.
+    /// Begins the cluster, or a new epoch of it, with this node alone and its state.
     pub(super) fn begin_alone(&mut self, genesis: Genesis, last: EntryIndex, last_term: Term) {
         let identity = self.node.identity();
-        // Alone, this node decides whatever its rank; the roster's comes with the others.
+        // Alone, this node needs a rank to decide. It gets the roster's rank when others join.
         let rank = self.node.roster.rank(identity.node).unwrap_or(0).max(1);
         let beginning = Beginning {
             genesis,
@@ -132,8 +133,8 @@ impl Replica {
         self.stage = Stage::Member(Box::new(Member::new(&mut self.node, beginning)));
     }
 
-    /// Nobody of this past will answer what is under way. `whole_log`: what is not applied by now
-    /// never will be; else the survivor's log may hold it.
+    /// Fails the requests in flight, which the old cluster will never answer. With `whole_log`, a
+    /// request that is not applied by now never will be; otherwise the survivor's log may hold it.
     fn give_up_pending(&mut self, whole_log: bool) {
         if let Stage::Member(member) = &mut self.stage {
             let reason = QuorumReason::NoState;
@@ -157,11 +158,11 @@ impl Replica {
                 self.node.settled(sequence, None);
             }
         }
-        // The terms that another life of the cluster counts have nothing to do with these.
+        // The terms of the next epoch are unrelated to those recorded here.
         self.node.pending = Pending::default();
     }
 
-    /// Random bits as good as those this process began with.
+    /// Derives a new incarnation from the random bits that this process started with.
     fn next_incarnation(&self) -> Incarnation {
         let mut bits = self.cluster_id_seed ^ (u128::from(self.rebirths) << 64);
         for _ in 0..3 {

@@ -1,26 +1,26 @@
-//! The cluster's dictionary: replicated like the data, and changed by an item of the log.
+//! The cluster's schema: replicated like the data, and changed by an item of the log.
 //!
-//! Each program is opened with a dictionary of its own. The cluster's has to serve all of them: a
-//! program finds everything that it declares, by the names it knows. Where it would not, its node
-//! asks for a dictionary that does (`member/renewal`). That one has what the program brings, and
-//! keeps what it leaves out: a newer program may not need an index any more that an older one still
-//! searches, and relies on for unique keys.
+//! Each program is opened with its own dictionary. The cluster's dictionary must serve all of them:
+//! a program must find everything that it declares, under the names it knows. If something is
+//! missing, the program's node requests a schema change (`member/renewal`). The new dictionary adds
+//! the program's declarations and keeps those that the program leaves out: an older program may
+//! still search an index that a newer one no longer needs, and rely on it for unique keys.
 //!
-//! * A program is *newer* if the cluster's records can be taken over to its dictionary.
-//! * It is *older* if the cluster's dictionary serves it, or if its dictionary was taken before.
-//!   One that was taken before gets back what was dropped since.
-//! * A program that is neither, because each of the two has something that the other lacks, gets
-//!   a dictionary with all of it if there is one ([`Dictionary::with_branch`]).
+//! * A program is *newer* if the cluster's records can be converted to its dictionary.
+//! * It is *older* if the cluster's dictionary serves it, or if its dictionary was adopted before.
+//!   In the second case, everything that it declares and that was dropped since is restored.
+//! * If each dictionary has something that the other lacks, the program gets a dictionary that
+//!   combines both, if there is one ([`Dictionary::with_branch`]).
 //! * Any other program is refused.
 //!
-//! The cluster's dictionary has each thing under its first name, whatever newer programs call it,
-//! and each node shows its program the names that this one knows. So a rename changes nothing here.
-//! A field or class that a program drops stays, too, while another one declares it.
+//! The cluster's dictionary keeps the first name of each item, even if newer programs rename it,
+//! and each node shows its program the names that the program knows. So a rename changes nothing
+//! here. A field or class that a program drops also stays while another program declares it.
 //!
-//! Classes and fields keep their numbers, since programs go on that remember them. Nodes of the
-//! first release take part, too: what enters the log is a complete dictionary, which every node
-//! applies by the same rule ([`Lineage::next`]). Only one that drops something says so in words
-//! that they cannot read. It enters the log when no such node is a member (`member/renewal`).
+//! Classes and fields keep their numbers, because running programs remember them. Nodes of the
+//! first release take part too: the log holds a complete dictionary, which every node applies by
+//! the same rule ([`Lineage::next`]). Only a dictionary that drops something uses syntax that they
+//! cannot read. It enters the log when no such node is a member (`member/renewal`).
 
 use std::sync::Arc;
 
@@ -28,42 +28,42 @@ use quorate_engine::dictionary_digest;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use quorate_schema::{Dictionary, SchemaDiff};
 
-/// How many of those that were brought are remembered. One that is forgotten is judged by what it
-/// declares.
+/// How many adopted dictionaries are remembered. A program with a forgotten dictionary is judged by
+/// its declarations alone.
 const BROUGHT_MAX: usize = 256;
 
-/// The cluster's dictionary as of one entry, and where it comes from.
+/// The cluster's dictionary as of one entry, and its history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Lineage {
-    /// What the data is of.
+    /// The schema of the data.
     pub dictionary: Arc<Dictionary>,
-    /// Digests of those that programs brought, the newest last.
+    /// Digests of the dictionaries adopted so far, the newest last.
     pub brought: Vec<u128>,
 }
 
-/// What the dictionary of a program is to a cluster.
+/// How a program's dictionary relates to the cluster's.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Verdict {
     /// The program can work with the cluster's dictionary.
     Fits,
-    /// The program needs more than the cluster's dictionary has. This one has it, and the cluster's
-    /// records can be taken over to it.
+    /// The program needs more than the cluster's dictionary has. This dictionary serves it, and the
+    /// cluster's records can be converted to it.
     Wants(Box<Dictionary>),
-    /// No dictionary does for the program and for others. This is what it would change.
+    /// No dictionary serves both this program and the others. Holds the program's differences.
     Refused(SchemaDiff),
 }
 
 impl Lineage {
-    /// That of a cluster whose programs all brought this one.
+    /// The history of a cluster in which all programs have this dictionary.
     pub fn new(dictionary: Arc<Dictionary>) -> Self {
         let brought = vec![dictionary_digest(&dictionary)];
         let stored = (!dictionary.is_as_stored()).then(|| dictionary.as_stored().into_owned());
         Self { dictionary: stored.map_or(dictionary, Arc::new), brought }
     }
 
-    /// The next one, if `wanted` is newer and was not taken before; and the same dictionary for
-    /// taking records over, which knows what is dropped. All nodes must decide this alike, those of
-    /// the first release too.
+    /// The state after a schema change to `wanted`, if that is newer and was not adopted before.
+    /// Also returns the dictionary for converting records, which marks the dropped items. All nodes
+    /// must decide this alike, including those of the first release.
     pub(super) fn next(&self, wanted: &Dictionary) -> Option<(Self, Dictionary)> {
         let diff = self.dictionary.diff(wanted);
         if self.was_taken(wanted) || diff.changes().is_empty() || !diff.is_applicable() {
@@ -77,14 +77,14 @@ impl Lineage {
         Some((Self { dictionary, brought: all }, dropping))
     }
 
-    /// What the dictionary of a program is to this.
+    /// Compares a program's dictionary with the cluster's.
     pub(super) fn judge(&self, program: &Dictionary) -> Verdict {
         let data = &*self.dictionary;
         let diff = data.diff(program);
         let program = &*program.in_words_of(data);
         let is_known = self.was_taken(program);
-        // An older program inserts records, too: what it does not know needs a value. So does what
-        // it drops, as long as that is there.
+        // An older program inserts records too, so fields that it does not know need a default. So
+        // do fields that it drops, as long as they exist.
         if data.serves(program) && (is_known || program.diff(data).is_applicable()) {
             return Verdict::Fits;
         }
@@ -105,9 +105,9 @@ impl Lineage {
         }
     }
 
-    /// The dictionary with what a program has that is neither newer nor older. It is refused if it
-    /// may have renamed something without a word; it has not if it comes from a release that was
-    /// taken before.
+    /// The combined dictionary for a program that is neither newer nor older. `None` if the program
+    /// may have renamed something without declaring it. That is ruled out if the program descends
+    /// from a dictionary that was adopted before.
     fn with_branch(&self, program: &Dictionary) -> Option<Dictionary> {
         let data = &*self.dictionary;
         let joined = data.with_branch(program)?;
@@ -115,8 +115,9 @@ impl Lineage {
         (!data.may_be_renamed_in(program) || is_branch()).then_some(joined)
     }
 
-    /// The dictionary without what no program needs any more, if there is anything: see
-    /// [`Dictionary::reduced_to`]. These are the dictionaries of all programs, the leader's first.
+    /// The dictionary without the items that no program needs any more, if there are any: see
+    /// [`Dictionary::reduced_to`]. `programs` holds the dictionaries of all programs, the leader's
+    /// first.
     pub(super) fn without_unused(&self, programs: &[&Dictionary]) -> Option<Dictionary> {
         let words: Vec<_> = programs.iter().map(|one| one.in_words_of(&self.dictionary)).collect();
         let programs: Vec<&Dictionary> = words.iter().map(|words| &**words).collect();
@@ -127,8 +128,8 @@ impl Lineage {
         self.brought.contains(&dictionary_digest(dictionary))
     }
 
-    /// `wanted` as the log takes it: no text is taken twice. The program's own is best, since the
-    /// program is known from then on.
+    /// A form of `wanted` that the log accepts, since no text is adopted twice. The program's own
+    /// text is preferred, because the program is then recognized from there on.
     fn not_taken(&self, program: &Dictionary, wanted: Dictionary) -> Option<Dictionary> {
         let own = program.as_stored();
         let is_same = wanted.is_as_stored() && own.diff(&wanted).changes().is_empty();
@@ -149,7 +150,7 @@ impl Lineage {
     /// Reads it back.
     ///
     /// # Errors
-    /// [`Malformed`] for bytes that nobody writes.
+    /// [`Malformed`] for bytes that `encode` does not write.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let dictionary = parse(reader.str()?);
         let dictionary = dictionary.ok_or(reader.malformed("a schema that is none"))?;
@@ -162,8 +163,8 @@ impl Lineage {
     }
 }
 
-/// A dictionary from the text that nodes send. They send the canonical one: another could be so
-/// much shorter that the dictionary has no canonical text of allowed length.
+/// Parses a dictionary that a node sent. Only the canonical text is accepted: another text could be
+/// so much shorter that the canonical one would exceed the length limit.
 pub(super) fn parse(text: &str) -> Option<Dictionary> {
     Dictionary::parse(text).ok().filter(|dictionary| dictionary.to_ddl() == text)
 }
@@ -231,10 +232,10 @@ mod tests {
         };
         let text = diff.to_string();
         assert!(text.contains("keep the field") && text.contains("+     date c = 1;"), "{text}");
-        // Here it is known that the field is newer than the release from which both come.
+        // Here the field is known to be newer than the common ancestor of both dictionaries.
         let next = wanted(&wanted(&Lineage::new(Arc::new(first.clone())), &newer), &other);
         assert_eq!(next.judge(&newer), Verdict::Fits);
-        // Also if both brought the same things beside it.
+        // The same holds if both also added the same index.
         let (newer, other) =
             (parse("date b = 1; tree<a> by_a;"), parse("date c = 1; tree<a> by_a;"));
         let next = wanted(&wanted(&Lineage::new(Arc::new(first)), &newer), &other);

@@ -1,4 +1,4 @@
-//! What nodes say to each other once the handshake is done.
+//! The messages that nodes exchange after the handshake.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::procedure::CallRequest;
 pub enum PeerMessage {
     /// Consensus.
     Core(Message),
-    /// What the sender belongs to; sent when a link comes up and when it changes.
+    /// The sender's cluster, if any; sent when a link comes up and on every change.
     Standing(Standing),
     /// Forming, step one: promise to start this cluster and no other.
     Form(Genesis),
@@ -32,7 +32,7 @@ pub enum PeerMessage {
         /// Why.
         reason: DeclineReason,
     },
-    /// The sender wants to be in: it asks for the state or for its rank, or it stays after all.
+    /// The sender asks to be admitted: it wants the state or its rank, or it cancels its `Leave`.
     Join {
         /// The newest entry as of which the sender knows that it is out of the configuration; 0 if
         /// it knows of none.
@@ -40,8 +40,9 @@ pub enum PeerMessage {
     },
     /// The sender asks to be taken out of the configuration.
     Leave,
-    /// The receiver is out of the configuration as of this committed entry: as it wished, or else
-    /// it may ask to be taken in again. One whose log says later that it is in takes no notice.
+    /// The receiver is out of the configuration as of this committed entry. If it did not ask to
+    /// leave, it may ask to be admitted again. The receiver ignores this if a later entry of its
+    /// log has it in the configuration.
     Left {
         /// The entry.
         entry: EntryIndex,
@@ -50,27 +51,28 @@ pub enum PeerMessage {
     },
     /// The receiver was taken out of the cluster's roster.
     Removed,
-    /// The sender's operator wants this node to lead.
+    /// The sender's operator asks for a transfer of leadership.
     Transfer {
-        /// Who.
+        /// The node that is to lead.
         to: NodeId,
     },
     /// Certify this and put it into the log.
     Submit {
-        /// The term whose leader the sender believes the receiver to be; another term refuses.
+        /// The term in which the sender believes the receiver leads. A leader of another term
+        /// refuses the request.
         term: Term,
-        /// Names the request in the answer.
+        /// Identifies the request in the answer.
         id: TransactionId,
-        /// The how manieth copy of it, counted from 1.
+        /// The number of this copy of the request, from 1.
         copy: u32,
-        /// What is asked.
+        /// The request.
         request: Request,
     },
-    /// The request was not put into the log, and never will be by this copy of it or one before.
+    /// The request was not logged, and neither this copy nor an earlier one ever will be.
     Refused {
         /// Which request.
         id: TransactionId,
-        /// The newest copy that had come by then.
+        /// The newest copy that had arrived by then.
         copy: u32,
         /// The term of the copy that is refused.
         term: Term,
@@ -79,7 +81,7 @@ pub enum PeerMessage {
     },
     /// A piece of an image (state transfer).
     Image(ImagePiece),
-    /// The receiver of an image is to say how much of it is there.
+    /// Asks the receiver of an image how many pieces it holds.
     AskImage {
         /// Which image.
         image: ImageId,
@@ -88,72 +90,73 @@ pub enum PeerMessage {
     Received {
         /// Which image.
         image: ImageId,
-        /// How many of its pieces are there, from the first on.
+        /// How many pieces it holds, counted from the first.
         pieces: u64,
     },
-    /// The sender installed the image whose last entry this is.
+    /// The sender installed the image that ends at this entry.
     Installed {
         /// The image's last entry.
         last: EntryIndex,
     },
     /// The sender saw the end of the cluster in its log (orderly stop).
     Goodbye,
-    /// How far must the sender have applied to have everything that is acknowledged by now? For the
-    /// leader; others say nothing.
+    /// Asks the leader how far the sender must apply to see everything acknowledged so far. Other
+    /// nodes do not answer.
     AskRead {
-        /// Names the question; greater than those of the sender's earlier ones.
+        /// Identifies the query; greater than the sender's earlier tokens.
         token: u64,
     },
-    /// Say how far the receiver has applied, whenever that changes, until it has this index.
+    /// Asks the receiver to report every advance of its applied log index, until it reaches this
+    /// one.
     AskApplied {
-        /// The index.
+        /// The log index.
         index: Index,
     },
     /// The sender has applied and published everything up to here.
     Applied {
-        /// The index.
+        /// The log index.
         index: Index,
     },
-    /// What the sender's state was when it had applied this entry. See
+    /// A digest of the sender's state after it applied this entry. See
     /// [`DIGEST_INTERVAL`](super::DIGEST_INTERVAL).
     Digest {
-        /// The epoch the entry is of; its number may mean another in another epoch.
+        /// The entry's epoch; the same number may mean another entry in another epoch.
         epoch: Epoch,
         /// The entry.
         entry: EntryIndex,
-        /// Of records, counters and roster behind it, and of its term.
+        /// Covers the records, counters and roster after the entry, and the entry's term.
         digest: u128,
     },
-    /// Did the sender ever have more than its disk has now? See [`Trust`](super::Trust).
+    /// Asks whether the sender ever had more than its disk has now. See [`Trust`](super::Trust).
     AskDisk,
-    /// The answer to [`PeerMessage::AskDisk`]; or, unasked, that the receiver had more.
+    /// The answer to [`PeerMessage::AskDisk`], or an unsolicited notice that the receiver had more.
     Disk(Testimony),
-    /// The sender has everything up to here on its disk, or where else it keeps its log, and it is
-    /// committed.
+    /// Everything up to this entry is committed and stored at the sender: on its disk, or wherever
+    /// else it keeps its log.
     Holds {
         /// The entry.
         entry: EntryIndex,
     },
-    /// The sender's disk takes nothing for now, and why; or it does again. Only for those that read
-    /// it: see [`READS_DISKS`](crate::wire::READS_DISKS).
+    /// The sender's disk currently refuses writes, for this reason; `None` when it works again.
+    /// Sent only to peers that understand it: see [`READS_DISKS`](crate::wire::READS_DISKS).
     DiskTrouble(Option<String>),
     /// The answer to [`PeerMessage::AskRead`], confirmed by a quorum after it was asked.
     ReadIndex {
-        /// The question's.
+        /// The token of the query.
         token: u64,
-        /// So far, or ...
+        /// The reader must apply up to this entry, or ...
         index: EntryIndex,
         /// ... up to any entry of a later term than this one.
         term: Term,
     },
 }
 
-/// What a node belongs to.
+/// A node's relation to a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It has no state and may promise to start a cluster.
     Blank,
-    /// It holds state of the cluster, or its beginning, in this epoch.
+    /// It holds the cluster's state in this epoch, which may still be the initial state.
     Member(Genesis, Epoch),
     /// It has no state yet, but has asked the cluster with this id for it.
     Joining {
@@ -169,33 +172,33 @@ pub struct Genesis {
     pub cluster_id: u128,
     /// The first members, in node order.
     pub members: Vec<Member>,
-    /// Where they listen, as the node says that formed the cluster; one for each member.
+    /// Their addresses according to the node that formed the cluster; one for each member.
     pub addresses: Vec<String>,
     /// Digest of the dictionary with which all of them were opened.
     pub dictionary: u128,
 }
 
-/// What [`PeerMessage::Submit`] asks for.
+/// The request in a [`PeerMessage::Submit`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
     /// Commit a transaction: an encoded [`Submission`](quorate_engine::Submission).
     Transaction(Arc<[u8]>),
     /// Log that the sender has stopped.
     Stop,
-    /// Log that the sender, which had stopped or was written off, is there again with its state.
+    /// Log that the sender, which had stopped or was declared departed, is back with its state.
     Return,
     /// Change the roster.
     Change {
         /// Sequences of the sender below this are settled.
         low_water: u64,
-        /// How.
+        /// The change.
         change: RosterChange,
     },
     /// Log that this transaction never commits, unless it has.
     Fence(TransactionId),
-    /// Run a procedure, and log what it wrote.
+    /// Run a procedure, and log its writes.
     Call(Arc<CallRequest>),
-    /// Take the data over to this dictionary, in DDL, which is newer than the cluster's.
+    /// Change the schema to this dictionary, given in DDL, which is newer than the cluster's.
     Renew(Arc<str>),
 }
 
@@ -209,7 +212,7 @@ pub enum DeclineReason {
     },
     /// The two nodes were opened with different dictionaries, and no cluster has one yet.
     OtherDictionary {
-        /// Digest of the sender's.
+        /// Digest of the sender's dictionary.
         digest: u128,
     },
     /// The cluster does not list a node of that id: add it first.
@@ -221,18 +224,19 @@ pub enum DeclineReason {
 pub enum RefusalReason {
     /// The receiver is not the leader of that term; try again at the leader.
     WrongTerm,
-    /// Certification: something the transaction depends on was written after its snapshot. Only
-    /// leaders of the first release say no more than that.
+    /// Certification: something that the transaction depends on was written after its snapshot.
+    /// Only leaders of the first release send this instead of `Lost` or `Reserved`.
     Conflict,
-    /// As `Conflict`: a snapshot that has this index does not lose against the same again.
+    /// A `Conflict` that names the winner: a retry on a snapshot that includes this log index does
+    /// not lose to the same transaction again.
     Lost {
-        /// The newest transaction that it lost to, or one behind it.
+        /// The log index of the newest transaction that it lost to, or a later one.
         to: Index,
     },
-    /// As `Conflict`, but nothing was written yet: that is reserved for a transaction that lost
-    /// often.
+    /// A `Conflict` with a reservation: the data was not written yet, but is reserved for a
+    /// transaction that lost often.
     Reserved {
-        /// The next index of the log, which that one may get.
+        /// The next log index, which that transaction may get.
         next: Index,
     },
     /// Certification: the history does not reach back to its snapshot.
@@ -244,14 +248,14 @@ pub enum RefusalReason {
     SegmentFull {
         /// Bytes in use.
         used_bytes: u64,
-        /// Bytes more that it needs.
+        /// Additional bytes that the transaction needs.
         needed_bytes: u64,
         /// The limit.
         allowed_bytes: u64,
     },
     /// The bytes are not a submission.
     Malformed,
-    /// As many fences of the transaction's origin are remembered as may be.
+    /// The limit of remembered fences for the transaction's origin is reached.
     FencesFull,
     /// The roster cannot change like this.
     Roster(RosterError),
@@ -260,7 +264,7 @@ pub enum RefusalReason {
 }
 
 impl RefusalReason {
-    /// The same for a node of the first release, which knows fewer reasons.
+    /// This reason as sent to a node of the first release, which knows fewer reasons.
     #[must_use]
     pub fn for_first_release(self) -> Self {
         match self {
@@ -277,15 +281,15 @@ pub struct ImagePiece {
     pub id: ImageId,
     /// Its place among the pieces, from 0.
     pub number: u64,
-    /// About how long all pieces are together, bytes.
+    /// The approximate size of all pieces together, bytes.
     pub total_bytes: u64,
-    /// What the image is of: in the first piece only.
+    /// The image's metadata; in the first piece only.
     pub head: Option<Box<ImageHead>>,
     /// The piece.
     pub bytes: Payload,
 }
 
-/// Names an image. Of two the greater one is newer: its leader leads later, or began it later.
+/// Identifies an image. A greater id is newer: its leader has a later term, or began it later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ImageId {
     /// The term of the leader that sends it.
@@ -296,7 +300,7 @@ pub struct ImageId {
     pub last: EntryIndex,
 }
 
-/// What an image says beside the engine's part: where the log goes on, and who is in it.
+/// The part of an image that is not the engine's: the log position and the membership.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ImageHead {
     /// The term of the image's last entry.
@@ -307,17 +311,18 @@ pub struct ImageHead {
     pub genesis: Genesis,
     /// The cluster's epoch.
     pub epoch: Epoch,
-    /// Who has an orderly stop, or a departure, in the log up to there.
+    /// The members with an orderly stop or a departure in the log up to that entry.
     pub stopped: Vec<Identity>,
     /// The roster as of that entry.
     pub roster: Roster,
-    /// The newest time that a procedure was told, ms since the Unix epoch.
+    /// The newest time that was given to a procedure, ms since the Unix epoch.
     pub time_ms: u64,
-    /// What the data is of, as of that entry.
+    /// The schema of the data as of that entry.
     pub lineage: Lineage,
 }
 
-/// The connections between two nodes: bulk never delays control, and state never delays either.
+/// The connections between two nodes. Bulk traffic never delays control messages, and state
+/// transfer delays neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Channel {
     /// Heartbeats, votes, acknowledgements, membership.
@@ -334,8 +339,9 @@ impl Channel {
 }
 
 impl PeerMessage {
-    /// Says up to where a follower holds the leader's log. A newer one says all that an older one
-    /// did, so they may overtake each other, and go by [`Channel::Bulk`] too.
+    /// Whether this message reports how much of the leader's log a follower holds. A newer
+    /// acknowledgement implies all older ones, so they may overtake each other and may also travel
+    /// on [`Channel::Bulk`].
     pub const fn is_acknowledgement(&self) -> bool {
         let Self::Core(Message { body, .. }) = self else { return false };
         matches!(body, MessageBody::AppendAnswer { accepted: true, .. })

@@ -1,8 +1,8 @@
 //! One node's part of the cluster as a pure state machine: no socket, clock, file or thread.
 //!
-//! The runtime feeds it what happened (a message arrived, a link broke, time passed, a local
-//! transaction wants to commit) and does what it wants done. The simulator does the same with a
-//! network, a clock and crashes of its own, so what is proven there is what runs.
+//! The runtime feeds the replica events (a message arrived, a link broke, time passed, a local
+//! transaction wants to commit) and carries out its outputs. The simulator does the same with its
+//! own network, clock and crashes, so it tests the code that runs in production.
 //!
 //! ```text
 //!         all configured nodes promise, or a member's beginning names this identity
@@ -12,7 +12,7 @@
 //!    |  +------------------------------------> Joining ---------------------------------+
 //!    |                                            |
 //!    +--------------------------------------------+
-//!            nobody of it is there any more
+//!            none of its members is left
 //! ```
 //!
 //! A blank or joining node has no consensus core: it cannot vote or acknowledge anything.
@@ -79,9 +79,9 @@ pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
 pub struct Replica {
     node: Node,
     stage: Stage,
-    /// Random bits of which this node makes cluster ids, if it forms one.
+    /// Random bits from which this node derives a cluster id, if it forms a cluster.
     cluster_id_seed: u128,
-    /// How often the node gave up what it was for a newer epoch.
+    /// How often the node gave up its identity and joined as a new incarnation.
     rebirths: u32,
 }
 
@@ -106,14 +106,14 @@ struct Joining {
 /// How often a joining node repeats its request, ms.
 const JOIN_INTERVAL_MS: Ticks = 50;
 
-/// A system's words about its disk, fit to be shown and not long.
+/// The operating system's message about a disk, made printable and shortened.
 fn as_text(trouble: &str) -> String {
     const CHARS_MAX: usize = 200;
     printable(trouble).chars().take(CHARS_MAX).collect()
 }
 
 impl Joining {
-    /// What was built of an image is forgotten if its sender stays away.
+    /// Discards a partly received image if its sender stays away.
     fn look_at_receiving(&mut self, node: &Node) {
         let Some(receiving) = &mut self.receiving else { return };
         let linked = node.is_linked(receiving.from());
@@ -122,7 +122,7 @@ impl Joining {
         }
     }
 
-    /// True if nobody who could send the state has been there for long.
+    /// True if no member that could send the state has been linked for a long time.
     fn is_deserted(&mut self, node: &Node) -> bool {
         let is_member = |standing: &Option<Standing>| match standing {
             Some(Standing::Member(genesis, epoch)) => {
@@ -138,8 +138,8 @@ impl Joining {
 }
 
 impl Replica {
-    /// A node that has just started without state. `dictionary` is what its program brought, and
-    /// what `applier` has; the cluster's takes its place, see [`Lineage`].
+    /// A node that has just started without state. `dictionary` is the program's dictionary, which
+    /// `applier` also has. The cluster's dictionary replaces it: see [`Lineage`].
     pub fn new(
         settings: ReplicaSettings,
         applier: Applier,
@@ -157,7 +157,7 @@ impl Replica {
         }
     }
 
-    /// A node that has just started, and holds a backup with which its cluster is to begin.
+    /// Marks a node that has just started as holding a backup, from which its cluster is to begin.
     #[must_use]
     pub fn with_backup(mut self) -> Self {
         assert!(matches!(self.stage, Stage::Blank(_)), "a node with state has no use for a backup");
@@ -165,7 +165,7 @@ impl Replica {
         self
     }
 
-    /// The same node, sorting calls into the queues of these procedures while it leads.
+    /// Sets the procedures, so that the node can sort calls into their queues while it leads.
     #[must_use]
     pub fn with_procedures(mut self, procedures: Arc<Procedures>) -> Self {
         self.node.procedures = procedures;
@@ -178,15 +178,16 @@ impl Replica {
         member.batch_context(&self.node, number)
     }
 
-    /// A node that starts with what it had on disk: the image is installed in `applier`, the log
-    /// behind it is `stored`. What was known to be committed is applied when this returns.
+    /// A node that starts from its disk: the image is installed in `applier`, and `stored` holds
+    /// the log after it. All entries known to be committed are applied when this returns.
     ///
-    /// Its identity is the one it had, if it has all that it ever promised. Else it is another: it
-    /// holds old state, takes part as a newcomer does, and never counts as what it was.
+    /// The node keeps its identity if its disk has everything that it ever promised. Otherwise it
+    /// has a new identity: it holds old state, takes part as a newcomer, and never counts as its
+    /// old incarnation.
     ///
     /// # Panics
     ///
-    /// If `stored` is not what a replica gave out.
+    /// If `stored` did not come from a replica's outputs.
     pub fn restored(
         settings: ReplicaSettings,
         applier: Applier,
@@ -214,7 +215,7 @@ impl Replica {
         replica
     }
 
-    /// Takes an input in; what it wants done is appended to `out`, in order.
+    /// Handles one input, and appends the resulting outputs to `out`, in order.
     pub fn step(&mut self, now: Ticks, input: Input, out: &mut Vec<Output>) {
         if matches!(self.stage, Stage::Ended) {
             self.refuse_after_end(input);
@@ -237,7 +238,7 @@ impl Replica {
         self.node.drain(out);
     }
 
-    /// Where the node stands.
+    /// The node's phase.
     pub fn phase(&self) -> Phase {
         match self.stage {
             Stage::Ended => Phase::Ended,
@@ -261,9 +262,9 @@ impl Replica {
         }
     }
 
-    /// True if an [`Input::Tick`] at `now` sends another piece of an image, or ends one. Each
-    /// such tick leaves less to do, so they may follow each other without a pause: as long as
-    /// the receivers keep up there is no reason to wait for the clock.
+    /// True if an [`Input::Tick`] at `now` would send another piece of an image, or finish one.
+    /// Each such tick makes progress, so the driver may repeat them without a pause: as long as the
+    /// receivers keep up, there is no reason to wait for the clock.
     pub fn has_piece_due(&self, now: Ticks) -> bool {
         match &self.stage {
             Stage::Member(member) => member.has_piece_due(&self.node, now),
@@ -271,8 +272,9 @@ impl Replica {
         }
     }
 
-    /// How much of the cluster's state has come here, in the form that the program needs; none
-    /// while the node does not wait for it. It changes as long as there is progress.
+    /// The node's progress in receiving the cluster's state and converting it to the program's
+    /// schema; `None` while the node waits for neither. The value changes as long as there is
+    /// progress.
     pub fn headway(&self) -> Option<Headway> {
         let is_under_way = match &self.stage {
             Stage::Joining(joining) => joining.receiving.is_some(),
@@ -286,8 +288,8 @@ impl Replica {
         is_under_way.then_some(Headway { pieces, images, applied, dictionaries })
     }
 
-    /// Windows that this node could not log, although it led on: others may have lost to what was
-    /// in them. For checkers.
+    /// How many windows this node failed to log although it remained leader. Other transactions may
+    /// have lost to their contents. For checkers.
     pub fn abandoned_windows(&self) -> u64 {
         match &self.stage {
             Stage::Member(member) => member.abandoned_windows(),
@@ -364,7 +366,7 @@ impl Replica {
             Stage::Joining(joining) if self.node.now >= joining.last_asked + JOIN_INTERVAL_MS => {
                 joining.last_asked = self.node.now;
                 joining.look_at_receiving(&self.node);
-                // A reborn node holds the state of an older epoch, which it gave up: not blank.
+                // A reborn node still holds the state that it gave up, so it cannot become blank.
                 if self.rebirths == 0 && joining.is_deserted(&self.node) {
                     return self.be_blank();
                 }
@@ -401,7 +403,7 @@ impl Replica {
         self.node.event(ClusterEvent::Disconnected(peer.node));
         match &mut self.stage {
             Stage::Blank(blank) => blank.link_broke(peer),
-            Stage::Joining(_) => {} // an image under way may go on when the link is back
+            Stage::Joining(_) => {} // an image transfer may resume when the link is back
             Stage::Member(member) => member.link_broke(&mut self.node, peer),
             Stage::Ended => {}
         }
@@ -502,7 +504,7 @@ impl Replica {
     fn start(&mut self, genesis: Genesis) {
         let config = quorate_consensus::Config { current: genesis.members.clone(), next: None };
         if config.validate().is_err() {
-            return; // no node of ours proposes such a beginning
+            return; // no correct node proposes such a genesis
         }
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
@@ -516,15 +518,15 @@ impl Replica {
         self.stage = Stage::Member(Box::new(Member::new(&mut self.node, beginning)));
     }
 
-    /// The cluster begins with this node alone and what it holds. The others have no part in that
-    /// beginning, so they join.
+    /// Begins the cluster with this node alone and its backup. The other nodes have no part in that
+    /// genesis, so they join.
     fn found(&mut self, mut genesis: Genesis) {
         let identity = self.node.identity();
         let others = genesis.members.iter_mut().filter(|member| member.identity != identity);
         others.for_each(|member| member.identity.incarnation = Incarnation(0));
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
-        self.begin_alone(genesis, EntryIndex(1), Term(1)); // it has more than a beginning
+        self.begin_alone(genesis, EntryIndex(1), Term(1)); // the backup counts as one entry
     }
 
     fn join(&mut self, genesis: Genesis, epoch: Epoch) {
@@ -537,8 +539,9 @@ impl Replica {
         self.stage = Stage::Joining(Box::new(Joining::new(genesis, self.node.now)));
     }
 
-    /// The cluster this node asked is gone, or out of reach, and it holds nothing of it: it is free
-    /// to find another, or the same one again. It was never a voter there: that takes an image.
+    /// The cluster that this node asked to join is gone or unreachable, and the node holds none of
+    /// its state. So it may look for another cluster, or the same one again. It was never a voter
+    /// there: that takes an image.
     fn be_blank(&mut self) {
         assert_eq!(self.node.applier.applied(), Index(0), "a node with state is not blank");
         self.node.epoch = Epoch::default();
@@ -626,8 +629,8 @@ impl Replica {
         }
     }
 
-    /// Whoever belongs to a cluster hears from it for good. A blank node may just have dialled the
-    /// wrong one: its opening fails with that refusal.
+    /// A node that belongs to a cluster ends for good. A blank node may just have dialled the wrong
+    /// cluster: its opening fails with that refusal.
     fn turned_away(&mut self) {
         if matches!(self.stage, Stage::Member(_) | Stage::Joining(_)) {
             self.end(Err(ClusterError::Removed));
@@ -642,7 +645,7 @@ impl Replica {
         }
     }
 
-    /// The node takes part no longer: nobody is left waiting.
+    /// Ends the node's part in the cluster, and answers every waiting client.
     fn end(&mut self, result: Result<(), ClusterError>) {
         if let Stage::Member(member) = &mut self.stage {
             member.end_reads(&mut self.node, &FreshError::Stopped);

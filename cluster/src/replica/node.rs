@@ -1,5 +1,4 @@
-//! What every stage of a replica shares: who the node is, whom it is linked to, its engine and
-//! its outbox.
+//! The state that all stages of a replica share: the node's identity, links, engine and outbox.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,67 +25,67 @@ use crate::event::NodeInfo;
 use crate::fresh::FreshError;
 use crate::procedure::{CallAnswer, CallError, CallResult, Procedures};
 
-/// So much of the log is worth keeping however small the state is: short cuts of a line need no
-/// image then.
+/// Always keep this much log, however small the state is, so that a brief network outage needs no
+/// state transfer.
 const LOG_KEEP_LEAST_BYTES: usize = 4 << 20;
 
-/// How many bytes the state has for each one of the log that is kept: records come back several
-/// times faster by an image than one by one, and the log takes memory.
+/// One byte of log is kept for this many bytes of state: an image transfers records several times
+/// faster than the log does, and the log takes memory.
 const STATE_BYTES_PER_LOG_BYTE: usize = 4;
 
 /// A peer whose link is up.
 #[derive(Debug)]
 pub(super) struct Link {
-    /// Who is there.
+    /// The peer's identity.
     pub(super) identity: Identity,
-    /// What it said it belongs to.
+    /// The standing that the peer reported last.
     pub(super) standing: Option<Standing>,
-    /// What it said of the state that it began with, if it is of a release that does.
+    /// The peer's account of the state that it started with, if its release sends one.
     pub(super) provenance: Option<Provenance>,
-    /// Why its disk takes nothing for now.
+    /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
 }
 
-/// How the node's end was asked for.
+/// Whether the node was asked to end, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// It was not.
+    /// The node was not asked to end.
     No,
-    /// Orderly, with all others; gives up at this moment if there is no quorum.
+    /// An orderly stop with all other nodes; gives up at the deadline if there is no quorum.
     Stop { deadline: Ticks },
-    /// Alone, while the others go on.
+    /// The node leaves, while the others go on.
     Detach { deadline: Ticks },
 }
 
-/// The shared part.
+/// The state that all stages share.
 pub(super) struct Node {
     pub(super) settings: ReplicaSettings,
     pub(super) applier: Applier,
-    /// The dictionary that the program brought.
+    /// The program's own dictionary.
     pub(super) brought: Arc<Dictionary>,
     /// The program can work with the cluster's dictionary.
     pub(super) is_at_home: bool,
-    /// Of the dictionary that the applied state has.
+    /// The schema of the applied state, and its history.
     pub(super) lineage: Lineage,
-    /// At most one link a node.
+    /// At most one link per node.
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
-    /// Which own requests ask for an outcome, and of what.
+    /// This node's outcome queries, with the transaction that each asks about.
     pub(super) outcomes: BTreeMap<u64, TransactionId>,
-    /// Which own requests are calls, and what they answered once that is applied.
+    /// This node's calls, with their answers once those are applied.
     pub(super) calls: BTreeMap<u64, Option<CallAnswer>>,
-    /// The newest time in the applied log that procedures were told, ms.
+    /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
-    /// Asked for the queues of calls only: a replica runs no procedure.
+    /// Used only to find the queue of a call: a replica runs no procedure.
     pub(super) procedures: Arc<Procedures>,
     /// The number of the newest batch of calls.
     pub(super) newest_batch: u64,
-    /// What operators asked and the log will answer, by sequence.
+    /// Operators' requests that the log will answer, by sequence.
     pub(super) errands: BTreeMap<u64, Errand>,
     /// The cluster's epoch, as far as this node belongs to it.
     pub(super) epoch: Epoch,
-    /// As of the newest entry applied; before there is one, what the own node list says.
+    /// The roster as of the newest applied entry; before the first, this node's own node list.
     pub(super) roster: Roster,
     pub(super) ending: Ending,
     pub(super) counters: Counters,
@@ -94,12 +93,12 @@ pub(super) struct Node {
     pub(super) vetoed: bool,
     /// See [`Replica::keep_window_open`](super::Replica::keep_window_open).
     pub(super) keeps_window_open: bool,
-    /// The newest [`Persist`] that was given out, and the newest that is stored.
+    /// The sequence of the newest [`Persist`] that was output; `persisted` is the newest stored.
     pub(super) persisting: u64,
     pub(super) persisted: u64,
-    /// Why the disk takes nothing for now.
+    /// Why the disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
-    /// The nodes as the runtime was told last.
+    /// The node list that was last given to the runtime.
     pub(super) told_nodes: Vec<Option<NodeInfo>>,
     outbox: Vec<Output>,
 }
@@ -149,8 +148,8 @@ impl Node {
         self.settings.identity
     }
 
-    /// How many bytes of applied entries are kept for followers that fall behind. Who lacks more is
-    /// sent the state sooner.
+    /// How many bytes of applied entries are kept for followers that fall behind. A follower that
+    /// lacks more catches up faster from an image.
     pub(super) fn log_keep_bytes(&self) -> usize {
         let state_bytes = usize::try_from(self.applier.used_bytes()).unwrap_or(usize::MAX);
         let worth_keeping = (state_bytes / STATE_BYTES_PER_LOG_BYTE).max(LOG_KEEP_LEAST_BYTES);
@@ -167,7 +166,8 @@ impl Node {
         link.standing.as_ref()
     }
 
-    /// The nodes that store nothing for now, and why: this one, and those it is linked to.
+    /// The nodes with a disk that currently refuses writes, and why: this node and its linked
+    /// peers.
     pub(super) fn disk_troubles(&self) -> impl Iterator<Item = (NodeId, &String)> {
         let own = (self.identity().node, &self.disk_trouble);
         let linked = self.links.iter().map(|(node, link)| (*node, &link.disk_trouble));
@@ -189,8 +189,9 @@ impl Node {
         }
     }
 
-    /// The nodes of the roster, at the addresses at which this node should look for them: what an
-    /// operator set goes before its own list, which goes before the list of who formed the cluster.
+    /// The nodes of the roster, with the addresses at which this node should dial them. An address
+    /// set by an operator takes precedence over this node's own list, and that over the list of the
+    /// node that formed the cluster.
     pub(super) fn listed(&self) -> Vec<Option<NodeInfo>> {
         let own_list = |id: NodeId| {
             let addr = self.settings.addresses.get(id.0 as usize)?;
@@ -213,7 +214,8 @@ impl Node {
         self.outbox.push(output);
     }
 
-    /// Answers an own request: a transaction, a call, an errand, or a question for an outcome.
+    /// Answers a request of this node: a transaction, a call, an operator's request or an outcome
+    /// query.
     pub(super) fn complete(&mut self, sequence: u64, result: Result<Index, CommitError>) {
         if let Some(errand) = self.errands.remove(&sequence) {
             return self.complete_errand(&errand, sequence, result);
@@ -229,7 +231,7 @@ impl Node {
         self.outbox.push(Output::Outcome { id, result });
     }
 
-    /// Answers an own transaction.
+    /// Answers a transaction of this node.
     pub(super) fn complete_with(
         &mut self,
         sequence: u64,
@@ -239,7 +241,7 @@ impl Node {
         self.outbox.push(Output::Complete { id, result });
     }
 
-    /// Answers who called a procedure.
+    /// Answers the caller of a procedure.
     fn complete_call(
         &mut self,
         answer: Option<CallAnswer>,
@@ -256,7 +258,7 @@ impl Node {
         self.outbox.push(Output::Called { id, result });
     }
 
-    /// Answers an operator, unless the change is in the log: then its effect is waited for.
+    /// Answers an operator if the request failed. A logged change is answered when it takes effect.
     fn complete_errand(
         &mut self,
         errand: &Errand,
@@ -278,21 +280,21 @@ impl Node {
         self.outbox.push(Output::AdminAnswer { token, answer });
     }
 
-    /// Tells an operator why not.
+    /// Refuses an operator's request.
     pub(super) fn admin_refused(&mut self, token: u64, error: AdminError) {
         self.admin_answer(token, AdminAnswer::Refused(error));
     }
 
-    /// An own transaction is committed, applied and visible, and goes on waiting for others.
+    /// Reports that a local transaction is committed and visible, and still waits for other nodes.
     pub(super) fn through(&mut self, sequence: u64) {
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Through { id });
     }
 
-    /// What the state says of a transaction that is settled.
+    /// The outcome of a settled transaction, according to the applied state.
     fn settled_outcome(&self, id: TransactionId) -> Outcome {
         match self.applier.outcome(id) {
-            // Only the memory of an origin that was forgotten for newer ones can be gone so soon.
+            // An outcome is lost this soon only if its origin was evicted in favour of newer ones.
             Outcome::Unknown => Outcome::NotCommitted,
             outcome => outcome,
         }
@@ -303,7 +305,7 @@ impl Node {
         self.outbox.push(Output::Fresh { token, result });
     }
 
-    /// Says that an own transaction once in doubt has met its fate.
+    /// Reports that a local request has its final outcome, so that its id may be forgotten.
     pub(super) fn settled(&mut self, sequence: u64, committed: Option<Index>) {
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Settled { id, committed });

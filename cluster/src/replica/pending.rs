@@ -1,18 +1,19 @@
-//! The node's own transactions on their way through the cluster.
+//! This node's requests on their way through the cluster.
 //!
 //! A request is *waiting* while no leader can put a copy of it into a log, and *asked* from the
-//! moment a copy was given to the leader of a term. The fate of an asked request comes from the
-//! log alone: its index is applied, or an entry of a later term is applied without it; then it can
-//! never enter the log by that copy, and it is given to the new leader. A refusal by the leader of
-//! that very term says the same at once, if it speaks of the newest copy: one that hands over
-//! refuses what it may take a moment later, and a refusal may cross with another copy.
+//! moment a copy was given to the leader of a term. The outcome of an asked request comes from the
+//! log alone. Either the request is applied, or an entry of a later term is applied without it. In
+//! the second case that copy can never enter the log, and the request is given to the new leader. A
+//! refusal by the leader of the asked term proves the same at once, but only if it names the newest
+//! copy: a leader that hands over refuses requests that it may accept a moment later, and a refusal
+//! may cross with another copy.
 //!
 //! Invariants:
 //!
 //! * every id is answered exactly once (`Complete`), and settled exactly once: by its answer,
 //!   unless that was `InDoubt`, else by `Settled`;
-//! * an id answered `InDoubt` is never given to the leader of another term; the one that was asked
-//!   may get it again after a broken link, which settles it;
+//! * an id answered `InDoubt` is never given to the leader of another term; the leader that was
+//!   asked may get it again after a broken link, which settles it;
 //! * `waiting` holds the sequences of the unanswered requests without a term;
 //! * `deadlines` holds exactly the unanswered requests.
 
@@ -26,24 +27,24 @@ use super::message::Request;
 /// One request on its way.
 #[derive(Debug)]
 struct Waiting {
-    /// What the leader is asked for.
+    /// The request for the leader.
     request: Request,
-    /// The term whose leader got a copy that may still enter the log.
+    /// The term of the leader that got a copy which may still enter the log.
     asked: Option<Term>,
     /// How many copies were given to leaders.
     copies: u32,
-    /// What the caller wants.
+    /// How the caller waits.
     wish: Wish,
     /// The caller got `InDoubt`.
     answered: bool,
 }
 
-/// What the caller of a request wants.
+/// How the caller of a request waits for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wish {
-    /// When it wants an answer.
+    /// When the caller must be answered at the latest.
     pub(super) deadline: Ticks,
-    /// It wants to know that all live nodes have applied it.
+    /// The caller waits until all live nodes have applied the commit.
     pub(super) everywhere: bool,
 }
 
@@ -56,52 +57,52 @@ pub(super) struct Asked {
     pub(super) request: Request,
 }
 
-/// A request that met its fate.
+/// A request that was removed because it has an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ended {
-    /// What its caller wanted.
+    /// How its caller waited.
     pub(super) wish: Wish,
     /// The caller got `InDoubt` before.
     pub(super) answered: bool,
 }
 
-/// All own requests, by sequence.
+/// All requests of this node, by sequence.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     requests: BTreeMap<u64, Waiting>,
     waiting: BTreeSet<u64>,
     /// The unanswered requests, by deadline.
     deadlines: BTreeSet<(Ticks, u64)>,
-    /// The newest term of an applied entry, for which lost requests were looked for.
+    /// The newest applied term for which lost requests were resolved.
     resolved: Term,
 }
 
-/// What became of requests whose time was up.
+/// The requests that passed their deadline.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Expired {
-    /// No leader ever could put them into a log.
+    /// Requests that no leader can have logged.
     pub(super) refused: Vec<u64>,
-    /// A leader may have.
+    /// Requests that a leader may have logged.
     pub(super) in_doubt: Vec<u64>,
 }
 
-/// What became of a request whose copy was refused.
+/// The state of a request after a leader refused a copy of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Freed {
     /// There is no such copy.
     Unknown,
     /// The request waits for a leader again.
     Waiting,
-    /// Its caller knows it as in doubt; it is settled now.
+    /// Its caller already got `InDoubt`; the request is settled now.
     Settled,
 }
 
-/// What became of requests that a later term's entries left out.
+/// The requests that a later term's entries left out.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Lost {
-    /// They wait for a leader again.
+    /// How many wait for a leader again.
     pub(super) again: usize,
-    /// Their callers know them as in doubt: they are settled now.
+    /// Requests that were already answered with `InDoubt`; they are settled now.
     pub(super) settled: Vec<u64>,
 }
 
@@ -113,7 +114,7 @@ impl Waiting {
 }
 
 impl Pending {
-    /// Takes a request in, waiting.
+    /// Adds a waiting request.
     pub(super) fn insert(&mut self, sequence: u64, request: Request, wish: Wish) {
         let waiting = Waiting { request, asked: None, copies: 0, wish, answered: false };
         let before = self.requests.insert(sequence, waiting);
@@ -122,8 +123,8 @@ impl Pending {
         self.deadlines.insert((wish.deadline, sequence));
     }
 
-    /// True if all requests together take no more than about `limit_bytes` on the line. Takes time
-    /// linear in the limit, however many there are.
+    /// True if all requests together take no more than about `limit_bytes` on the wire. Takes time
+    /// linear in the limit, however many requests there are.
     pub(super) fn fits_into(&self, limit_bytes: usize) -> bool {
         const FRAME_BYTES: usize = 128;
         let take = |left: usize, waiting: &Waiting| {
@@ -162,8 +163,8 @@ impl Pending {
         asked.map(|(&sequence, request)| request.another_copy(sequence)).collect()
     }
 
-    /// A copy given to the leader of `term` was refused there, with all before it: none of them
-    /// ever enters a log. A later one that is on its way still may.
+    /// The leader of `term` refused this copy and all earlier ones, so none of them ever enters a
+    /// log. A later copy that is in flight still may.
     pub(super) fn wait_again(&mut self, sequence: u64, (term, copy): (Term, u32)) -> Freed {
         let Some(request) = self.requests.get_mut(&sequence) else { return Freed::Unknown };
         if request.asked != Some(term) || request.copies != copy {
@@ -183,7 +184,7 @@ impl Pending {
         self.requests.get(&sequence).is_some_and(|request| request.asked == Some(term))
     }
 
-    /// The transaction a request is a fence for, if it is one.
+    /// The transaction that a request fences, if the request is a fence.
     pub(super) fn fence(&self, sequence: u64) -> Option<TransactionId> {
         match self.requests.get(&sequence)?.request {
             Request::Fence(fenced) => Some(fenced),
@@ -218,8 +219,8 @@ impl Pending {
         waiting
     }
 
-    /// An entry of `term` is applied, and so is all before it: what was asked in earlier terms and
-    /// is still here was left out for ever.
+    /// The log is applied up to an entry of `term`. So requests that were asked in earlier terms
+    /// and are still pending can never be applied.
     pub(super) fn resolve(&mut self, term: Term) -> Lost {
         let mut lost = Lost::default();
         if term <= self.resolved {
@@ -311,7 +312,7 @@ mod tests {
     fn a_refused_copy_tells_nothing_of_another_on_its_way() {
         let mut pending = pending(&[1]);
         pending.ask_all(Term(3));
-        // Over a link that broke, or over the next one: it left the leader before this copy came.
+        // The refusal of copy 1 left the leader before copy 2 arrived, on either link.
         assert_eq!(pending.ask_again(Term(3)).first().map(|asked| asked.copy), Some(2));
         assert_eq!(pending.wait_again(1, (Term(3), 1)), Freed::Unknown);
         assert_eq!(pending.expire(100), Expired { refused: vec![], in_doubt: vec![1] });

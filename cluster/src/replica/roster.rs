@@ -1,12 +1,13 @@
-//! The roster: which nodes belong to the cluster by the will of its operators, with which rank,
-//! and where they are. Replicated state, changed by log entries only.
+//! The roster: the nodes that operators have listed for the cluster, with their ranks and
+//! addresses. It is replicated state, changed by log entries only.
 //!
-//! The *configuration* of consensus says who counts now; the roster says who should. The leader
-//! brings the one into line with the other, step by safe step: a node that is down keeps its place
-//! here, and gets its rank back under whatever incarnation it returns.
+//! The *configuration* of consensus holds the members that count now; the roster holds the nodes
+//! that should. The leader moves the configuration towards the roster in safe steps. A node that is
+//! down keeps its place in the roster, and gets its rank back when it returns, under any
+//! incarnation.
 //!
-//! Invariants: ids are given out once and never again; some node has a rank; at most
-//! [`NODES_MAX`] nodes are listed. Equal on all nodes at equal index.
+//! Invariants: ids are never reused; some node has a rank; at most [`NODES_MAX`] nodes are listed.
+//! The roster is equal on all nodes at the same log index.
 
 use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -23,19 +24,19 @@ const ADDR_BYTES_MAX: usize = 512;
 pub struct RosterNode {
     /// Where it listens.
     pub addr: String,
-    /// True once an operator set the address: then it goes before what a node's own list says.
+    /// True once an operator set the address, which then overrides each node's own list.
     pub revised: bool,
     /// The rank it should have.
     pub rank: u32,
 }
 
-/// All nodes, by id. `None` was removed.
+/// All nodes, by id. `None` marks a removed node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
     nodes: Vec<Option<RosterNode>>,
 }
 
-/// One change, as it stands in the log.
+/// One change of the roster, as it is logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RosterChange {
     /// A new node, under the next id.
@@ -47,26 +48,26 @@ pub enum RosterChange {
     },
     /// The node is no longer part of the cluster; its id is not given out again.
     Remove {
-        /// Which.
+        /// The node.
         node: NodeId,
     },
-    /// The node's rank.
+    /// Sets the node's rank.
     SetRank {
-        /// Which.
+        /// The node.
         node: NodeId,
-        /// From now on.
+        /// The new rank.
         rank: u32,
     },
-    /// The node's address, from its next start.
+    /// Sets the node's address, from its next start.
     SetAddress {
-        /// Which.
+        /// The node.
         node: NodeId,
-        /// From now on.
+        /// The new address.
         addr: String,
     },
 }
 
-/// Why a change of the roster cannot be. Nothing changed.
+/// Why a change of the roster is impossible. Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum RosterError {
@@ -76,31 +77,31 @@ pub enum RosterError {
         /// The id given.
         node: NodeId,
     },
-    /// Nobody would be left to decide anything.
+    /// No node with a rank would be left to decide anything.
     #[error("no node would have a rank any more; give another node a rank first")]
     NoRank,
-    /// The cluster is as large as it can be.
+    /// The cluster has its maximum size.
     #[error("{limit} nodes are listed, which is as many as can be; remove one first")]
     TooManyNodes {
         /// The limit.
         limit: u32,
     },
-    /// The ranks add up to too much.
+    /// The sum of the ranks would exceed the limit.
     #[error("the ranks would add up to more than {limit}; lower one")]
     RankOverflow {
         /// The limit.
         limit: u64,
     },
-    /// The address cannot be understood.
+    /// The address cannot be parsed.
     #[error("the address cannot be used; give host:port, [ipv6]:port or unix:/path")]
     MalformedAddress,
     /// Another node has the address.
     #[error("node {node} has this address")]
     DuplicateAddress {
-        /// Which.
+        /// The node that has the address.
         node: NodeId,
     },
-    /// It is so already.
+    /// The change would have no effect.
     #[error("it is so already; nothing to do")]
     Unchanged,
 }
@@ -122,7 +123,7 @@ impl Roster {
         self.get(node).map(|listed| listed.rank)
     }
 
-    /// True if the node was listed once and is no more.
+    /// True if the node was listed once and has been removed.
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.nodes.get(node.0 as usize).is_some_and(Option::is_none)
     }
@@ -138,8 +139,8 @@ impl Roster {
         ids.zip(&self.nodes).filter_map(|(id, node)| Some((id, node.as_ref()?)))
     }
 
-    /// The nodes that were not listed like this before, with the rank they have here; none if they
-    /// are not listed. Addresses that no operator set are each node's own matter.
+    /// The nodes that differ from `before`, each with its rank here, or `None` if it is not listed.
+    /// Addresses that no operator set are local to each node, and are not compared.
     pub fn changed_from(&self, before: &Roster) -> Vec<(NodeId, Option<u32>)> {
         let same = |old: Option<&RosterNode>, new: Option<&RosterNode>| match (old, new) {
             (Some(old), Some(new)) => {
@@ -154,7 +155,8 @@ impl Roster {
             .collect()
     }
 
-    /// Makes a change. The same everywhere: a function of the roster and the change alone.
+    /// Makes a change. The result depends only on the roster and the change, so it is the same on
+    /// every node.
     ///
     /// # Errors
     /// [`RosterError`], and nothing changed.
@@ -239,7 +241,7 @@ impl Roster {
     /// Reads it back.
     ///
     /// # Errors
-    /// [`Malformed`] for what breaks an invariant.
+    /// [`Malformed`] for bytes that are no roster, or that break an invariant.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let count = reader.count(1)?;
         if count > NODE_IDS_MAX {
@@ -300,7 +302,7 @@ impl RosterError {
 }
 
 impl RosterChange {
-    /// The node it is about; `None` for a new one.
+    /// The node that the change concerns; `None` for a new node.
     pub fn node(&self) -> Option<NodeId> {
         match self {
             Self::Add { .. } => None,
@@ -350,7 +352,7 @@ impl RosterChange {
     }
 }
 
-/// An address, or any text as short.
+/// Reads a text within the length limit of an address, without parsing it.
 fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     let text = reader.str()?;
     if text.len() > ADDR_BYTES_MAX {
@@ -384,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_leave_nobody_to_decide_is_refused() {
+    fn a_change_that_leaves_no_rank_is_refused() {
         let mut roster = three();
         for node in 0..2 {
             roster.apply(&RosterChange::SetRank { node: NodeId(node), rank: 0 }).expect("others");
@@ -412,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_come_back_and_cut_ones_do_not() {
+    fn a_roster_round_trips_and_truncated_bytes_are_refused() {
         let mut roster = three();
         roster.apply(&add(7003)).expect("a fourth");
         roster.apply(&RosterChange::Remove { node: NodeId(0) }).expect("listed");

@@ -1,4 +1,4 @@
-//! What a node can say of itself and its cluster.
+//! A node's status: its view of itself and of its cluster.
 
 use quorate_consensus::{NodeId, Role, Term};
 
@@ -10,7 +10,7 @@ use super::{Joining, Replica, Stage};
 use crate::reason::{Nodes, QuorumReason};
 
 impl Replica {
-    /// What the node knows of its cluster at this moment.
+    /// The node's current view of its cluster.
     pub fn status(&self) -> Status {
         let member = match &self.stage {
             Stage::Member(member) => Some(member.as_ref()),
@@ -19,7 +19,7 @@ impl Replica {
         let mut waiting_for = self.waiting_for(member);
         let can_store = member.is_some_and(|member| member.can_store(&self.node));
         let ready = can_store && waiting_for.is_empty();
-        // The others may do without it, and somebody has to know.
+        // Reported even if the cluster is ready without that disk: an operator has to know.
         waiting_for.extend(self.node.disk_troubles().map(|(node, trouble)| {
             (node, format!("its disk, which takes nothing for now: {trouble}"))
         }));
@@ -35,14 +35,14 @@ impl Replica {
         }
     }
 
-    /// True if this node's unsettled requests are so short that a message behind them hardly waits:
-    /// TCP sends as much without an acknowledgement.
+    /// True if this node's unsettled requests are so small that a message queued after them hardly
+    /// waits: TCP sends that much without an acknowledgement.
     pub(crate) fn asks_little(&self) -> bool {
         self.node.pending.fits_into(12 << 10)
     }
 
-    /// True if this node leads, nothing is under way, and the open window lacks commits that are
-    /// likely to come in a moment: those of the clients of the window before.
+    /// True if this node leads, no window is in flight, and the open window is likely to get more
+    /// commits in a moment, from the clients of the previous window.
     pub(crate) fn has_short_window(&self) -> bool {
         matches!(&self.stage, Stage::Member(member) if member.has_short_window())
     }
@@ -86,7 +86,7 @@ impl Replica {
         }
     }
 
-    /// Which nodes keep one without state from forming a cluster with them, and why.
+    /// The nodes that keep this blank node from forming a cluster, and why.
     fn waits_to_form(&self) -> Vec<(NodeId, String)> {
         let nodes = (0..self.node.settings.ranks.len() as u32).map(NodeId);
         let reason = |node: NodeId| match self.node.links.get(&node).map(|link| &link.standing) {
@@ -102,8 +102,9 @@ impl Replica {
         others.filter_map(|node| Some((node, reason(node)?.to_string()))).collect()
     }
 
-    /// For what a node waits that asked for the state. Only a leader sends it, and there is none if
-    /// too many nodes lost theirs. This one goes by the ranks of its own list, so it is not sure.
+    /// The reason why a joining node waits. Only a leader sends the state, and there is no leader
+    /// if too many nodes lost theirs. The ranks come from this node's own list, so this is an
+    /// estimate.
     fn waits_for_state(&self, joining: &Joining) -> String {
         let with_state = self.node.links.iter().filter_map(|(node, link)| {
             matches!(link.standing, Some(Standing::Member(..))).then_some(*node)
@@ -125,7 +126,7 @@ impl Replica {
         )
     }
 
-    /// For whom a node waits whose disk may lack something.
+    /// The witnesses that this node waits for while its disk is in question.
     fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
         let why =
             "the disk of this node was put back to an earlier state, or its files were copied";

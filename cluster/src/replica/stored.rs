@@ -1,8 +1,8 @@
-//! What a node keeps on disk, as its replica sees it: it says what must be stored, and holds back
-//! what it promises others until it hears that it is.
+//! A node's durable state, as its replica sees it. The replica outputs the data that must be
+//! stored, and holds back its promises to other nodes until the driver confirms the write.
 //!
-//! Everything to be stored is numbered in one series. A node without a disk numbers it as well, and
-//! takes it for stored at once.
+//! All writes are numbered in one series. A node without a disk numbers them as well, and treats
+//! them as stored at once.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,37 +14,36 @@ use quorate_engine::ImageStream;
 use super::message::ImageHead;
 use super::witness::Memory;
 
-/// Something to be put on stable storage; answered by
-/// [`Input::Persisted`](super::Input::Persisted). A crash may leave any of them undone, from one on
-/// to the last.
+/// A write to stable storage, answered by [`Input::Persisted`](super::Input::Persisted). A crash
+/// may lose any suffix of the unanswered writes.
 #[derive(Clone, Debug)]
 pub struct Persist {
     /// Counts from 1 without gaps in one run of a replica.
     pub sequence: u64,
-    /// The node's log begins anew behind this: whatever was stored before is void, from the moment
-    /// that this is stored.
+    /// The node's log restarts after this checkpoint. Once it is stored, everything stored earlier
+    /// is void.
     pub beginning: Option<Checkpoint>,
-    /// It must be stored before the node does or says anything else: others will build on what
-    /// begins here.
+    /// The write must be stored before the node does or sends anything else, because other nodes
+    /// will build on this beginning.
     pub must_wait: bool,
-    /// Its term and vote, if they changed.
+    /// The node's term and vote, if they changed.
     pub hard: Option<HardState>,
-    /// Entries without gaps. They take the place of those stored from the first of them on.
+    /// Entries without gaps. They replace the stored entries from the first of them on.
     pub entries: Vec<Entry>,
-    /// Entries up to here are committed. Once this is stored, the stored ones are these.
+    /// Entries up to here are committed. Once this write is stored, the stored log holds them.
     pub commit: EntryIndex,
 }
 
-/// All replicated state of a node behind one entry of its log.
+/// All replicated state of a node after one entry of its log.
 #[derive(Clone)]
 pub struct Checkpoint {
-    /// Whose state it is.
+    /// The node that the state belongs to.
     pub identity: Identity,
     /// The entry.
     pub last: EntryIndex,
     /// The newest [`Persist::sequence`] when it was made.
     pub sequence: u64,
-    /// What the cluster replicates beside the data.
+    /// The replicated state other than the data.
     pub head: ImageHead,
     image: Arc<Mutex<Option<ImageStream>>>,
 }
@@ -59,7 +58,7 @@ impl Checkpoint {
         Self { identity, last, sequence, head, image: Arc::new(Mutex::new(Some(image))) }
     }
 
-    /// The data, for the first who asks.
+    /// Takes the data. Only the first call returns it.
     pub fn take_image(&self) -> Option<ImageStream> {
         self.image.lock().take()
     }
@@ -72,28 +71,28 @@ impl fmt::Debug for Checkpoint {
     }
 }
 
-/// What a node that starts had stored: see [`Replica::restored`](super::Replica::restored).
+/// The stored state of a node that starts: see [`Replica::restored`](super::Replica::restored).
 #[derive(Clone, Debug)]
 pub struct Stored {
     /// The newest entry in the image that the applier has installed.
     pub last: EntryIndex,
-    /// What the cluster replicates beside the data, as of that entry.
+    /// The replicated state other than the data, as of that entry.
     pub head: ImageHead,
-    /// The entries behind it.
+    /// The log after that entry.
     pub log: StoredLog,
     /// How often this incarnation was started from that disk before.
     pub run: u32,
-    /// What [`Output::Remember`](super::Output::Remember) had stored.
+    /// The newest [`Output::Remember`](super::Output::Remember) that was stored.
     pub memory: Memory,
 }
 
-/// The log behind an image.
+/// The log after an image.
 #[derive(Clone, Debug, Default)]
 pub struct StoredLog {
     /// The newest term and vote.
     pub hard: HardState,
     /// Entries without gaps.
     pub entries: Vec<Entry>,
-    /// Those up to here are committed.
+    /// Entries up to here are committed.
     pub commit: EntryIndex,
 }

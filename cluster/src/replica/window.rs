@@ -1,4 +1,4 @@
-//! The payload of a window: the items of one log entry, each with one index.
+//! The payload of a window: the items of one log entry, each with its own log index.
 //!
 //! ```text
 //! count u32 | count x { length u32 | kind u8 | body }
@@ -26,7 +26,7 @@ const KIND_DICTIONARY: u8 = 7;
 /// The smallest item: a kind without a body, and its length.
 const ITEM_BYTES_MIN: usize = 5;
 
-/// One item of a window. Each takes one index.
+/// One item of a window. Each takes one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Item<'a> {
     /// A certified write set.
@@ -35,7 +35,7 @@ pub(super) enum Item<'a> {
     Stopped(Identity),
     /// The leader found this node silent beyond the limit while others stop.
     Departed(Identity),
-    /// A node that had stopped, or was taken for gone, is there again with the state it kept.
+    /// A node that had stopped, or was declared departed, is back with the state it kept.
     Returned(Identity),
     /// The roster changes.
     Change {
@@ -43,7 +43,7 @@ pub(super) enum Item<'a> {
         id: TransactionId,
         /// Sequences of its origin below this are settled.
         low_water: u64,
-        /// How.
+        /// The change.
         change: RosterChange,
     },
     /// A transaction that has not committed up to here never will.
@@ -55,14 +55,14 @@ pub(super) enum Item<'a> {
     },
     /// Calls of procedures that were run one after another.
     Calls {
-        /// What they were told is the time, ms since the Unix epoch.
+        /// The time that was given to the procedures, ms since the Unix epoch.
         time_ms: u64,
-        /// What became of each.
+        /// The answer of each call.
         lines: Vec<Line>,
-        /// What they wrote together, if anything, under the id of one that is done.
+        /// Their combined writes, if any, under the id of one successful call.
         write_set: Option<&'a [u8]>,
     },
-    /// What follows is of this dictionary, as a program brought it, if it is newer; in DDL.
+    /// A schema change to this dictionary, in DDL. It takes effect only if the dictionary is newer.
     Dictionary(&'a str),
 }
 

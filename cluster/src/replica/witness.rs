@@ -1,43 +1,45 @@
-//! Disks that were put back: does a node that starts from its disk hold the newest it ever had?
+//! Rolled-back disks: does a node that starts from its disk hold the newest state it ever had?
 //!
-//! A node's promises (votes, and entries that others counted on) stand on its disk. If its folder
-//! or its whole machine is put back to an earlier state, they are gone, and the disk itself looks
-//! as good as ever. Were the node to take part as before, what was committed with its help could be
-//! lost, and two leaders elected in one term. So the other nodes are its witnesses:
+//! A node's promises (its votes, and entries that others counted on) are on its disk. If its folder
+//! or its whole machine is rolled back to an earlier state, the promises are gone, although the
+//! disk looks intact. If the node took part as before, commits made with its help could be lost,
+//! and two leaders could be elected in one term. So the other nodes act as its witnesses:
 //!
-//! * In each handshake a node says how often it was started from its disk, and where its log ended
-//!   ([`Provenance`]). The others keep that, on their disks too, and how much it said since that it
-//!   holds ([`Seen`]). Who comes with less is told so, before anything else it says counts.
-//! * Those who know more may be away. Files that were copied are other files, though: a node whose
-//!   files are not those that it wrote asks by itself. So does a node that cannot read its memory.
+//! * In each handshake a node reports how often it was started from its disk, and where its log
+//!   ended ([`Provenance`]). Its peers store that on their disks, together with the newest entry
+//!   that it has reported holding since ([`Seen`]). A node that comes back with less is told so
+//!   before any of its messages count.
+//! * The witnesses that know more may be away. But copied files can be told from the originals, so
+//!   a node that finds copies asks on its own. So does a node that cannot read its [`Memory`].
 //!
 //! ```text
-//!             a peer knows more          all have answered without whom it decided nothing
+//!             a peer knows more          enough witnesses have answered
 //!   Plain ------------------------> InQuestion -----------------------------------> Cleared
 //!     its files are copies ---------^   |
 //!                                       | a leader goes on without it
 //!                                       +------------------------> a new incarnation, which joins
 //! ```
 //!
-//! A node in question takes no part: its connections are no links, and it may not lead. It asks
-//! everybody there, again and again ([`Testimony`]). Mostly there is a leader, who has a quorum
-//! without it: then it joins as somebody new, and nothing that the old one said counts any more.
+//! A node in question takes no part: its connections are not links, and it may not lead. It
+//! repeatedly asks every connected peer for a [`Testimony`]. Usually a leader has a quorum without
+//! it. The node then joins as a new incarnation, and no promise of the old one counts any more.
 //!
-//! Else its vote may be needed. All that it helped to commit is in the log of one of the others
-//! with whom it did so. Once those who answered are a quorum by themselves, or all have, the newest
-//! of their logs has all of that, and the node goes on as itself; only, it elects nobody whose log
-//! is older than that one, and votes in no term that any of them knew. This holds if no leader was
-//! there meanwhile that might still count on what the node acknowledged before.
+//! Otherwise its vote may be needed. Every entry that it helped to commit is in the log of another
+//! node of that quorum. Once the peers that answered are a quorum by themselves, or all have
+//! answered, the newest of their logs has all these entries. The node then keeps its identity, with
+//! two restrictions: it votes for no candidate with a log older than that one, and in no term that
+//! any of the peers knew. This is safe provided that no leader exists that might still count on the
+//! node's earlier acknowledgements.
 //!
-//! A witness keeps its doubt until the node comes with a disk that has caught up. The word of a
-//! cleared process is not enough: that process may be killed before its disk knows of any doubt.
-//! And the witness need not be there at the right moment: a node that has caught up *skips* run
-//! numbers, in the write that ends its own doubt, so each later handshake shows it.
+//! A witness keeps its doubt until the node comes with a disk that has caught up. The claim of a
+//! cleared process is not enough: that process may be killed before its disk records any doubt. The
+//! witness need not be connected at the right moment: a node that has caught up *skips* run
+//! numbers, in the write that ends its own doubt, so every later handshake shows it.
 //!
-//! What nobody can find out: the disk as a whole was put back, so that its files are the same, and
-//! of those that saw more of the node none is there. Each start without them counts as a run, too:
-//! once the node has made up for the runs that it lost, only entries that it said it holds can
-//! betray it.
+//! One case cannot be detected: the whole disk was rolled back, so that its files are the same, and
+//! none of the witnesses that saw a newer state is connected. Each start without them also counts
+//! as a run. Once the node has made up for the runs that it lost, only the entries that it reported
+//! holding can reveal the rollback.
 
 use std::collections::BTreeMap;
 
@@ -50,14 +52,14 @@ use super::api::{Output, ReplicaSettings};
 use super::message::PeerMessage;
 use super::{Replica, Stage};
 
-/// What a node says in each handshake of the state that it began with.
+/// A node's account, in each handshake, of the state that it started with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Provenance {
     /// How often its incarnation was started from this disk before, plus the runs that it skipped.
     pub run: u32,
-    /// A random number of this process, so that one that only dials again is told from the next.
+    /// A random number of this process, which distinguishes a reconnect from a restart.
     pub tag: u32,
-    /// Its log reached at least this far when it began, or when it last said what it holds.
+    /// Its log reached at least this far when it started, or when it last sent `Holds`.
     pub end: EntryIndex,
     /// Whether it may have had more.
     pub trust: Trust,
@@ -69,28 +71,28 @@ pub enum Trust {
     /// There is no reason to doubt it.
     #[default]
     Plain,
-    /// Nobody knows; until then the node takes no part.
+    /// It is unknown. The node takes no part until that is resolved.
     InQuestion,
     /// It was in question, and nothing that it may lack can do harm.
     Cleared,
 }
 
-/// What is known of the newest incarnation of another node.
+/// A witness's record of the newest incarnation of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// Which incarnation.
     pub incarnation: Incarnation,
-    /// Of its newest [`Provenance`].
+    /// The run of its newest [`Provenance`].
     pub run: u32,
-    /// Likewise.
+    /// The tag of its newest [`Provenance`].
     pub tag: u32,
-    /// The newest committed entry that it said it has on its disk.
+    /// The newest committed entry that it reported having on its disk.
     pub held: EntryIndex,
     /// It came back with less, and was not started since from a disk that has caught up.
     pub is_older: bool,
 }
 
-/// What a node keeps on its disk as a witness, and of itself.
+/// The records that a node keeps on its disk about other nodes and about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
     /// The node's incarnation.
@@ -101,14 +103,15 @@ pub struct Memory {
     pub seen: BTreeMap<NodeId, Seen>,
 }
 
-/// What a node in question is told, each time it asks.
+/// A witness's answer to a node in question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Testimony {
-    /// The receiver had more than it says. This is said unasked.
+    /// The receiver once had more than it reports now. Sent unsolicited.
     HadMore,
-    /// The sender leads, and needs no vote of the receiver, who is to join as somebody new.
+    /// The sender leads and does not need the receiver's vote. The receiver must join as a new
+    /// incarnation.
     Replaced,
-    /// Whatever the receiver lacks and the sender has is in this log.
+    /// The end of the sender's log, which may hold entries that the receiver lost.
     Log {
         /// Its last entry.
         last: EntryIndex,
@@ -126,23 +129,23 @@ pub enum Testimony {
 /// How often a node in question asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
 
-/// How often a node says at most how much it holds, ms.
+/// The shortest interval between two `Holds` messages of a node, ms.
 const HOLDS_EVERY_MS: Ticks = 1_000;
 
-/// How often it is stored at most how much others hold, ms.
+/// The shortest interval between two periodic writes of the peers' `Holds` reports, ms.
 const STORE_EVERY_MS: Ticks = 10_000;
 
-/// A node that is so many runs ahead of the run that came with less has caught up. Restarts alone
-/// do not get there: the node stores its doubt the first time that it hears of it.
+/// A node has caught up once it is this many runs ahead of the run that came with less. Restarts
+/// alone do not get there: the node stores the doubt as soon as it learns of it.
 const RUNS_AHEAD: u32 = 1 << 10;
 
-/// A peer with a connection that is no link, since one of the two is in question.
+/// A connected peer that is not linked, because one of the two nodes is in question.
 #[derive(Clone, Copy, Debug)]
 struct Aside {
     identity: Identity,
-    /// None if it is of a release that knows nothing of this.
+    /// `None` if the peer's release sends no provenance.
     says: Option<Provenance>,
-    /// It was told that it had more, and when.
+    /// When the peer was last told that it had more.
     told_at: Option<Ticks>,
 }
 
@@ -151,18 +154,18 @@ struct Aside {
 pub(super) struct Witness {
     says: Provenance,
     seen: BTreeMap<NodeId, Seen>,
-    /// What is known has changed since it was stored.
+    /// The records have changed since they were stored.
     is_unstored: bool,
     stored_at: Ticks,
     /// The configuration with which `seen` was compared last.
     config: Option<Config>,
     aside: BTreeMap<NodeId, Aside>,
-    /// While in question: who answered what last; nothing if it is of the first release.
+    /// While this node is in question: each peer's newest answer; `None` from the first release.
     answers: BTreeMap<Identity, Option<Testimony>>,
     asked_at: Ticks,
-    /// The node is cleared, and its disk does not have yet what it may have lacked.
+    /// The node is cleared, but its disk does not yet have all entries that it may have lost.
     is_catching_up: bool,
-    /// What others were told last of how much this node holds, and when.
+    /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
     holds: EntryIndex,
     holds_at: Ticks,
 }
@@ -192,14 +195,14 @@ impl Witness {
         self.says.trust == Trust::InQuestion
     }
 
-    /// Whether a node is there whose disk is in question.
+    /// Whether this node is connected but set aside, because a disk is in question.
     pub(super) fn is_aside(&self, node: NodeId) -> bool {
         self.aside.contains_key(&node)
     }
 
-    /// Where the newest log ends that is known here, and its configuration. That one alone counts:
-    /// its members could elect the node that has this log, and members of others may be gone for
-    /// good.
+    /// The end and the configuration of the newest log known here. Only that configuration counts:
+    /// its members could elect the node that has this log, and members of other configurations may
+    /// be gone for good.
     fn newest_log<'a>(&'a self, core: &'a Core) -> ((Term, EntryIndex), &'a Config) {
         let (last, last_term) = core.last();
         let mut newest = ((last_term, last), core.config());
@@ -213,7 +216,7 @@ impl Witness {
         newest
     }
 
-    /// Whether this peer had more than it says now, be it cleared or not.
+    /// Whether this peer once had more than it reports now, even if it is cleared.
     fn had_more(&self, peer: Identity, says: &Provenance) -> bool {
         let seen = self.seen.get(&peer.node).filter(|seen| seen.incarnation == peer.incarnation);
         let Some(seen) = seen else { return false };
@@ -222,12 +225,12 @@ impl Witness {
         is_still_older || !is_same_process && says.run <= seen.run || says.end < seen.held
     }
 
-    /// Notes who a peer is that takes part.
+    /// Records the provenance of a peer that takes part.
     fn note(&mut self, peer: Identity, says: &Provenance) {
         let &Provenance { run, tag, end, trust } = says;
         let before = self.seen.get(&peer.node);
         let before = before.filter(|seen| seen.incarnation == peer.incarnation);
-        // One that was cleared may have less than it once said.
+        // A cleared peer may have less than it once reported.
         let held = before.map_or(EntryIndex(0), |seen| seen.held);
         let held = if trust == Trust::Cleared { held.min(end) } else { held };
         let incarnation = peer.incarnation;
@@ -237,8 +240,8 @@ impl Witness {
         self.seen.insert(peer.node, seen);
     }
 
-    /// The disk has all that this node may have lacked, in this term. The next process says so by
-    /// its run.
+    /// The disk now has everything that this node may have lost, as of this term. The next process
+    /// shows that by its run number.
     fn end_catching_up(&mut self, own: Identity, term: Term) {
         let more = run_after_catching_up(self.says.run, term) - self.says.run;
         let run = skipped_runs(&self.seen, own).saturating_add(more);
@@ -250,8 +253,8 @@ impl Witness {
 }
 
 impl Replica {
-    /// A connection to a peer is there, on which it says this of itself, if it is of a release that
-    /// does. The connection is a link, unless one of the two is in question.
+    /// A peer has connected, with its provenance if its release sends one. The connection becomes a
+    /// link, unless one of the two nodes is in question.
     pub(super) fn meet(&mut self, peer: Identity, says: Option<Provenance>) {
         assert!(peer.node != self.node.identity().node, "a link to itself");
         if let Some(old) = self.node.links.get(&peer.node).map(|link| link.identity) {
@@ -288,8 +291,9 @@ impl Replica {
         }
     }
 
-    /// A voter comes from its disk, and another incarnation of its node was met last. That one took
-    /// the place of all that was known of the voter, so the voter is doubted: its disk was away.
+    /// Doubts a voter that starts from its disk, if the last incarnation seen of its node was
+    /// another one. That incarnation overwrote the record of the voter, and the voter's disk was
+    /// away meanwhile.
     fn look_for_old_disk(&mut self, peer: Identity, says: &Provenance) {
         let Stage::Member(member) = &self.stage else { return };
         let witness = &mut self.node.witness;
@@ -327,7 +331,7 @@ impl Replica {
         }
     }
 
-    /// Whom this node asks in vain, while it is in question.
+    /// The voters that have not answered this node while it is in question.
     pub(super) fn silent_witnesses(&self) -> Vec<NodeId> {
         let Stage::Member(member) = &self.stage else { return Vec::new() };
         let witness = &self.node.witness;
@@ -340,7 +344,7 @@ impl Replica {
         silent.map(|who| who.node).filter(|_| witness.is_in_question()).collect()
     }
 
-    /// The node found its state on its disk.
+    /// Starts a node that restored its state from its disk.
     pub(super) fn come_back(&mut self) {
         let says = self.node.witness.says;
         self.node.output(Output::Provenance(says));
@@ -349,11 +353,11 @@ impl Replica {
                 "this node's files were copied: it takes no part until others know if it had more"
             );
             self.hold_back(true);
-            self.look_at_testimonies(); // a node without others has nobody to ask
+            self.look_at_testimonies(); // a single node has no witnesses to ask
         }
     }
 
-    /// A connection broke that was no link.
+    /// Forgets a broken connection that was not a link.
     pub(super) fn aside_broke(&mut self, peer: Identity) {
         let aside = &mut self.node.witness.aside;
         if aside.get(&peer.node).is_some_and(|aside| aside.identity == peer) {
@@ -361,16 +365,17 @@ impl Replica {
         }
     }
 
-    /// Takes what is said about disks. False if the message is about something else, and counts.
+    /// Handles messages about disks, and drops those of peers that are not linked. Returns false if
+    /// the caller must handle the message.
     pub(super) fn hear_of_disks(&mut self, from: Identity, message: &PeerMessage) -> bool {
         let is_linked = self.node.is_linked(from);
         let aside = self.node.witness.aside.get(&from.node);
         let aside = aside.filter(|aside| aside.identity == from).copied();
         match message {
-            _ if !is_linked && aside.is_none() => return true, // an old connection's last words
+            _ if !is_linked && aside.is_none() => return true, // late, from an old connection
             PeerMessage::AskDisk => {
                 if is_linked {
-                    self.set_aside(from); // it did not know that when it was connected
+                    self.set_aside(from); // the peer came into question after it connected
                 }
                 self.testify(from);
             }
@@ -384,7 +389,7 @@ impl Replica {
                 }
             }
             _ if is_linked => return false,
-            // It takes this connection for a link: it did not hear that it is in question, or it
+            // The peer treats this connection as a link: it missed that it is in question, or it
             // asked before it was cleared.
             _ => match aside.and_then(|aside| aside.told_at) {
                 Some(told_at) if self.node.now >= told_at + ASK_EVERY_MS => self.accuse(from),
@@ -403,7 +408,7 @@ impl Replica {
         self.node.witness.aside.insert(peer.node, Aside { identity: peer, says, told_at: None });
     }
 
-    /// What is done from time to time: asking, and saying what this node holds.
+    /// Periodic work: asks the witnesses, or reports how much of the log this node holds.
     pub(super) fn attend_witnesses(&mut self) {
         self.forget_the_replaced();
         let now = self.node.now;
@@ -437,7 +442,7 @@ impl Replica {
             return;
         }
         (witness.holds, witness.holds_at) = (holds, now);
-        // Whoever heard of it must not find less in the next handshake.
+        // A peer that got this report must not find less in the next handshake.
         witness.says.end = witness.says.end.max(holds);
         let says = witness.says;
         self.node.output(Output::Provenance(says));
@@ -447,14 +452,14 @@ impl Replica {
         }
     }
 
-    /// When [`Self::attend_witnesses`] has something to do; what this node holds can wait until it
-    /// wakes for something else.
+    /// When [`Self::attend_witnesses`] must run next. A `Holds` report can wait until the node
+    /// wakes for another reason.
     pub(super) fn next_question(&self) -> Option<Ticks> {
         let witness = &self.node.witness;
         witness.is_in_question().then_some(witness.asked_at + ASK_EVERY_MS)
     }
 
-    /// Has stored what this node knows of others, and of itself.
+    /// Outputs this node's [`Memory`] for storage, if it has changed.
     pub(super) fn remember(&mut self) {
         let witness = &mut self.node.witness;
         if !std::mem::take(&mut witness.is_unstored) || !self.node.settings.is_durable {
@@ -469,7 +474,7 @@ impl Replica {
         self.node.output(Output::Remember(Memory { incarnation, is_in_question, seen }));
     }
 
-    /// This node begins as somebody new: what it had before is no question any more.
+    /// Resets the provenance for a new incarnation, which has no past to doubt.
     pub(super) fn begin_plainly(&mut self) {
         let witness = &mut self.node.witness;
         witness.says = Provenance { tag: witness.says.tag, ..Provenance::default() };
@@ -507,7 +512,7 @@ impl Replica {
         self.node.output(Output::send(peer, PeerMessage::AskDisk));
     }
 
-    /// A peer in question asks.
+    /// Answers a peer in question.
     fn testify(&mut self, peer: Identity) {
         let Stage::Member(member) = &self.stage else { return };
         let core = member.core();
@@ -525,8 +530,9 @@ impl Replica {
     fn hear_testimony(&mut self, from: Identity, testimony: &Testimony) {
         let Stage::Member(member) = &self.stage else { return };
         match (testimony, self.node.witness.says.trust) {
-            // All that this node lacked has come since. The other one may have been away for long,
-            // and be no member any more: the cluster must not stop for what it remembers.
+            // This node has since received everything that it lacked. The witness may have been
+            // away for long, and may no longer be a member: its old record must not stop the
+            // cluster.
             (Testimony::HadMore, Trust::Plain) if member.has_arrived() => {
                 self.trust(Trust::Cleared);
             }
@@ -540,7 +546,7 @@ impl Replica {
                 self.node.witness.answers.insert(from, Some(testimony.clone()));
                 self.look_at_testimonies();
             }
-            // That was looked into, and the sender does not know: for it this is no link any more.
+            // The question is resolved, but the sender does not know that and has dropped the link.
             (Testimony::Log { .. } | Testimony::Replaced, _) if self.node.is_linked(from) => {
                 self.break_links();
                 self.node.output(Output::Relink);
@@ -549,7 +555,8 @@ impl Replica {
         }
     }
 
-    /// Whether all have answered who may have decided something together with this node.
+    /// Clears this node once all peers that may have decided something together with it have
+    /// answered.
     fn look_at_testimonies(&mut self) {
         let Stage::Member(member) = &self.stage else { return };
         let (witness, core) = (&self.node.witness, member.core());
@@ -572,7 +579,7 @@ impl Replica {
         }
     }
 
-    /// Somebody knows that this node had more than its disk has.
+    /// A witness knows that this node once had more than its disk has.
     fn come_into_question(&mut self, from: Identity) {
         warn!(
             node = from.node.0,
@@ -583,7 +590,8 @@ impl Replica {
         self.hold_back(true);
     }
 
-    /// Whatever this node may lack, it can do no harm. Nothing if it was not in question.
+    /// Clears this node: nothing that it may lack can do harm. Does nothing unless it is in
+    /// question.
     pub(super) fn be_cleared(&mut self) {
         if !self.node.witness.is_in_question() {
             return;
@@ -593,7 +601,7 @@ impl Replica {
         self.hold_back(false);
     }
 
-    /// A node that takes no part must not lead either, whatever its rank.
+    /// A node that takes no part must not lead either, regardless of its rank.
     fn hold_back(&mut self, on: bool) {
         let on = on || self.node.vetoed;
         if let Stage::Member(member) = &mut self.stage {
@@ -601,7 +609,7 @@ impl Replica {
         }
     }
 
-    /// All connections are made anew, with what this node says now.
+    /// Changes this node's trust, and reconnects to all peers with the new provenance.
     fn trust(&mut self, trust: Trust) {
         self.break_links();
         let witness = &mut self.node.witness;
@@ -614,7 +622,7 @@ impl Replica {
         self.node.output(Output::Relink);
     }
 
-    /// Nothing that comes on the connections that there are counts any more.
+    /// Drops all links, so that no further message on the existing connections counts.
     fn break_links(&mut self) {
         let peers: Vec<Identity> = self.node.links.values().map(|link| link.identity).collect();
         peers.into_iter().for_each(|peer| self.link_broke(peer));
@@ -638,7 +646,7 @@ fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {
     seen.map_or(0, |seen| seen.run)
 }
 
-/// The run from which a node counts on once it has caught up in this term.
+/// The run number from which a node continues once it has caught up in this term.
 ///
 /// Witnesses may know higher runs than the disk does, also runs behind an earlier skip. The term
 /// gets the node past those: unlike the disk, it did not go back.
@@ -648,11 +656,12 @@ fn run_after_catching_up(run: u32, term: Term) -> u32 {
     run.saturating_add(2 * RUNS_AHEAD).max(by_term)
 }
 
-/// Whether all that `own` helped to decide, in this configuration or the next ones, is known to
-/// somebody who answered: they are a quorum by themselves, or nobody else has a rank.
+/// Whether the peers that answered know every decision that `own` took part in, in this
+/// configuration or later ones. They do if they are a quorum by themselves, or if no other node has
+/// a rank.
 ///
-/// It would not do that those who are silent are no quorum together with `own`. They can have been
-/// one in the next configuration, of which nobody else ever heard.
+/// It is not enough that the silent nodes and `own` together are no quorum. They may have been a
+/// quorum in the next configuration, which no other node ever learned of.
 fn has_heard_enough(
     config: &Config,
     own: Identity,

@@ -1,13 +1,13 @@
-//! New incarnations.
+//! The admission of new incarnations.
 //!
-//! A node that lost its state comes back as a new member: it asks (`Join`), the leader puts its
-//! new identity into the configuration with rank 0, sends it an image and then the log, and when
-//! it has caught up one change moves the rank from the old incarnation to the new one (joint, by
-//! consensus's own rule). Nothing the forgotten self ever said counts towards the new identity,
-//! and the new one counts in no quorum before that change.
+//! A node that lost its state comes back as a new member. It sends `Join`; the leader adds its new
+//! identity to the configuration with rank 0, and sends it an image and then the log. When it has
+//! caught up, one configuration change moves the rank from the old incarnation to the new one (a
+//! joint change, by the rule of consensus). No promise of the old incarnation counts for the new
+//! one, and the new one counts in no quorum before that change.
 //!
-//! The old incarnation is known to be gone because at most one link a node exists: a peer is
-//! linked to the new one only after the old link closed or fell silent.
+//! The old incarnation is known to be gone because there is at most one link per node: a peer is
+//! linked to the new incarnation only after the old link closed or fell silent.
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Member as ConfigMember, Term};
 
@@ -15,16 +15,16 @@ use super::super::message::{DeclineReason, PeerMessage, Standing};
 use super::super::node::{Ending, Node};
 use super::Member;
 
-/// An incarnation that asked to be taken in, or to get its rank.
+/// An incarnation that asked to be admitted, or to get its rank.
 #[derive(Debug, Default)]
 pub(super) struct Joiner {
-    /// What was committed when it was first seen to hold state: it has caught up once it matches
-    /// that, however fast the log goes on.
+    /// The commit index when the joiner was first seen to hold state. The joiner has caught up once
+    /// it matches that entry, however fast the log grows.
     target: Option<EntryIndex>,
 }
 
 impl Member {
-    /// The leader takes in who asked, one configuration change at a time.
+    /// The leader admits the joiners, one configuration change at a time.
     pub(super) fn admit(&mut self, node: &mut Node) {
         // A state that may be wrong must get no new supporters.
         let disputed = self.digests.is_disputed();
@@ -45,16 +45,17 @@ impl Member {
         self.reconcile(node);
     }
 
-    /// Who was taken out of the configuration while it was not linked, or was far behind, cannot
-    /// know that: it is told, and asks to be taken in. One that left asks for nothing, and if it
-    /// said that it wants to in an earlier run only, nobody else can know.
+    /// Notifies linked nodes that are outside the configuration. A node that was taken out while it
+    /// was unlinked or far behind cannot know that; once told, it asks to be admitted. A node that
+    /// left on purpose does not ask. Only the node itself knows which case applies, since it may
+    /// have asked to leave in an earlier run.
     pub(super) fn tell_outsiders(&mut self, node: &mut Node) {
         if !self.is_leading() || !self.core.has_committed_in_term() {
             return;
         }
         let config = self.core.config();
         let is_outside = |who: Identity, standing: &Option<Standing>| {
-            // Who did not say what it is may be one; a newcomer takes no notice.
+            // A peer without a known standing may be an outsider; a newcomer ignores the message.
             !matches!(standing, Some(Standing::Blank | Standing::Joining { .. }))
                 && !config.contains(who)
                 && !self.applied_config.contains(who)
@@ -66,9 +67,10 @@ impl Member {
         }
     }
 
-    /// Somebody says that this node is out of the configuration as of a committed entry. Words can
-    /// be late: if the node's log goes on behind that entry and has it in, it was taken in again,
-    /// and its vote may be needed. (It gets a rank only once it holds the entry that took it in.)
+    /// A peer reports that this node is out of the configuration as of a committed entry. The
+    /// message can be late: if the node's log continues after that entry and includes the node, it
+    /// was admitted again, and its vote may be needed. (It gets a rank only once it holds the entry
+    /// that admitted it.)
     pub(super) fn told_left(&mut self, node: &Node, entry: EntryIndex, term: Term) {
         let (last, last_term) = self.core.last();
         if (last_term, last) > (term, entry) && self.core.config().contains(node.identity()) {
@@ -78,13 +80,13 @@ impl Member {
         if matches!(node.ending, Ending::Detach { .. }) {
             self.end_detached(node);
         } else if !self.is_leading() {
-            // Who leads is in, whatever somebody knew when he said this.
+            // A leader is a member, so it ignores the stale notice.
             self.out_as_of = Some(entry);
         }
     }
 
-    /// A leader sends its log to members only: what it said of this node before is over, or was
-    /// overtaken on its way. It says so again if not.
+    /// A leader sends its log to members only, so an earlier `Left` is outdated or was overtaken on
+    /// its way. If it still holds, the leader repeats it.
     pub(super) fn note_append(&mut self, from: Identity) {
         if self.core.leader() == Some(from) {
             self.out_as_of = None;
@@ -134,7 +136,7 @@ impl Member {
         members.push(ConfigMember { identity: joiner, rank });
         members.sort_by_key(|member| member.identity);
         if members == config {
-            self.joiners.remove(&joiner); // a learner by the roster is all it can be
+            self.joiners.remove(&joiner); // the roster gives it no rank
             return;
         }
         self.propose_config(node, members);
@@ -145,7 +147,8 @@ impl Member {
         self.drive(node, CoreInput::ProposeConfig { members });
     }
 
-    /// True while this node's own rank is not what its node list says.
+    /// True while this node is out of the configuration, or lacks the rank that the roster gives
+    /// it.
     pub(in super::super) fn wants_rank(&self, node: &Node) -> bool {
         if matches!(node.ending, Ending::Detach { .. }) {
             return false;
@@ -161,9 +164,9 @@ impl Member {
         }
     }
 
-    /// True while this node counts for less than its rank in the roster, which an operator raised
-    /// while it was away: the leader follows as soon as it is there. (A rank that is to be lowered
-    /// is no reason to wait. That can need a node that is down.)
+    /// True while this node's rank is below its rank in the roster, because an operator raised it
+    /// while the node was away. The leader raises it as soon as the node is back. (A rank that is
+    /// to be lowered is no reason to wait: that can need a node that is down.)
     pub(in super::super) fn has_less_rank(&self, node: &Node) -> bool {
         let wanted = node.roster.rank(node.identity().node).unwrap_or(0);
         let members = &self.applied_config.current;
@@ -173,7 +176,7 @@ impl Member {
 
     pub(super) fn ask_for_rank(&mut self, node: &mut Node) {
         if self.wants_rank(node) {
-            // The leader must know that the state is here; what said so before may be lost.
+            // The leader must know that this node holds the state; the earlier message may be lost.
             node.broadcast(&PeerMessage::Standing(self.standing(node)));
             let is_out = !self.applied_config.contains(node.identity());
             let own = if is_out { self.applied_entry } else { EntryIndex(0) };

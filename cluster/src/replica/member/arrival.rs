@@ -1,17 +1,17 @@
-//! Arrival: when a node that was started holds what its cluster has.
+//! Arrival: the moment when a node that was started has caught up with its cluster.
 //!
-//! A node that finds its state on disk looks like a member at once: it has a configuration in which
-//! it has its rank, and an entry of the term that may still last. Both can be old. The others went
-//! on, and may have left it out meanwhile. So it has arrived only once everything is applied here
-//! that was acknowledged before its process began; its configuration is of that moment then, too.
-//! Either of two things proves it:
+//! A node that finds its state on disk looks like a member at once: it has its rank in its
+//! configuration, and an entry of a term that may still be current. Both can be outdated. The other
+//! nodes went on, and may have taken it out meanwhile. So the node has arrived only once it has
+//! applied everything that was acknowledged before its process began; its configuration is then at
+//! least as recent. Either of two things proves that:
 //!
-//! * The leader of its term asked this process for its vote. So the term began after the process,
-//!   and everything acknowledged before is in front of the entry that opens the term. Once that
+//! * The leader of its term asked this process for its vote. So the term began after the process
+//!   did, and everything acknowledged earlier precedes the entry that opens the term. Once that
 //!   entry is applied here, the node has arrived. After a restart of all nodes the election is
-//!   enough: nobody has to answer anything more, so all nodes can be opened before any listens.
-//! * A leader said how far this node must come, as it does for a fresh read (see `reads`), and the
-//!   node has come that far.
+//!   enough: no further query needs an answer, so all nodes can be opened before any listens.
+//! * A leader confirmed a read index, as it does for a fresh read (see `reads`), and the node has
+//!   applied that far.
 //!
 //! A node that takes part in the beginning of its cluster, or of an epoch, has arrived with it.
 
@@ -23,13 +23,13 @@ use super::super::node::Node;
 use super::Member;
 use crate::fresh::Freshness;
 
-/// Names the node itself among its readers. Those of clients count from 1.
+/// The token of the node's own fresh read. Clients' tokens count from 1.
 pub(super) const OWN_READER: u64 = 0;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Arrival {
-    /// It never becomes false again.
+    /// The node has arrived. Never becomes false again.
     pub(super) is_over: bool,
     /// In which term a peer last asked this process for its vote.
     candidates: BTreeMap<Identity, Term>,
@@ -41,7 +41,7 @@ impl Arrival {
         Self { is_over, candidates: BTreeMap::new() }
     }
 
-    /// A peer said something: it may ask for a vote.
+    /// Notes a consensus message if it asks for a vote.
     pub(super) fn heard(&mut self, from: Identity, message: &Message) {
         if !self.is_over && matches!(message.body, MessageBody::Vote { .. }) {
             self.candidates.insert(from, message.term);
@@ -50,12 +50,12 @@ impl Arrival {
 }
 
 impl Member {
-    /// Whether this node ever held all that was acknowledged before its process began.
+    /// Whether this node has held everything that was acknowledged before its process began.
     pub(in super::super) fn has_arrived(&self) -> bool {
         self.arrival.is_over
     }
 
-    /// Looks whether the node has arrived, and asks the leader if nothing else can tell.
+    /// Checks whether the node has arrived, and asks the leader if no election proves it.
     pub(super) fn look_at_arrival(&mut self, node: &mut Node) {
         if self.arrival.is_over {
             return;

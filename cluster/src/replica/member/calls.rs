@@ -6,18 +6,17 @@
 //!      +-------------- lost against the tail <----------+
 //! ```
 //!
-//! Each queue has one batch out at a time, and its next begins when the last is applied: until then
-//! calls collect, so the more of them there are, the larger the batches. A batch that lost begins
-//! anew when the winner is applied, so it never loses against the same transaction twice; if it
-//! loses often, its records are reserved for it. Batches of different queues are to each other as
-//! any two transactions are.
+//! Each queue runs one batch at a time, and the next begins when the previous one is applied. Calls
+//! collect meanwhile, so batches grow with the load. A batch that lost is retried when the winner
+//! is applied, so it never loses to the same transaction twice; if it loses often, its records are
+//! reserved for it. Batches of different queues conflict like any two transactions.
 //!
-//! What runs belongs to this term: a leader that steps down hands all its calls back, and pays no
-//! attention to the batch that is out. While its state is disputed (`digests`) nothing runs or is
-//! logged: all calls are refused.
+//! Calls belong to one term: a leader that steps down hands all its calls back, and ignores the
+//! result of a running batch. While its state is disputed (`digests`) nothing runs or is logged,
+//! and all calls are refused.
 //!
-//! Invariant: a call is in one place of `waiting`, `running` and the log, since `take_call` looks
-//! in all three.
+//! Invariant: a call is in only one of `waiting`, `running` and the log, since `take_call` checks
+//! all three.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -35,10 +34,10 @@ use super::Member;
 use super::leading::{Leading, reason};
 use crate::procedure::{BatchContext, CallAnswer, CallBatch, CallRequest, QueueId, RanBatch};
 
-/// The longest pause behind a loss, ms.
+/// The longest pause after a conflict, ms.
 const PAUSE_MAX_MS: Ticks = 10;
 
-/// A batch that lost so often is handed back: its callers may have something better to do.
+/// A batch that lost this often is refused, so that its callers can decide how to go on.
 const ATTEMPTS_MAX: u16 = 64;
 
 /// The calls of one leader. See the module.
@@ -55,13 +54,14 @@ pub(super) struct Calls {
 struct Queue {
     waiting: VecDeque<Waiting>,
     running: Option<Running>,
-    /// The next batch begins when this is applied.
+    /// The next batch begins when this log index is applied ...
     behind: Index,
-    /// Nor before this moment: what it lost against may be reserved for others for a while.
+    /// ... and not before this time: the records may be reserved for other transactions for a
+    /// while.
     not_before: Ticks,
     /// How often the first calls of `waiting` lost.
     attempts: u16,
-    /// So many of the first calls are to run alone, since together they were too much.
+    /// This many of the first calls must run alone, because together they did not fit the segment.
     alone: usize,
 }
 
@@ -83,18 +83,18 @@ impl Calls {
         Self { time_ms, ..Self::default() }
     }
 
-    /// A batch of this time is in the log.
+    /// Notes the time of a logged batch.
     pub(super) fn note_time(&mut self, time_ms: u64) {
         self.time_ms = self.time_ms.max(time_ms);
     }
 
-    /// The same calls, behind batches that others noted.
+    /// The same calls, with the newest batch time that `others` noted.
     pub(super) fn behind_those(mut self, others: &Self) -> Self {
         self.note_time(others.time_ms);
         self
     }
 
-    /// Whoever waits, and for what.
+    /// The sender and id of every waiting or running call.
     pub(super) fn into_requests(self) -> impl Iterator<Item = (Identity, TransactionId)> {
         let calls = self.queues.into_values().flat_map(|queue| {
             queue.running.into_iter().flat_map(|running| running.calls).chain(queue.waiting)
@@ -102,7 +102,7 @@ impl Calls {
         calls.map(|call| (call.from, call.id))
     }
 
-    /// When calls that wait for a moment may run, if that is to come.
+    /// The earliest future time at which a paused queue may run.
     pub(super) fn next_run(&self, now: Ticks) -> Option<Ticks> {
         let waits = |queue: &&Queue| !queue.waiting.is_empty() && queue.not_before > now;
         self.queues.values().filter(waits).map(|queue| queue.not_before).min()
@@ -112,7 +112,7 @@ impl Calls {
         self.queues.entry(id).or_default()
     }
 
-    /// The queue that has this batch out.
+    /// The queue that runs this batch.
     fn running(&self, number: u64) -> Option<QueueId> {
         let runs = |queue: &Queue| queue.running.as_ref().is_some_and(|out| out.number == number);
         self.queues.iter().find(|(_, queue)| runs(queue)).map(|(id, _)| *id)
@@ -138,7 +138,7 @@ impl Calls {
 }
 
 impl Queue {
-    /// They run again before all others.
+    /// Puts calls back at the front of the queue.
     fn again(&mut self, calls: Vec<Waiting>) {
         for call in calls.into_iter().rev() {
             self.waiting.push_front(call);
@@ -147,7 +147,7 @@ impl Queue {
 }
 
 impl Member {
-    /// Somebody here calls a procedure.
+    /// A local client calls a procedure.
     pub(in super::super) fn call(
         &mut self,
         node: &mut Node,
@@ -174,7 +174,7 @@ impl Member {
         self.give_waiting(node);
     }
 
-    /// The leader takes a call, unless it has it.
+    /// The leader queues a call, unless it already has it.
     pub(super) fn take_call(
         &mut self,
         node: &mut Node,
@@ -191,14 +191,14 @@ impl Member {
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         if leading.knows(node, id) != Outcome::Unknown || !leading.calls.ids.insert(id) {
             node.counters.duplicates += 1;
-            return Ok(()); // its fate comes from the log, as the first copy's does
+            return Ok(()); // the log decides the outcome, as for the first copy
         }
         let queue = leading.calls.queue(node.procedures.queue_of(&request));
         queue.waiting.push_back(Waiting { from, id, request });
         Ok(())
     }
 
-    /// Lets the waiting calls run, unless some do, or what they must see is not applied.
+    /// Starts a batch in each queue that is idle and has the log applied as far as it needs.
     pub(super) fn run_calls(&mut self, node: &mut Node) {
         if self.digests.is_disputed() {
             return self.refuse_waiting_calls(node);
@@ -212,14 +212,15 @@ impl Member {
         }
     }
 
-    /// The context of a batch that is out.
+    /// The context of a running batch.
     pub(in super::super) fn batch_context(&self, node: &Node, number: u64) -> Option<BatchContext> {
         let leading = self.leading.as_ref()?;
         let queue = leading.calls.running(number)?;
         Some(BatchContext { queue, epoch: node.epoch.counter, term: leading.term().0 })
     }
 
-    /// Who waits hears of the dispute; those given up meanwhile have their fate from the fence.
+    /// Refuses waiting calls during a dispute. A call that was fenced meanwhile gets its outcome
+    /// from the fence.
     fn refuse_waiting_calls(&mut self, node: &mut Node) {
         let Some(leading) = &mut self.leading else { return };
         let term = leading.term();
@@ -235,11 +236,11 @@ impl Member {
         }
     }
 
-    /// A batch was run.
+    /// Certifies and logs a batch that has run.
     pub(in super::super) fn ran(&mut self, node: &mut Node, ran: RanBatch) {
         let Some(leading) = &mut self.leading else { return };
         let Some(queue) = leading.calls.running(ran.number) else {
-            return; // of a term that is over
+            return; // the batch belongs to a past term
         };
         let mut calls = leading.calls.queue(queue).running.take().expect("it was just found").calls;
         assert!(
@@ -315,7 +316,7 @@ impl Member {
         }
     }
 
-    /// A batch is applied: its answers wait for the callers of this node.
+    /// Records the answers of an applied batch for this node's callers.
     pub(super) fn calls_applied(
         &mut self,
         node: &mut Node,
@@ -342,11 +343,11 @@ impl Member {
     }
 }
 
-/// Each queue is a series of its own, counted down from here; those of transactions count from 1.
+/// Each queue has its own series, counted down from here. Series of transactions count from 1.
 const CALLS_SERIES: u64 = u64::MAX;
 
 impl Leading {
-    /// Afterwards the queue has a batch out, or is empty.
+    /// Afterwards the queue has a running batch, or is empty.
     fn begin_batch(&mut self, node: &mut Node, id: QueueId) {
         let queue = self.calls.queue(id);
         let limit = if queue.alone > 0 { 1 } else { node.procedures.options(id).batch_calls };
@@ -356,7 +357,7 @@ impl Leading {
             let Some(call) = self.calls.queue(id).waiting.pop_front() else { break };
             match self.knows(node, call.id) {
                 Outcome::Unknown => batch.push(call),
-                _ => self.calls.forget(&[call]), // given up meanwhile: the fence tells its fate
+                _ => self.calls.forget(&[call]), // fenced meanwhile: the fence gives its outcome
             }
         }
         if batch.is_empty() {
@@ -369,8 +370,8 @@ impl Leading {
         node.output(Output::Run(CallBatch { number, time_floor_ms, calls: requests }));
     }
 
-    /// A batch gets the next index, in this leader's log or that of one before. `decoded` is its
-    /// write set, if this leader certified it.
+    /// Gives the next log index to a batch that this leader or an earlier one logged. `decoded` is
+    /// its write set, if this leader certified it.
     pub(super) fn observe_calls(
         &mut self,
         node: &Node,

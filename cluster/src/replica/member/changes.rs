@@ -1,8 +1,8 @@
-//! A change of the dictionary that a running program asks for, in place of bringing it along.
+//! A schema change that a running program requests, instead of declaring it when it opens.
 //!
-//! It enters the log as any newer dictionary does (`renewal`). The request names the dictionary
-//! that it changes, and the leader takes it only while that is the cluster's. So a repeated request
-//! does no harm, and no change undoes another that it has not seen.
+//! The change enters the log like any other schema change (`renewal`). The request names the
+//! dictionary that it changes, and the leader accepts it only while that is the cluster's. So a
+//! repeated request does no harm, and no change undoes another that it has not seen.
 
 use quorate_consensus::Ticks;
 use quorate_engine::{EvolveError, Index, SchemaChangeError, dictionary_digest};
@@ -14,11 +14,11 @@ use super::super::node::Node;
 use super::super::{Replica, Stage};
 use super::Member;
 
-/// Begins the text of such a request. It is sent as a [`Request::Renew`], which a leader of the
-/// first release refuses: the text is not canonical.
+/// The prefix of such a request. It is sent as a [`Request::Renew`], which a leader of the first
+/// release refuses because the text is not canonical.
 pub(super) const CHANGE: &str = "// A change of ";
 
-/// A change that waits.
+/// A pending schema change.
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
     from: u128,
@@ -28,12 +28,12 @@ pub(crate) struct ChangeRequest {
     pub(crate) drops: bool,
 }
 
-/// How far a change has come on the node that asked.
+/// The progress of a schema change on the node that requested it.
 #[derive(Clone, Debug)]
 pub(crate) enum Progress {
-    /// Nothing up to this index has decided it.
+    /// The change is undecided as of this log index.
     Open(Index),
-    /// It is applied, at this index at the latest.
+    /// The change is applied, at this log index or before.
     Done(Index),
     Refused(SchemaChangeError),
 }
@@ -45,8 +45,8 @@ impl ChangeRequest {
 }
 
 impl Replica {
-    /// Looks how far a change has come, and if it `asks`, sends the request to the leader. The next
-    /// step gives the outputs.
+    /// Checks the progress of a change and, if `asks`, sends the request to the leader. The next
+    /// step returns the outputs.
     pub(crate) fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
         let open = Progress::Open(self.applied());
         let Stage::Member(member) = &mut self.stage else { return open };
@@ -78,7 +78,7 @@ impl Replica {
 }
 
 impl Member {
-    /// The leader logs a change. `asked` is the text behind [`CHANGE`].
+    /// The leader logs a change. `asked` is the text after [`CHANGE`].
     pub(super) fn take_schema_change(
         &mut self,
         node: &mut Node,
@@ -86,15 +86,16 @@ impl Member {
     ) -> Result<(), RefusalReason> {
         let (from, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
         let wanted = parse(text).ok_or(RefusalReason::Malformed)?;
-        // No other dictionary is on its way: the barrier puts requests off until it is applied.
+        // No other schema change is in flight: the barrier defers requests until that is applied.
         let is_stale = u128::from_str_radix(from, 16) != Ok(node.applier.dictionary_digest());
         if is_stale || self.refusal_of(dictionary_digest(&wanted)).is_some() {
-            return Ok(()); // the node that asked sees the same when it has applied as much
+            return Ok(()); // the requesting node finds the same once it has applied as much
         }
         self.log_dictionary(node, &wanted, text)
     }
 
-    /// Remembers why records could not follow a logged dictionary, for the node that asked for it.
+    /// Remembers why the records could not be converted to a logged dictionary, for the node that
+    /// requested it.
     pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
         const KEPT: usize = 16;
         self.refused_dictionaries.truncate(KEPT - 1);

@@ -1,36 +1,36 @@
-//! Digests of the state, compared while the cluster runs: equal logs make equal states, unless a
-//! memory fails or a program is wrong, and then no node may go on as if nothing were.
+//! Digests of the state, compared while the cluster runs. Equal logs produce equal states, unless
+//! memory fails or the program has a bug, and then no node may carry on unaware.
 //!
-//! At every [`DIGEST_INTERVAL`]-th entry of the log each member takes a digest of what it has
-//! applied by then and tells it to all others. Entries and not transactions are counted, because
-//! every node passes each entry by itself, with the whole state at hand, and an image begins
-//! behind one. In the digest are all records, free lists and counters of replicated classes, the
-//! index, the bytes used, the roster and the term of the entry.
+//! At every [`DIGEST_INTERVAL`]-th entry of the log each member computes a digest of its applied
+//! state and sends it to all others. The interval counts entries rather than transactions, because
+//! every node passes each entry boundary with its whole state at hand, and an image ends at one.
+//! The digest covers all records, free lists and counters of replicated classes, the log index, the
+//! bytes used, the roster, the schema and the term of the entry.
 //!
-//! Each member judges by the configuration it has applied, at the newest entries at which it has a
-//! digest of its own:
+//! Each member judges by its applied configuration, at the newest entries for which it has a digest
+//! of its own:
 //!
-//! * A quorum has another digest: this node is wrong, and **halts** with
-//!   [`ClusterError::Diverged`] before anything it has not published becomes visible or is
+//! * A quorum has a different digest: this node is wrong, and **halts** with
+//!   [`ClusterError::Diverged`] before anything that it has not published becomes visible or is
 //!   acknowledged. The others have a quorum without it. It comes back without state.
-//! * A quorum, this node among it, has the same: all before is settled. Members with another one
-//!   are named by [`ClusterEvent::Diverged`].
-//! * No quorum has the same, and two members with a rank differ: the state is **disputed**. Until a
-//!   quorum agrees the node refuses to commit, to call and to read what is surely the newest; a
-//!   leader takes no request any more, logs no batch, confirms no reads, and gives nobody new its
-//!   state or a rank. It goes on leading: what it logged before is committed, so that members that
-//!   lag come to the entry and decide. Orderly stops go on, too. Where one of many is wrong this
+//! * A quorum has this node's digest: everything up to that entry is settled. Members with a
+//!   different digest are reported by [`ClusterEvent::Diverged`].
+//! * No quorum agrees, and two members with a rank differ: the state is **disputed**. Until a
+//!   quorum agrees, the node refuses commits, calls and linearizable reads. A leader accepts no
+//!   more requests, logs no batch, confirms no reads, and gives no newcomer its state or a rank. It
+//!   goes on leading: its earlier entries are committed, so that lagging members reach the entry
+//!   and decide the dispute. Orderly stops go on too. If one of many nodes is wrong, the dispute
 //!   lasts until the digests of the others arrive, about a round trip.
 //!
-//! So a wrong state is found within about an interval, if what is wrong is in the digest. Not seen
-//! is a difference that a majority of rank shares, one that was handed on with an image before it
-//! was found, one in the indexes (they follow from the records, and `Database::check` looks at
-//! them), and one in what is remembered of transactions.
+//! So a wrong state is found within about one interval, if the digest covers the fault. These
+//! differences are not found: one that a majority of rank shares, one that an image passed on
+//! before it was found, one in the indexes (they follow from the records, and `Database::check`
+//! verifies them), and one in the remembered outcomes of transactions.
 //!
-//! No false alarm: a digest is a function of the epoch and the log up to the entry. It is taken
-//! only of entries known to be committed; digests of other epochs are not looked at; those that
-//! were taken of a state which an image replaced are forgotten; a survivor that takes its whole log
-//! for committed, to begin an epoch, compares nothing.
+//! There are no false alarms, because a digest is a function of the epoch and the log up to the
+//! entry. It is computed only for entries known to be committed. Digests of other epochs are
+//! ignored, and digests of a state that an image replaced are forgotten. A survivor that treats its
+//! whole log as committed, to begin an epoch, compares nothing.
 //!
 //! Invariants: at most [`KEPT`] digests of this node and of each member are held, in order of their
 //! entries; `agreed` never goes back.
@@ -48,10 +48,10 @@ use crate::epoch::Epoch;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 
-/// Members compare their states whenever they have applied so many more entries of the log.
+/// Members compare their states each time they have applied this many more entries of the log.
 pub const DIGEST_INTERVAL: u64 = 32;
 
-/// How many digests are kept of each member: who lags by more is compared at later entries.
+/// How many digests are kept per member. A member that lags by more is compared at later entries.
 const KEPT: usize = 8;
 
 /// A digest of this node.
@@ -67,7 +67,7 @@ struct Own {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Dispute {
     index: Index,
-    /// Members with a rank whose state is another.
+    /// The members with a rank that have a different state.
     others: Vec<NodeId>,
 }
 
@@ -76,17 +76,17 @@ struct Dispute {
 pub(super) struct Digests {
     own: VecDeque<Own>,
     heard: BTreeMap<Identity, VecDeque<(EntryIndex, u128)>>,
-    /// The newest entry at which a quorum has what this node has.
+    /// The newest entry at which a quorum has this node's digest.
     agreed: EntryIndex,
     dispute: Option<Dispute>,
-    /// Members that were named as diverged.
+    /// Members that were reported as diverged.
     named: BTreeSet<Identity>,
-    /// Entries are applied that may not be committed: they are no matter for others.
+    /// The node applies entries that may not be committed, so its digests are not comparable.
     silent: bool,
 }
 
 impl Digests {
-    /// Where this node's state is disputed, and by whom.
+    /// The log index at which this node's state is disputed, and the nodes that differ.
     pub(super) fn dispute(&self) -> Option<(Index, Vec<NodeId>)> {
         self.dispute.as_ref().map(|dispute| (dispute.index, dispute.others.clone()))
     }
@@ -95,18 +95,19 @@ impl Digests {
         self.dispute.is_some()
     }
 
-    /// An image took the place of the state.
+    /// An image replaced the state.
     pub(super) fn replaced(&mut self) {
         self.own.clear();
         self.dispute = None;
     }
 
-    /// From now on nothing is taken or told.
+    /// From now on no digest is computed or sent.
     pub(super) fn silence(&mut self) {
         self.silent = true;
     }
 
-    /// A digest of this node, at a later entry than all before. How many others it is compared to.
+    /// Adds this node's digest for a later entry than all before. Returns how many peers' digests
+    /// it is compared to.
     fn take(&mut self, own: Own) -> usize {
         if self.own.len() == KEPT {
             self.own.pop_front();
@@ -115,11 +116,11 @@ impl Digests {
         self.heard.values().filter(|told| digest_at(told, own.entry).is_some()).count()
     }
 
-    /// A member told a digest. How many it is compared to: one, or none so far.
+    /// Adds a peer's digest. Returns 1 if this node has a digest to compare it to, otherwise 0.
     fn hear(&mut self, from: Identity, entry: EntryIndex, digest: u128) -> usize {
         let told = self.heard.entry(from).or_default();
         let Err(place) = told.binary_search_by_key(&entry, |(entry, _)| *entry) else {
-            return 0; // told again, when the link came back
+            return 0; // repeated when the link came back
         };
         if told.len() < KEPT {
             told.insert(place, (entry, digest));
@@ -132,13 +133,13 @@ impl Digests {
         usize::from(self.own.iter().any(|own| own.entry == entry))
     }
 
-    /// Who is no member any more counts for nothing.
+    /// Forgets the digests of former members.
     fn forget_others_than(&mut self, config: &Config) {
         self.heard.retain(|who, _| config.contains(*who));
         self.named.retain(|who| config.contains(*who));
     }
 
-    /// Compares. Where a quorum has another state than this node, if it has.
+    /// Compares the digests. The error is the log index at which a quorum differs from this node.
     fn judge(&mut self, identity: Identity, config: &Config) -> Result<(), Index> {
         self.dispute = None;
         for own in self.own.iter().rev().take_while(|own| own.entry > self.agreed) {
@@ -165,7 +166,8 @@ impl Digests {
         Ok(())
     }
 
-    /// Members that differ where a quorum has what this node has, and were not named before.
+    /// The members, not reported before, that differ at an entry where a quorum agrees with this
+    /// node.
     fn name_diverged(&mut self) -> Vec<NodeId> {
         let mut diverged = Vec::new();
         let settled: Vec<Own> =
@@ -186,7 +188,8 @@ fn digest_at(told: &VecDeque<(EntryIndex, u128)>, entry: EntryIndex) -> Option<u
 }
 
 impl Member {
-    /// An entry is applied. True if this node may go on.
+    /// Computes and compares a digest after an applied entry, if one is due. True if this node may
+    /// go on.
     pub(super) fn entry_digested(&mut self, node: &mut Node, entry: &Entry) -> bool {
         if !entry.index.0.is_multiple_of(DIGEST_INTERVAL) || self.digests.silent {
             return true;
@@ -204,7 +207,7 @@ impl Member {
         self.judge_digests(node)
     }
 
-    /// A peer told a digest of its own.
+    /// A peer sent a digest of its state.
     pub(super) fn digest_told(
         &mut self,
         node: &mut Node,
@@ -222,7 +225,7 @@ impl Member {
         }
     }
 
-    /// What the peer may have missed.
+    /// Sends this node's digests again, since the peer may have missed them.
     pub(super) fn repeat_digests(&self, node: &mut Node, peer: Identity) {
         let epoch = node.epoch;
         for &Own { entry, digest, .. } in &self.digests.own {
@@ -243,7 +246,7 @@ impl Member {
         true
     }
 
-    /// True once a quorum has another state: nothing is answered any more.
+    /// True once a quorum has a different state: nothing is answered any more.
     pub(super) fn has_diverged(&self) -> bool {
         matches!(self.end, Some(Err(ClusterError::Diverged { .. })))
     }
@@ -267,7 +270,7 @@ mod tests {
         Own { entry: EntryIndex(entry), index: Index(entry * 10), digest }
     }
 
-    /// Node 0 with these digests of its own, and what it heard.
+    /// Node 0 with its own digests and those of its peers.
     fn digests(taken: &[(u64, u128)], heard: &[(u32, u64, u128)]) -> Digests {
         let mut digests = Digests::default();
         taken.iter().for_each(|(entry, digest)| {
@@ -287,7 +290,7 @@ mod tests {
             Err(Index(320))
         );
         assert_eq!(digests(&[(32, 5)], &heard).judge(identity(0), &config(&[1, 1, 1])), Ok(()));
-        // The two have too little of the rank to be right, and the one has enough.
+        // The two peers have too little rank to be a quorum, and this node alone has enough.
         let mut heavy = digests(&[(32, 9)], &heard);
         assert_eq!(heavy.judge(identity(0), &config(&[3, 1, 1])), Ok(()));
         assert_eq!((heavy.agreed, heavy.is_disputed()), (EntryIndex(32), false));
@@ -307,13 +310,13 @@ mod tests {
         assert_eq!(digests.hear(identity(2), EntryIndex(32), 9), 1);
         assert_eq!(digests.judge(identity(0), &three), Ok(()));
         assert_eq!(digests.dispute(), None);
-        // What a learner has decides nothing and is no dispute, not even to itself.
+        // A learner's digest decides nothing and causes no dispute, not even on the learner.
         let mut alone = self::digests(&[(32, 9)], &[(1, 32, 5)]);
         for ranks in [[1, 0, 1], [0, 1, 1]] {
             assert_eq!(alone.judge(identity(0), &config(&ranks)), Ok(()));
             assert_eq!(alone.dispute(), None);
         }
-        // It sees that of others.
+        // A learner does see a dispute between voters.
         alone.hear(identity(2), EntryIndex(32), 9);
         assert_eq!(alone.judge(identity(0), &config(&[0, 1, 1])), Ok(()));
         assert_eq!(alone.dispute(), Some((Index(320), vec![NodeId(1)])));
@@ -342,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_bounded_whoever_tells_what() {
+    fn the_kept_digests_are_bounded_for_any_order_of_reports() {
         let mut digests = Digests::default();
         for round in 1..=100 {
             digests.take(own(32 * round, 1));

@@ -1,20 +1,20 @@
 //! Commits that wait until every live node has applied them (`Acknowledge::AllLive`).
 //!
-//! The members of the applied configuration count, learners too. One is *live* while its link is
-//! up, and after it broke for as long as a silent one would be believed: it may still serve
-//! readers. So a member leaves the set by silence alone, and the acknowledgement says who had
-//! applied it. One that joins enters it when it says that it holds the state, before it gets its
-//! rank: the time a transfer takes costs nobody but the joiner.
+//! The members of the applied configuration count, including learners. A member is *live* while its
+//! link is up, and for the silence limit after the link broke, since it may still serve readers. So
+//! only silence removes a member from the set, and the acknowledgement lists the nodes that had
+//! applied the commit. A joiner enters the set when it reports that it holds the state, before it
+//! gets its rank: a state transfer delays only the joiner.
 //!
-//! The origin asks each linked member to say how far it has applied until it has the newest index
-//! that somebody waits for; one question a member, however many wait. A commit that waits here is
-//! over as far as the log and all other commits are concerned.
+//! The origin asks each linked member to report its applied log index until it reaches the newest
+//! one that a commit waits for. That is one query per member, however many commits wait. A commit
+//! that waits here is finished as far as the log and all other commits are concerned.
 //!
 //! Invariants:
 //!
-//! * what is in `waiting` is applied and visible here, and its caller has not been answered;
-//! * what `applied` says of a member was said over the link that it has: a node that comes back
-//!   with its state from disk may have applied less than before.
+//! * a commit in `waiting` is applied and visible here, and its caller has not been answered;
+//! * a member's entry in `applied` was reported over its current link: a node that restarts from
+//!   disk may have applied less than before.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,15 +28,15 @@ use super::Member;
 /// See the module. Bounded by the commits that may wait, and by the number of members.
 #[derive(Debug, Default)]
 pub(super) struct Everywhere {
-    /// Own commits that wait, with their time limits.
+    /// This node's waiting commits, with their deadlines.
     waiting: BTreeMap<(Index, u64), Ticks>,
-    /// How far each member said it is.
+    /// The log index that each member reported as applied.
     applied: BTreeMap<Identity, Index>,
     /// How far each linked member was asked to report.
     asked: BTreeMap<Identity, Index>,
     /// Since when a member is not linked.
     unlinked: BTreeMap<Identity, Ticks>,
-    /// Peers that want to hear how far this node is, and until where.
+    /// Peers that asked for this node's applied log index, and up to which index.
     curious: BTreeMap<Identity, Index>,
 }
 
@@ -60,7 +60,7 @@ impl Everywhere {
         self.unlinked.insert(peer, now);
     }
 
-    /// What was asked may be lost: it is asked again.
+    /// The queries may have been lost, so they are sent again.
     pub(super) fn forget_asked(&mut self) {
         self.asked.clear();
     }
@@ -69,7 +69,7 @@ impl Everywhere {
         self.applied.get(&member).is_some_and(|applied| *applied >= index)
     }
 
-    /// Who of these is linked, or was until a moment ago.
+    /// The members that are linked, or were within the silence limit.
     fn live(&mut self, node: &Node, members: &[Identity]) -> Vec<Identity> {
         let silence = node.settings.silence_ms;
         let mut is_live = |member: &&Identity| {
@@ -83,7 +83,7 @@ impl Everywhere {
 }
 
 impl Member {
-    /// An own transaction is applied here, and its caller waits for the others.
+    /// A local transaction is applied here, and its caller waits for the other nodes.
     pub(super) fn await_everywhere(
         &mut self,
         node: &mut Node,
@@ -94,7 +94,7 @@ impl Member {
         self.everywhere.waiting.insert((index, sequence), deadline);
     }
 
-    /// What follows for those who wait from any input.
+    /// Answers the `AllLive` commits that every live node has applied, and queries the other nodes.
     pub(super) fn settle_everywhere(&mut self, node: &mut Node) {
         let Some((&(newest, _), _)) = self.everywhere.waiting.last_key_value() else { return };
         let others = self.others(node);
@@ -120,7 +120,7 @@ impl Member {
         }
     }
 
-    /// Ends the waits whose time is over.
+    /// Ends the waits that passed their deadline.
     pub(super) fn expire_everywhere(&mut self, node: &mut Node) {
         let now = node.now;
         let is_over = |(_, deadline): &(&(Index, u64), &Ticks)| **deadline <= now;
@@ -129,7 +129,7 @@ impl Member {
         self.give_up_everywhere(node, &over);
     }
 
-    /// The node ends: who waits hears that it committed, and where that is not known.
+    /// The node ends: each caller learns that it committed, and which nodes have not confirmed.
     pub(in super::super) fn end_everywhere(&mut self, node: &mut Node) {
         let all: Vec<(Index, u64)> = self.everywhere.waiting.keys().copied().collect();
         self.give_up_everywhere(node, &all);
@@ -149,14 +149,14 @@ impl Member {
         }
     }
 
-    /// A peer wants to hear how far this node is.
+    /// A peer asks for reports of this node's applied log index.
     pub(super) fn applied_asked(&mut self, node: &mut Node, from: Identity, index: Index) {
         let until = self.everywhere.curious.entry(from).or_default();
         *until = index.max(*until);
         self.tell_curious(node);
     }
 
-    /// Something was published: whoever is curious hears it.
+    /// Reports the applied log index to the peers that asked for it.
     pub(super) fn tell_curious(&mut self, node: &mut Node) {
         if self.everywhere.curious.is_empty() {
             return;
@@ -173,7 +173,7 @@ impl Member {
         *applied = index.max(*applied);
     }
 
-    /// The members changed: who is none any more need not be known.
+    /// Forgets the nodes that are no longer members.
     pub(super) fn forget_former_members(&mut self) {
         let members: BTreeSet<Identity> = self.applied_config.identities().into_iter().collect();
         self.everywhere.applied.retain(|who, _| members.contains(who));
@@ -181,7 +181,7 @@ impl Member {
         self.everywhere.unlinked.retain(|who, _| members.contains(who));
     }
 
-    /// The members that may serve readers now, of these. One without state serves none.
+    /// The members among `others` that may serve readers now. A member without state serves none.
     fn live(&mut self, node: &Node, others: &[Identity]) -> Vec<Identity> {
         let config = &self.applied_config;
         let has_state = |member: &&Identity| {

@@ -1,17 +1,18 @@
-//! The orderly end of a cluster, and leaving it alone.
+//! The orderly stop of a cluster, and the detaching of one node.
 //!
-//! A node that stops has its stop put into the log. When every member of the configuration has
-//! one there (or a departure, which the leader writes for members silent beyond the limit while
-//! others stop), the cluster has ended, and every node sees that at the same entry. It says
-//! goodbye, and goes when every other member has said its own, or has been away for so long that it
-//! counts as gone: until then it votes, stores and acknowledges, so that the last one too can see
-//! the end in its log.
+//! A node that stops has its stop logged. While nodes stop, the leader logs a departure for each
+//! member that is silent beyond the limit. When every member of the configuration has a stop or a
+//! departure in the log, the cluster has ended, and every node sees that at the same entry. A node
+//! then sends `Goodbye`, and ends when every other member has sent its own or has been away long
+//! enough to count as gone. Until then it votes, stores and acknowledges, so that the last member
+//! can also see the end in its log.
 //!
-//! An incarnation that was taken out as it asked, or a voter that was and left its node's place
-//! empty, is not taken in again, whatever old message or leftover says so. Only if it knows that it
-//! is out and asks all the same: it kept its state on disk, was gone itself when that happened, and
-//! is there again. Who was taken out because another self of its node came or went did not ask: it
-//! may come again. And who asked to leave may stay after all, if it holds all the rank.
+//! Two kinds of incarnation are not admitted again on a stale message: one that was taken out at
+//! its own request, and a voter that was taken out and left its node's place empty. Such an
+//! incarnation is admitted only if it knows that it is out and still asks: it kept its state on
+//! disk, was down when it was taken out, and is back. An incarnation that was taken out because
+//! another incarnation of its node came or went did not ask for that, and may join again. A node
+//! that asked to leave stays after all if it holds all the rank.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,27 +29,27 @@ use crate::event::ClusterEvent;
 /// How long a node waits for goodbyes once the cluster has ended, ms.
 const LINGER_MS: Ticks = 2_000;
 
-/// Who has ended, as far as the log tells.
+/// The members that have stopped or left, and this node's own progress towards its end.
 #[derive(Debug, Default)]
 pub(super) struct Farewell {
     /// Stopped or departed, in the applied log.
     in_log: BTreeSet<Identity>,
-    /// Incarnations that asked to be taken out, and neither asked to be in since, nor lost their
-    /// link: who still wants to go says so again and again.
+    /// Incarnations that asked to leave, and have since neither asked to join nor lost their link.
+    /// A node that still wants to leave keeps repeating its request.
     leaving: BTreeSet<Identity>,
-    /// Incarnations that were taken out and left their node's place empty, and at which entry. What
-    /// asks to be taken in without knowing that was said before.
+    /// Incarnations that were taken out and left their node's place empty, and at which entry. A
+    /// `Join` that does not know of that entry is stale.
     gone: BTreeMap<Identity, EntryIndex>,
     /// Peers that saw the end.
     goodbyes: BTreeSet<Identity>,
-    /// Since when a peer is not linked, and that it once was or was missed.
+    /// Since when each peer has been seen without a link.
     unlinked_since: BTreeMap<Identity, Ticks>,
-    /// Every member of the configuration at one entry had ended: so has the cluster, at that entry,
-    /// whatever follows it.
+    /// Every member of the configuration at some entry had ended. So the cluster ended at that
+    /// entry, regardless of later configurations.
     complete: bool,
     /// When this node saw the end.
     ended_at: Option<Ticks>,
-    /// Since when nobody is linked.
+    /// Since when no peer is linked.
     alone_since: Option<Ticks>,
 }
 
@@ -66,7 +67,7 @@ impl Farewell {
         node.event(ClusterEvent::Departed(identity.node));
     }
 
-    /// It had ended, and is there again: so the cluster lives again, if it had ended.
+    /// A member that had ended is back. If the cluster had ended, it lives again.
     pub(super) fn returned(&mut self, identity: Identity) {
         self.in_log.remove(&identity);
         (self.complete, self.ended_at) = (false, None);
@@ -80,16 +81,16 @@ impl Farewell {
         self.in_log.contains(&identity)
     }
 
-    /// The configuration became another one at an entry. Who is out and was a voter, or asked for
-    /// that, left if its place is empty. Whoever had no rank yet, or lost its place to another
-    /// incarnation of its node, did not ask for that and may be the one that lives: it may ask to
-    /// be taken in again.
+    /// The configuration changed at an entry. A removed incarnation counts as gone if it was a
+    /// voter or asked to leave, and its node's place is now empty. An incarnation that had no rank
+    /// yet, or lost its place to another incarnation of its node, did not ask to leave and may be
+    /// the one that is alive: it may ask to be admitted again.
     pub(super) fn configured(&mut self, before: &Config, (entry, config): (EntryIndex, &Config)) {
         let members = config.identities();
         let has_place = |who: &Identity| members.iter().any(|member| member.node == who.node);
         let left = |who: &Identity| before.rank_of(*who) > 0 || self.leaving.contains(who);
         let left: Vec<Identity> = before.identities().into_iter().filter(left).collect();
-        self.gone.retain(|who, _| !config.contains(*who)); // it was taken in again
+        self.gone.retain(|who, _| !config.contains(*who)); // admitted again
         let left = left.into_iter().filter(|who| !has_place(who));
         self.gone.extend(left.map(|who| (who, entry)));
     }
@@ -102,8 +103,8 @@ impl Farewell {
         self.leaving.contains(&identity)
     }
 
-    /// Somebody asks to be in, whatever it asked before, and knows that it is out as of an entry,
-    /// or of none (0). False if it cannot be the one that asks.
+    /// A peer asks to be admitted, which cancels its `Leave`. It knows that it is out as of
+    /// `out_as_of`, or of no such entry (0). False if the request is stale.
     pub(super) fn wants_in(&mut self, identity: Identity, out_as_of: EntryIndex) -> bool {
         self.leaving.remove(&identity);
         if self.gone.get(&identity).is_some_and(|gone| *gone <= out_as_of) {
@@ -112,13 +113,13 @@ impl Farewell {
         !self.gone.contains_key(&identity)
     }
 
-    /// For images.
+    /// The stopped and departed members, for images.
     pub(super) fn in_log(&self) -> Vec<Identity> {
         self.in_log.iter().copied().collect()
     }
 
-    /// An image took the place of the log up to somewhere. Who is in its configuration was taken in
-    /// again, if it was ever gone; and if somebody who had ended has not, it returned.
+    /// An image replaced a prefix of the log. A member of its configuration was admitted again, if
+    /// it was ever gone. A member that had ended and is not in `stopped` has returned.
     pub(super) fn installed(&mut self, config: &Config, stopped: Vec<Identity>) {
         self.gone.retain(|who, _| !config.contains(*who));
         for returned in self.in_log.clone().into_iter().filter(|who| !stopped.contains(who)) {
@@ -127,12 +128,12 @@ impl Farewell {
         self.in_log = stopped.into_iter().collect();
     }
 
-    /// True while nobody stops.
+    /// True while the log holds no stop or departure.
     pub(super) fn is_quiet(&self) -> bool {
         self.in_log.is_empty()
     }
 
-    /// Keeps since when each peer has been without a link.
+    /// Forgets the silence of peers that are linked again.
     pub(super) fn note_links(&mut self, node: &Node) {
         self.unlinked_since.retain(|peer, _| !node.is_linked(*peer));
     }
@@ -140,7 +141,7 @@ impl Farewell {
     /// A link is up, if only for a moment.
     pub(super) fn linked(&mut self, peer: Identity) {
         self.unlinked_since.remove(&peer);
-        self.goodbyes.remove(&peer); // it says so again, unless it began anew
+        self.goodbyes.remove(&peer); // the peer repeats it, unless it restarted
         self.alone_since = None;
     }
 
@@ -148,7 +149,7 @@ impl Farewell {
         self.leaving.remove(&peer);
     }
 
-    /// How long nobody has been linked.
+    /// For how long no peer has been linked, ms.
     fn alone_for(&mut self, node: &Node) -> Ticks {
         if !node.links.is_empty() {
             self.alone_since = None;
@@ -157,7 +158,7 @@ impl Farewell {
         node.now - *self.alone_since.get_or_insert(node.now)
     }
 
-    /// For how long a peer has not been linked, ms, as far as this node looked.
+    /// For how long a peer has not been linked, ms, counted from the first check.
     pub(super) fn silent_for(&mut self, node: &Node, peer: Identity) -> Ticks {
         if node.is_linked(peer) {
             return 0;
@@ -167,13 +168,15 @@ impl Farewell {
 }
 
 impl Member {
-    /// The node's end was asked for: the first step is taken at once, behind what came before.
+    /// The node was asked to end. Takes the first step at once, after the requests that came
+    /// earlier.
     pub(in super::super) fn begin_end(&mut self, node: &mut Node) {
         self.close_window_if_due(node);
         self.say_farewell(node);
     }
 
-    /// Repeats what the end needs, and lets the leader write off the silent.
+    /// Repeats the node's request to stop, leave or return. A leader also declares silent members
+    /// departed.
     pub(super) fn say_farewell(&mut self, node: &mut Node) {
         match node.ending {
             Ending::No => self.ask_to_return(node),
@@ -185,14 +188,14 @@ impl Member {
         }
     }
 
-    /// The log says that this node has ended, which it has not.
+    /// Asks to log a return if the log says that this running node has ended.
     fn ask_to_return(&mut self, node: &mut Node) {
         if self.has_returned(node) {
             self.ask_without_id(node, Request::Return);
         }
     }
 
-    /// True until the log knows that this node is there again.
+    /// True until the log records that this node is back.
     pub(in super::super) fn has_returned(&self, node: &Node) -> bool {
         node.ending == Ending::No && self.farewell.has(node.identity())
     }
@@ -203,7 +206,7 @@ impl Member {
         }
     }
 
-    /// Asks for what needs no id, as it does no harm to log it twice.
+    /// Sends a request that needs no id, because logging it twice does no harm.
     pub(super) fn ask_without_id(&mut self, node: &mut Node, request: Request) {
         let identity = node.identity();
         let Some(leader) = self.core.leader() else { return };
@@ -225,7 +228,7 @@ impl Member {
             }
             if self.farewell.silent_for(node, identity) >= limit {
                 let term = self.core.term();
-                // Refused only if this node leads no longer; the next leader writes it then.
+                // Refused only if this node no longer leads; the next leader then logs it.
                 let _ = self.take_mark(node, term, &Item::Departed(identity));
             }
         }
@@ -236,14 +239,14 @@ impl Member {
         if self.is_leading() {
             self.remove_member(node, identity);
         } else {
-            // To all: once out, this node hears of no new leader any more.
+            // Sent to all peers: once this node is out, it learns of no new leader.
             node.broadcast(&PeerMessage::Leave);
         }
     }
 
-    /// The leader takes a member out of the configuration, or says that it is out.
+    /// The leader takes a member out of the configuration, or confirms that it is out.
     pub(super) fn remove_member(&mut self, node: &mut Node, leaver: Identity) {
-        // On every node: one that leads later must not take in again who wants to leave.
+        // On every node, so that a later leader does not admit a node that wants to leave.
         self.joiners.remove(&leaver);
         self.farewell.leaving.insert(leaver);
         if !self.is_leading() {
@@ -257,8 +260,8 @@ impl Member {
             }
             return;
         }
-        // Another life of the leaver's node, a learner that came and went before it got the rank,
-        // is nobody to stay for.
+        // Another incarnation of the leaver's node, a learner that vanished before it got its rank,
+        // is no reason to stay.
         let forgotten = |identity: Identity, rank| {
             identity.node == leaver.node && rank == 0 && !node.is_linked(identity)
         };
@@ -271,7 +274,7 @@ impl Member {
             } else if leaver == node.identity() {
                 node.ending = Ending::No;
                 self.farewell.leaving.remove(&leaver);
-                // Others may have heard that it leaves.
+                // Peers may have received this node's `Leave`.
                 node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
                 node.output(Output::EndRefused(ClusterError::LastVoter));
             }
@@ -280,7 +283,8 @@ impl Member {
         self.propose_config(node, members);
     }
 
-    /// Whoever left before this node may not know it yet, and nobody may be left to say it later.
+    /// Notifies the nodes that left before this one. They may not know yet, and no node may remain
+    /// to tell them later.
     fn tell_left(&mut self, node: &mut Node) {
         let config = &self.applied_config;
         let halves = [Some(&config.current), config.next.as_ref()];
@@ -292,7 +296,7 @@ impl Member {
         }
     }
 
-    /// Tells somebody that the applied log leaves it out of the configuration.
+    /// The message that tells a peer that the applied configuration does not include it.
     pub(super) fn left(&self) -> PeerMessage {
         PeerMessage::Left { entry: self.applied_entry, term: self.applied_term }
     }
@@ -309,7 +313,7 @@ impl Member {
         }
     }
 
-    /// Ends the node if its end has come.
+    /// Ends the node if its stop or detach has completed or timed out.
     pub(super) fn finish(&mut self, node: &mut Node) {
         if self.end.is_some() {
             return;
@@ -327,11 +331,12 @@ impl Member {
             |half: &[quorate_consensus::Member]| half.iter().any(|m| m.identity == identity);
         let config = &self.applied_config;
         let out = !holds(&config.current) && !config.next.as_deref().is_some_and(holds);
-        // One that was taken out while it was away may be in again, in a part of the log that it is
-        // yet to apply.
+        // A node that was taken out while it was away may have been admitted again, in a part of
+        // the log that it has yet to apply.
         let out =
             out && !self.core.config().contains(identity) && self.applied_entry > self.told_out;
-        // Who says goodbye saw the end of the whole cluster: there is nothing left to leave.
+        // A peer that says goodbye saw the end of the whole cluster: there is nothing left to
+        // leave.
         if out || !self.farewell.goodbyes.is_empty() {
             self.tell_left(node);
             self.end = Some(Ok(()));
@@ -352,7 +357,7 @@ impl Member {
                 *self.farewell.ended_at.insert(node.now)
             }
         };
-        // Who is being sent the state has not seen the end yet.
+        // A node that is still receiving the state has not seen the end yet.
         let helping = self.transfers.is_helping(node) && node.now < deadline;
         let patience = LINGER_MS.max(node.settings.departed_after_ms);
         if self.all_know(node) || node.now >= ended_at + patience && !helping {
@@ -360,8 +365,8 @@ impl Member {
         }
     }
 
-    /// Every other member said goodbye, or has been away for so long that it counts as gone: one
-    /// whose link broke just now may need this node to see the end in its log.
+    /// Whether every other member said goodbye, or has been away long enough to count as gone. A
+    /// member that lost its link just now may need this node in order to see the end in its log.
     fn all_know(&mut self, node: &Node) -> bool {
         let away = node.settings.departed_after_ms;
         let others: Vec<Identity> =
@@ -371,7 +376,7 @@ impl Member {
         })
     }
 
-    /// The others may be gone, or unable to agree on anything.
+    /// Ends an incomplete stop if the other nodes are gone, or unable to form a quorum.
     fn give_up_stop(&mut self, node: &Node, deadline: Ticks) {
         let alone_for = self.farewell.alone_for(node);
         if self.farewell.has(node.identity()) && alone_for >= node.settings.departed_after_ms {
@@ -386,7 +391,7 @@ impl Member {
         }
     }
 
-    /// An entry, or an image, is applied: it may be the end.
+    /// Checks, after an entry or an image is applied, whether the cluster has ended.
     pub(super) fn note_end(&mut self) {
         self.farewell.complete |= self.all_ended();
     }
@@ -413,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn who_left_and_is_in_again_gets_its_rank_from_whoever_heard_that_by_an_image() {
+    fn a_node_that_left_may_join_once_an_image_shows_it_readmitted() {
         let (all, without) = (of(&[(0, 2), (1, 1)]), of(&[(1, 1)]));
         let leaver = all.current[0].identity;
         let mut farewell = Farewell::default();
@@ -427,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_ended_lives_again_if_an_image_lacks_somebodys_end() {
+    fn a_cluster_that_ended_lives_again_if_an_image_lacks_a_members_stop() {
         let config = of(&[(0, 1), (1, 1)]);
         let all = config.identities();
         let ended = || Farewell { complete: true, ended_at: Some(5), ..Farewell::new(all.clone()) };

@@ -1,10 +1,10 @@
-//! What a leader knows besides its log: the uncommitted tail, by which it certifies, and the window
-//! that is open.
+//! A leader's state besides its log: the uncommitted tail, against which it certifies, and the open
+//! window.
 //!
-//! It is made when the node becomes leader, from the entries of its log that are not applied yet,
-//! and thrown away when it stops leading; nothing of it survives a term. A request is certified,
-//! enters the tail and the open window in one go, so the tail is always exactly "applied history
-//! + log + open window".
+//! The state is built when the node becomes leader, from the entries of its log that are not
+//! applied yet, and is dropped when it stops leading; nothing of it survives a term. A request is
+//! certified and enters the tail and the open window in one step. So the applied history and the
+//! tail together always cover exactly the log and the open window.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,8 +26,9 @@ use super::calls::Calls;
 use super::renewal::Barrier;
 use super::under_way::UnderWay;
 
-/// How many refusals are remembered of one origin: more than requests of it that can be on their
-/// way at once, and only what was on its way with a refused copy can be another one.
+/// How many refusals are remembered per origin. This exceeds the requests that one origin can have
+/// in flight, and only a request that was in flight together with a refused copy can be another
+/// copy of it.
 const REFUSED_MAX: usize = 16_384;
 
 /// The state of one term of leadership.
@@ -36,9 +37,9 @@ pub(super) struct Leading {
     pub(super) tail: Tail,
     /// The decoded write sets that this leader put into the tail.
     pub(super) certified: Certified,
-    /// By identity: whether the tail has a stop or departure of it last, or a return.
+    /// By identity: true if its last mark in the tail is a stop or departure, false for a return.
     marks: BTreeMap<Identity, bool>,
-    /// The roster behind everything in the tail.
+    /// The roster after all changes in the tail.
     roster: Roster,
     pub(super) reservations: Reservations,
     pub(super) calls: Calls,
@@ -46,15 +47,15 @@ pub(super) struct Leading {
     pub(super) open: OpenWindow,
     open_since: Ticks,
     pub(super) under_way: UnderWay,
-    /// What was refused for good in this term, by origin: a second copy on its way hears the same.
-    /// By then the first refusal may not hold any more, but its caller has believed it.
+    /// The final refusals of this term, by origin, so that a second copy in flight gets the same
+    /// answer. The reason may no longer hold by then, but the caller has already believed it.
     refused: BTreeMap<u128, BTreeMap<u64, RefusalReason>>,
-    /// Who waits for the open window, to refuse them if it cannot be logged.
+    /// The requests in the open window, to be refused if it cannot be logged.
     pub(super) open_requests: Vec<(Identity, TransactionId)>,
 }
 
 impl Leading {
-    /// The tail of a new leader: everything in its log behind what it has applied.
+    /// Builds the tail of a new leader from the entries after its applied one.
     ///
     /// # Errors
     /// [`Malformed`] if the log holds a window that no leader writes.
@@ -102,7 +103,7 @@ impl Leading {
         Ok(leading)
     }
 
-    /// Keeps what this leader knew before it was made anew, besides its log.
+    /// Keeps the refusals and calls that this leader had before it was rebuilt.
     pub(super) fn take_over(&mut self, before: Self) {
         self.refused = before.refused;
         self.calls = before.calls.behind_those(&self.calls);
@@ -115,7 +116,7 @@ impl Leading {
     }
 
     fn note_refused(&mut self, id: TransactionId, term: Term, reason: RefusalReason) {
-        // The first is asked again, of another leader; the second says the same of every copy.
+        // `WrongTerm` is retried at another leader, and `Malformed` recurs for every copy.
         if term != self.term
             || matches!(reason, RefusalReason::WrongTerm | RefusalReason::Malformed)
         {
@@ -145,7 +146,7 @@ impl Leading {
         self.open_since + node.settings.window_timeout_ms
     }
 
-    /// A certified write set gets the next index.
+    /// Gives the next log index to a certified write set.
     pub(super) fn observe(&mut self, decoded: DecodedWriteSet) {
         self.tail.observe(self.tail.next(), decoded.footprint());
         self.certified.keep(self.tail.last(), decoded);
@@ -158,11 +159,11 @@ impl Leading {
 
     fn change(&mut self, id: TransactionId, low_water: u64, change: &RosterChange) {
         self.tail.note(self.tail.next(), id, low_water);
-        // As at apply, where a change that cannot be changes nothing.
+        // An impossible change has no effect, as when it is applied.
         let _ = self.roster.apply(change);
     }
 
-    /// What a transaction lost to that was refused as a conflict a moment ago.
+    /// The detailed reason for a transaction that was just refused with a conflict.
     fn conflict(&self, node: &Node, asked: (&Submission, &DecodedWriteSet)) -> RefusalReason {
         match node.applier.rival_of_decoded(&self.tail, asked) {
             Some(to) => RefusalReason::Lost { to },
@@ -170,7 +171,7 @@ impl Leading {
         }
     }
 
-    /// Nothing with this id may be logged behind here.
+    /// Nothing with this id may be logged from here on.
     pub(super) fn fence(&mut self, node: &Node, fenced: TransactionId) {
         let next = self.tail.next();
         if fences_are_forgotten(node) {
@@ -203,7 +204,7 @@ impl Leading {
 }
 
 impl Member {
-    /// A request, from a peer or from this node itself.
+    /// Handles a request from a peer or from this node itself.
     pub(super) fn request_from(
         &mut self,
         node: &mut Node,
@@ -212,8 +213,8 @@ impl Member {
         id: TransactionId,
         request: Request,
     ) {
-        // A copy of it may be in this node's log from when it led that term: only the log can tell
-        // what becomes of it then, and a refusal would say too much.
+        // This node's log may hold a copy from when it led that term. Only the log can decide the
+        // outcome then, and a refusal would promise too much.
         let leads_it = self.leading.as_ref().is_some_and(|leading| leading.term == term);
         if !leads_it && term <= self.last_led && !any_term_accepted(node) {
             return;
@@ -249,8 +250,8 @@ impl Member {
         }
     }
 
-    /// While the state is disputed nothing new is built on it. What is in the log already gets its
-    /// fate from there.
+    /// While the state is disputed, nothing new is built on it. A request that is already in the
+    /// log gets its outcome from there.
     fn may_not_log(&self, node: &Node, id: TransactionId) -> bool {
         let unknown = |leading: &Leading| leading.knows(node, id) == Outcome::Unknown;
         self.digests.is_disputed() && self.leading.as_ref().is_some_and(unknown)
@@ -271,7 +272,7 @@ impl Member {
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         let (submission, decoded) = match decode(node, bytes) {
             Ok(read) => read,
-            // The first copy is in the log, before a newer dictionary: its fate comes from there.
+            // The first copy is in the log, before a schema change: the log decides its outcome.
             Err(_) if leading.knows(node, id) != Outcome::Unknown => {
                 node.counters.duplicates += 1;
                 return Ok(());
@@ -287,7 +288,7 @@ impl Member {
             Ok(()) => {}
             Err(Refusal::Known(_)) => {
                 node.counters.duplicates += 1;
-                return Ok(()); // its fate comes from the log, as the first copy's does
+                return Ok(()); // the log decides the outcome, as for the first copy
             }
             Err(Refusal::Conflict) => return Err(leading.conflict(node, asked)),
             Err(refusal) => return Err(reason(refusal)),
@@ -300,7 +301,7 @@ impl Member {
         Ok(())
     }
 
-    /// Logs a change of the roster, if it can be made behind everything in the log.
+    /// Logs a change of the roster, if it is valid after all changes in the log.
     fn take_change(
         &mut self,
         node: &mut Node,
@@ -316,7 +317,7 @@ impl Member {
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         if node.applier.known(&leading.tail, id) != Outcome::Unknown {
             node.counters.duplicates += 1;
-            return Ok(()); // its fate comes from the log, as the first copy's does
+            return Ok(()); // the log decides the outcome, as for the first copy
         }
         leading.roster.clone().apply(change).map_err(RefusalReason::Roster)?;
         leading.opened(node.now);
@@ -361,8 +362,9 @@ impl Member {
         Err(RefusalReason::WrongTerm)
     }
 
-    /// Closes the open window if the adaptive rule says so: at once while nothing is under way, on
-    /// long lines when it holds its share of what is, else when it is full or old enough.
+    /// Closes the open window by the adaptive rule: at once if nothing is in flight; on slow links
+    /// when it holds its share of the transactions in flight; otherwise when it is full or old
+    /// enough.
     pub(super) fn close_window_if_due(&mut self, node: &mut Node) {
         let Some(leading) = &self.leading else { return };
         let open = u64::from(leading.open.count());
@@ -412,7 +414,7 @@ impl Member {
             self.refuse(node, from, id, term, RefusalReason::WrongTerm);
         }
         if self.is_leading() {
-            // The tail counts a window that never was.
+            // The tail includes a window that was never logged.
             self.abandoned_windows += 1;
             let mut refused = BTreeMap::new();
             if let Some(mut leading) = self.leading.take() {
@@ -420,15 +422,15 @@ impl Member {
                 self.abandon(node, leading);
             }
             self.role_changed(node);
-            // The same term goes on, and what was refused in it.
+            // The term goes on, and so do its refusals.
             if let Some(leading) = self.leading.as_mut().filter(|leading| leading.term == term) {
                 leading.refused = refused;
             }
         }
     }
 
-    /// Leadership is over: who waits for the open window, or for a procedure, may ask the next
-    /// leader at once.
+    /// Leadership is over. Refuses the open window's requests and the queued calls, so that their
+    /// origins can ask the next leader at once.
     pub(super) fn abandon(&mut self, node: &mut Node, leading: Leading) {
         for (from, id) in leading.open_requests.into_iter().chain(leading.calls.into_requests()) {
             self.refuse(node, from, id, leading.term, RefusalReason::WrongTerm);
@@ -465,7 +467,7 @@ fn decode(node: &Node, bytes: &[u8]) -> Result<(Submission, DecodedWriteSet), Ma
     Ok(read)
 }
 
-/// What was written under an older dictionary cannot be read any more: it is to begin again.
+/// A write set of an older schema cannot be read any more: its transaction must begin again.
 fn unreadable(node: &Node, bytes: &[u8]) -> RefusalReason {
     let floor = node.applier.floor();
     let snapshot = Submission::peek_snapshot(&mut Reader::new(bytes));

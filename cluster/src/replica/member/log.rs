@@ -1,4 +1,4 @@
-//! Driving the core, and applying what it says is committed.
+//! Driving the consensus core, and applying the entries that it commits.
 
 use std::collections::VecDeque;
 
@@ -23,11 +23,11 @@ pub(super) struct Kept {
     bytes: usize,
 }
 
-/// What an entry costs in memory besides its payload, roughly.
+/// The approximate memory cost of an entry besides its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 impl Member {
-    /// Steps the core and does what it wants done, until it wants nothing more.
+    /// Steps the core and carries out its outputs, until there are no more.
     pub(super) fn drive(&mut self, node: &mut Node, input: CoreInput) {
         let mut outputs = Vec::new();
         self.core.step(node.now, input, &mut outputs);
@@ -42,7 +42,7 @@ impl Member {
     fn obey(&mut self, node: &mut Node, output: CoreOutput, more: &mut Vec<CoreOutput>) {
         match output {
             CoreOutput::Persist { sequence, hard, truncate_from, append } => {
-                // What is dropped makes place for something: other entries, or an image.
+                // A truncation makes room for other entries or, without any, for an image.
                 let is_replaced = truncate_from.is_some() && append.is_none();
                 self.persist(node, hard, append, is_replaced);
                 assert_eq!(self.persisted_before + sequence, node.persisting, "one series");
@@ -132,7 +132,7 @@ impl Member {
         self.compact(node);
     }
 
-    /// Takes everything in the log for committed: a new epoch begins with it.
+    /// Treats the whole log as committed, to begin a new epoch with it.
     pub(in super::super) fn apply_whole_log(&mut self, node: &mut Node) {
         let (last, _) = self.core.last();
         self.digests.silence();
@@ -159,7 +159,7 @@ impl Member {
                 self.joiners.retain(|who, _| !removed.contains(who));
                 self.tell_removed(node, &removed);
                 self.forget_former_members();
-                // Who has its rank wants nothing more; it would ask again.
+                // A joiner that has its rank is done; if it needs more, it asks again.
                 let farewell = &self.farewell;
                 self.joiners.retain(|joiner, _| {
                     config.rank_of(*joiner) == 0 && !farewell.wants_out(*joiner)
@@ -243,7 +243,7 @@ impl Member {
         Ok(())
     }
 
-    /// A window that this node cannot apply: it stops before it differs from the others.
+    /// Ends the node on a window that it cannot apply, before its state differs from the others'.
     pub(super) fn fail(&mut self, malformed: Malformed) {
         self.end = Some(Err(ClusterError::CorruptWindow { what: malformed.what }));
     }
@@ -258,7 +258,7 @@ impl Member {
 }
 
 impl Kept {
-    /// Forgets everything: the log begins anew.
+    /// Forgets all entries, because the log restarts.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
@@ -272,8 +272,8 @@ impl Kept {
         self.bytes += payload + ENTRY_OVERHEAD_BYTES;
     }
 
-    /// The newest entry to forget, so that what is kept fits the limit, or that of `hold` for what
-    /// it holds.
+    /// Drops the oldest entries until the rest fits the limit, and returns the newest one dropped.
+    /// For entries that `hold` covers, the limit of `hold` applies.
     fn beyond(&mut self, limit_bytes: usize, hold: Option<Hold>) -> Option<EntryIndex> {
         let mut upto = None;
         while let Some(&(index, bytes)) = self.entries.front() {
@@ -288,7 +288,7 @@ impl Kept {
         upto
     }
 
-    /// The first entry that would be kept if nobody needed more than the limit; none if none is.
+    /// The first entry that would be kept under this limit without any hold, if there is one.
     pub(super) fn oldest_within(&self, limit_bytes: usize) -> Option<EntryIndex> {
         let mut left = self.bytes;
         let fits = |(_, bytes): &&(EntryIndex, usize)| {
@@ -329,7 +329,7 @@ mod tests {
     use quorate_consensus::Term;
 
     #[test]
-    fn what_is_kept_stays_within_its_limit_and_holds_what_an_image_needs() {
+    fn the_kept_log_stays_within_its_limit_and_holds_an_images_tail() {
         let entry = |index| Entry { index: EntryIndex(index), term: Term(1), body: Body::Noop };
         let mut kept = Kept::default();
         (1..=10).for_each(|index| kept.push(&entry(index)));

@@ -1,16 +1,17 @@
-//! Own transactions that lost, until this node shows what they lost to.
+//! Local transactions that lost a conflict and wait until the winner is visible on this node.
 //!
-//! A leader certifies against its whole log, so it refuses a transaction long before anybody can
-//! see the one that was quicker. A caller that heard of it at once would begin again on the state
-//! that made it lose, and lose again, for as long as that commit takes. So the refusal names an
-//! index, and the caller is answered when that is applied and published here: what it begins then
-//! sees the winner. The wait ends sooner, since the answer is certain all the same,
+//! A leader certifies against its whole log, so it refuses a transaction long before the winner is
+//! visible anywhere. A caller that was told at once would retry on the state that made it lose, and
+//! lose again, until the winner commits. So the refusal names a log index, and the caller is
+//! answered when that is applied and published here: its retry then sees the winner. Since the
+//! answer is certain anyway, the wait ends sooner:
 //!
 //! * when an entry of a later term is applied here: a winner that is still missing never committed;
-//! * when this node cannot commit: nobody knows when the winner comes, and trying again tells why;
+//! * when this node cannot commit: the winner may take any time, and a retry reports the reason;
 //! * when the time limit of the commit is over, or the node ends.
 //!
-//! Invariant: what waits here is not in `pending` any more, and its caller has not been answered.
+//! Invariant: a transaction that waits here is no longer in `pending`, and its caller has not been
+//! answered.
 
 use std::collections::BTreeMap;
 
@@ -23,14 +24,14 @@ use super::super::node::Node;
 use super::super::pending::Ended;
 use super::Member;
 
-/// How long a caller waits at most for a transaction that has a reservation, ms: it may not come.
+/// The longest wait for a transaction that has a reservation, ms: it may never come.
 const RESERVED_MS: Ticks = 10;
 
 /// A transaction that lost.
 #[derive(Debug)]
 struct Loser {
     error: CommitError,
-    /// Of the leader that refused it.
+    /// The term of the leader that refused it.
     term: Term,
     deadline: Ticks,
 }
@@ -38,14 +39,14 @@ struct Loser {
 /// See the module. Bounded by the commits that may be under way.
 #[derive(Debug, Default)]
 pub(super) struct Losers {
-    /// By the index that they wait for, and by sequence.
+    /// By the log index that they wait for, and by sequence.
     waiting: BTreeMap<(Index, u64), Loser>,
-    /// None of them was refused in a term before this one, or has a deadline before that moment.
+    /// Lower bounds for the terms and the deadlines of all waiting transactions.
     earliest: (Term, Ticks),
 }
 
 impl Losers {
-    /// When somebody has waited for long enough, or a moment before.
+    /// The earliest deadline, or a time before it.
     pub(super) fn next_deadline(&self) -> Ticks {
         if self.waiting.is_empty() { NEVER } else { self.earliest.1 }
     }
@@ -59,7 +60,7 @@ impl Losers {
         self.waiting.insert(place, loser);
     }
 
-    /// Those who wait for nothing behind `applied`.
+    /// Removes the transactions that wait for a log index up to `applied`.
     fn take_until(&mut self, applied: Index) -> Vec<(u64, Loser)> {
         let mut over = Vec::new();
         while let Some(first) = self.waiting.first_entry() {
@@ -86,8 +87,8 @@ impl Losers {
 }
 
 impl Member {
-    /// The leader of `term` refused an own transaction: its caller hears of it now, or when it can
-    /// begin again with something to gain.
+    /// The leader of `term` refused a local transaction for good. Its caller is answered now, or
+    /// when a retry has a chance.
     pub(super) fn refused_for_good(
         &mut self,
         node: &mut Node,
@@ -109,7 +110,7 @@ impl Member {
         }
     }
 
-    /// What follows for those who lost from any input.
+    /// Answers the losers that have no more reason to wait.
     pub(super) fn settle_losers(&mut self, node: &mut Node) {
         if self.losers.waiting.is_empty() {
             return;
@@ -127,7 +128,7 @@ impl Member {
         }
     }
 
-    /// The node ends, or gives up what it was.
+    /// Answers all losers, because the node ends or gives up its identity.
     pub(in super::super) fn end_losers(&mut self, node: &mut Node) {
         for (sequence, loser) in self.losers.take_if(|_| true) {
             node.complete(sequence, Err(loser.error));
@@ -135,7 +136,7 @@ impl Member {
     }
 }
 
-/// What a caller should see before it hears of a refusal, and how long that is worth waiting for.
+/// The log index that should be visible before a refusal is reported, and a deadline for that wait.
 fn awaited(node: &Node, reason: RefusalReason) -> Option<(Index, Ticks)> {
     if conflicts_are_told_at_once(node) {
         return None;

@@ -1,10 +1,10 @@
-//! The roster in force: what operators changed, and the leader's work to bring the configuration
-//! of consensus into line with it.
+//! The roster in force: the operators' changes, and the leader's work to bring the configuration of
+//! consensus into line with it.
 //!
-//! A change of the roster is a log entry like any transaction, and is never undone. What follows
-//! from it, the configuration, is the leader's: it removes who is not listed any more, and moves
-//! ranks, one safe step at a time, whenever a quorum of the next configuration is in reach. So a
-//! change that is logged takes effect as soon as it safely can, whoever leads by then.
+//! A change of the roster is logged like any transaction, and is never undone. The leader derives
+//! the configuration from it: it removes nodes that are no longer listed, and moves ranks, one safe
+//! step at a time, whenever a quorum of the next configuration is in reach. So a logged change
+//! takes effect as soon as it safely can, under any later leader too.
 
 use quorate_consensus::{Identity, Input as CoreInput, Member as ConfigMember, NodeId};
 
@@ -19,8 +19,8 @@ use crate::event::ClusterEvent;
 use crate::event::NodeInfo;
 
 impl Member {
-    /// An applied entry changes the roster. The leader checked it against the roster behind all
-    /// earlier entries, so it can be made here too; one that cannot changes nothing, everywhere.
+    /// Applies a logged change of the roster. The leader checked it against the roster after all
+    /// earlier entries, so it is valid here too. An invalid change has no effect on any node.
     pub(super) fn change_roster(&mut self, node: &mut Node, change: &RosterChange) {
         let before = node.roster.clone();
         if node.roster.apply(change).is_ok() {
@@ -28,7 +28,7 @@ impl Member {
         }
     }
 
-    /// An image brings the roster along.
+    /// Takes the roster from an image.
     pub(super) fn adopt_roster(&mut self, node: &mut Node, roster: Roster) {
         let before = std::mem::replace(&mut node.roster, roster);
         self.roster_changed(node, &before);
@@ -43,8 +43,8 @@ impl Member {
         self.joiners.retain(|joiner, _| !removed(joiner));
     }
 
-    /// Says which nodes there are. Who was removed from the roster stays in reach until it is out
-    /// of the configuration too: its vote may be needed for that, and it is to hear of it.
+    /// Outputs the node list. A node that was removed from the roster stays in the list until it is
+    /// out of the configuration too: its vote may be needed for that, and it must be notified.
     fn list_nodes(&mut self, node: &mut Node) {
         let members = self.applied_config.identities();
         let mut nodes = node.listed();
@@ -57,7 +57,7 @@ impl Member {
         node.output(Output::Nodes(nodes));
     }
 
-    /// Where a removed node was, as far as this node ever knew; an address that is empty is none.
+    /// The last known address of a removed node; empty if this node never knew one.
     fn former_place(&self, node: &Node, id: NodeId) -> NodeInfo {
         let place = id.0 as usize;
         if let Some(Some(told)) = node.told_nodes.get(place) {
@@ -70,20 +70,20 @@ impl Member {
 
     /// Brings the configuration into line with the roster, if it is not and a step is possible.
     ///
-    /// Ranks of members that count already are moved at once; who has none yet, or waits for the
+    /// The ranks of voters are changed at once. A member that has no rank yet, or waits for the
     /// state, gets its rank by admission.
     pub(super) fn reconcile(&mut self, node: &mut Node) {
         if !self.is_leading() || !self.core.has_committed_in_term() || self.core.pending_config() {
             return;
         }
-        // Entries of the log that are not applied yet may change it again.
+        // Entries that are not applied yet may change the roster again.
         if self.applied_entry < self.core.commit() {
             return;
         }
         let current = self.core.config().current.clone();
         let is_here = |who: Identity| who == node.identity() || node.is_linked(who);
-        // A learner came in place of a member that was not heard of, and is gone itself now that
-        // the other one is back.
+        // A learner came to replace a silent incarnation of its node, and must itself be gone now
+        // that the other incarnation is back.
         let overtaken = |learner: &ConfigMember| {
             let former = |other: &ConfigMember| {
                 let other = other.identity;
@@ -101,8 +101,8 @@ impl Member {
             Some(ConfigMember { identity: member.identity, rank })
         };
         let members: Vec<ConfigMember> = current.iter().filter_map(wanted).collect();
-        // All at once if that can be; else a change that has to wait for a node that is away must
-        // not hold up the others.
+        // Try all changes at once, then one by one: a change that has to wait for an absent node
+        // must not hold up the others.
         let one_by_one = current.iter().filter(|member| wanted(member).as_ref() != Some(*member));
         let step = |changed: &ConfigMember| {
             let others = current.iter().filter(|member| *member != changed).cloned();
@@ -122,8 +122,9 @@ impl Member {
     }
 
     /// Newcomers that went away before they got their rank. A last voter that wants to leave would
-    /// wait for each; one that is back asks anew. None is given up as long as the image that it was
-    /// sent could go on: who is out of the configuration begins at its beginning.
+    /// wait for each of them; a newcomer that comes back asks again. A newcomer is kept as long as
+    /// its image transfer could resume, since outside the configuration it would have to start
+    /// over.
     fn lost_newcomers(&mut self, node: &Node, current: &[ConfigMember]) -> Vec<Identity> {
         let limit = node.settings.departed_after_ms.max(KEEP_MS);
         let newcomers = current.iter().filter(|member| {
@@ -152,8 +153,8 @@ impl Member {
         removed
     }
 
-    /// Members that are out of the configuration and of the roster hear of it: no entry of the log
-    /// reaches them any more.
+    /// Notifies the members that are out of both the configuration and the roster, since no entry
+    /// of the log reaches them any more.
     pub(super) fn tell_removed(&mut self, node: &mut Node, identities: &[Identity]) {
         let own = node.identity();
         for identity in identities.iter().filter(|who| **who != own) {
@@ -167,7 +168,7 @@ impl Member {
         self.note_removed(node);
     }
 
-    /// The node itself may be out.
+    /// Ends this node if it is out of both the roster and the configuration.
     pub(super) fn note_removed(&mut self, node: &Node) {
         let own = node.identity();
         if node.roster.is_removed(own.node) && !self.applied_config.contains(own) {

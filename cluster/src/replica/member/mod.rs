@@ -1,21 +1,21 @@
-//! A node that holds state: it drives its consensus core, applies what is committed, certifies
-//! while it leads, and takes part in admission and in the orderly end.
+//! A node that holds state: it drives its consensus core, applies committed entries, certifies
+//! while it leads, and takes part in admission and in the orderly stop.
 //!
-//! The state is split by who owns it: `log` (core, applied position), `leading` (the tail and the
-//! open window of the term this node leads), `calls` (procedures it runs for others), `requests`
-//! (own transactions on their way), `reads` (own readers that want to be sure, and the leader's
-//! answer to those of others), `losers` (own transactions that lost, until what they lost to shows
-//! here), `arrival` (has a node that was started caught up?), `renewal` (newer
-//! dictionaries), `admission` (new incarnations), `transfer` (images), `digests` (is the state that
-//! of the others?), `farewell` (stop and detach).
+//! The state is split among modules: `log` (core, applied position), `leading` (the tail and the
+//! open window of the term that this node leads), `calls` (procedures that it runs as leader),
+//! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
+//! leader's side), `losers` (local transactions that wait for the winner of their conflict),
+//! `arrival` (whether a restarted node has caught up), `renewal` (schema changes), `admission` (new
+//! incarnations), `transfer` (images), `digests` (comparing states) and `farewell` (stop and
+//! detach).
 //!
 //! Invariants:
 //!
 //! * the engine holds exactly the transactions of the entries up to `applied_entry`;
-//! * `leading` is there iff the core leads, and its tail knows exactly the windows of the log
-//!   behind `applied_entry`, and the open one;
-//! * what a core's output says must be persisted is reported persisted before the messages that
-//!   wait for it leave (memory mode: at once).
+//! * `leading` exists iff the core leads, and its tail covers exactly the windows of the log after
+//!   `applied_entry`, and the open one;
+//! * a write that the core requests is reported persisted before the messages that wait for it
+//!   leave (in memory mode: at once).
 
 mod admission;
 mod arrival;
@@ -77,19 +77,19 @@ pub(super) struct Member {
     applied_entry: EntryIndex,
     applied_term: Term,
     applied_config: Config,
-    /// What the node had persisted before this core numbered its first.
+    /// The sequence of the node's last write before this core's first.
     persisted_before: u64,
     /// See [`Beginning::is_origin`].
     is_origin: bool,
-    /// Messages that wait until so much is persisted.
+    /// Messages that wait until the write with this sequence is stored.
     held: Vec<(u64, Identity, PeerMessage)>,
     leading: Option<Leading>,
-    /// Windows that this node could not log, although it led on.
+    /// How many windows this node failed to log although it remained leader.
     abandoned_windows: u64,
     /// The newest term this node led, or may have led.
     last_led: Term,
     kept: Kept,
-    /// Linked incarnations that asked to be taken in, or to get their rank.
+    /// Linked incarnations that asked to be admitted, or to get their rank.
     joiners: BTreeMap<Identity, Joiner>,
     transfers: Transfers,
     farewell: Farewell,
@@ -100,40 +100,41 @@ pub(super) struct Member {
     digests: Digests,
     /// Since when this node has no quorum or no leader.
     unable_since: Option<Ticks>,
-    /// When this node last did what it does from time to time.
+    /// When this node last did its periodic work.
     last_round: Ticks,
     announced: Announced,
-    /// What operators wait for.
+    /// Logged roster changes that operators wait to see in effect.
     effects: Vec<Effect>,
     handover: Option<Handover>,
     /// This node was taken out of the cluster, and knows it.
     is_removed: bool,
-    /// A leader said that this node is out of the configuration, and did not take it in yet.
+    /// A leader reported that this node is out of the configuration, and has not admitted it yet.
     out_as_of: Option<EntryIndex>,
-    /// The newest entry of which anybody said that.
+    /// The newest entry for which any peer reported that.
     told_out: EntryIndex,
     /// Requests that came more than once, with the number of the newest copy.
     repeated: BTreeMap<TransactionId, u32>,
-    /// When the leader of which term was asked for a newer dictionary.
+    /// The term and the time of this node's last schema request.
     asked_dictionary: Option<(Term, Ticks)>,
-    /// A newer dictionary under which the data does not fit into memory, by its digest, and when
-    /// that was found.
+    /// The digest of a dictionary under which the data does not fit into memory, and when that was
+    /// found.
     too_large: Option<(u128, Ticks)>,
-    /// The digests of the last logged dictionaries that records could not follow, with the reasons.
+    /// The digests of the last logged dictionaries to which the records could not be converted,
+    /// with the reasons.
     refused_dictionaries: std::collections::VecDeque<(u128, quorate_engine::EvolveError)>,
-    /// Where its log ended when it asked first: what is refused behind that is its answer.
+    /// The end of the log at this node's first schema request. A later refusal is its answer.
     asked_behind: Option<EntryIndex>,
-    /// A newer dictionary that drops something is applied, and a checkpoint is due.
+    /// A schema change that drops something is applied, and a checkpoint is due.
     has_dropped: bool,
     /// Waiting requests may find a leader now.
     eager: bool,
-    /// The configuration is another one: joiners may have their next step.
+    /// The configuration changed, so joiners may take their next step.
     configured: bool,
-    /// The node ends like this.
+    /// The result with which the node ends.
     end: Option<Result<(), ClusterError>>,
 }
 
-/// What was said last to the application, to say it once.
+/// The state last reported to the application, so that each change is reported once.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Announced {
     leader: Option<Identity>,
@@ -149,9 +150,9 @@ pub(super) struct Beginning {
     pub(super) config: Config,
     pub(super) stopped: Vec<Identity>,
     pub(super) roster: Roster,
-    /// The cluster begins here, or begins again: others hear of it from this node.
+    /// The cluster or an epoch begins here: other nodes learn of it from this node.
     pub(super) is_origin: bool,
-    /// What the node had on disk behind that; none if this is new to its disk.
+    /// The node's stored log after `last`; `None` if this beginning is not on its disk yet.
     pub(super) stored: Option<StoredLog>,
 }
 
@@ -216,7 +217,7 @@ impl Member {
         } else {
             member.apply_known(node);
         }
-        member.settle_dictionary(node); // most programs bring the one that is there
+        member.settle_dictionary(node); // most programs have the cluster's schema
         if node.vetoed {
             member.drive(node, CoreInput::Veto { on: true });
         }
@@ -237,12 +238,12 @@ impl Member {
         &self.genesis
     }
 
-    /// Where the applied log ends, and whose it is.
+    /// The genesis, the newest applied entry and the current term.
     pub(super) fn position(&self) -> (Genesis, EntryIndex, Term) {
         (self.genesis.clone(), self.applied_entry, self.core.term())
     }
 
-    /// True if this node and those it is connected to are a quorum.
+    /// True if this node and its connected peers are a quorum.
     pub(super) fn has_quorum(&self) -> bool {
         self.core.connected_quorum()
     }
@@ -259,8 +260,8 @@ impl Member {
         &self.applied_config
     }
 
-    /// True once this node holds all that was acknowledged before its process began, and an entry
-    /// of the term it lives in: it is up to date with its leader's beginning.
+    /// True once this node has arrived, knows a leader and has applied an entry of the current
+    /// term.
     pub(super) fn is_current(&self) -> bool {
         let knows_term = self.applied_term == self.core.term();
         self.arrival.is_over && knows_term && self.core.leader().is_some()
@@ -285,7 +286,7 @@ impl Member {
         self.pump_images(node);
     }
 
-    /// What is repeated because messages can be lost.
+    /// Periodic work, mostly repeating messages that can be lost.
     fn round(&mut self, node: &mut Node) {
         self.farewell.note_links(node);
         self.ask_for_rank(node);
@@ -339,16 +340,16 @@ impl Member {
                     self.note_append(from);
                 }
                 if self.joiners.contains_key(&from) {
-                    self.admit(node); // it may have caught up with this
+                    self.admit(node); // this message may show that the joiner has caught up
                 }
             }
             PeerMessage::Standing(Standing::Blank) => {
-                // It did not hear, or began anew: it starts or joins by what it hears now.
+                // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }
             PeerMessage::Standing(_) => self.admit(node),
             PeerMessage::Join { out_as_of } => {
-                // Who has a rank only says that it stays.
+                // From a voter, `Join` only cancels a `Leave`.
                 if self.farewell.wants_in(from, out_as_of) && self.core.config().rank_of(from) == 0
                 {
                     self.joiners.entry(from).or_default();
@@ -402,8 +403,8 @@ impl Member {
         self.drive(node, what);
     }
 
-    /// What follows from any input: requests whose leader is known now, news, the end; and when the
-    /// turn is over, what leaves with all who came in it.
+    /// Runs after every input: sends requests that have a leader now, reports events, and checks
+    /// for the node's end. When the turn is over, it also sends the turn's batched work.
     pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {
         if self.has_diverged() {
             return;
@@ -421,8 +422,8 @@ impl Member {
         }
         self.look_at_arrival(node);
         if is_turn_over {
-            // All that came in this turn goes together. A node that is a quorum alone commits it at
-            // once, and has to look at what follows.
+            // Batch all requests of this turn. A single-node quorum commits them at once, so the
+            // checks below must come afterwards.
             self.settle_reads(node);
             self.close_window_if_due(node);
             self.run_calls(node);
@@ -470,7 +471,7 @@ impl Member {
             self.announced.leader = leader;
             node.event(ClusterEvent::LeaderChanged(leader.map(|leader| leader.node)));
             if let Some(leader) = leader {
-                // It may be the old one, known again after a broken link that took copies with it.
+                // It may be the same leader again, after a broken link that lost requests.
                 self.repeat_requests(node, leader);
                 self.repeat_question(node, leader);
             }
@@ -492,14 +493,15 @@ impl Member {
             return;
         }
         let before = &self.announced.members;
-        // Who waits for its first rank has not joined yet; a learner that is to get one has.
+        // A node that waits for its first rank has not joined yet; a learner that was announced
+        // before stays announced.
         let is_in = |identity: Identity, rank: u32| {
             rank > 0 || before.contains_key(&identity) || node.roster.rank(identity.node) == Some(0)
         };
         let members = (self.applied_config.current.iter())
             .filter(|member| is_in(member.identity, member.rank))
             .map(|member| (member.identity, member.rank));
-        // After every step: comparing costs nothing, a map of its own would.
+        // This runs after every step, so compare without building a map.
         if members.clone().eq(before.iter().map(|(identity, rank)| (*identity, *rank))) {
             return;
         }

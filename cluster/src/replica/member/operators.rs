@@ -1,5 +1,5 @@
-//! What operators ask of this node: changes of the roster, which go the way of transactions, and
-//! another leader.
+//! Operators' requests to this node: changes of the roster, which travel like transactions, and
+//! transfers of leadership.
 
 use quorate_consensus::{NodeId, Ticks};
 use quorate_engine::{CommitError, Index};
@@ -11,16 +11,16 @@ use super::super::roster::{RosterChange, RosterError};
 use super::Member;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 
-/// An operator's request that leads into the log.
+/// An operator's request that enters the log.
 #[derive(Clone, Debug)]
 pub(in super::super) struct Errand {
-    /// Names it in the answer.
+    /// Identifies the request in the answer.
     pub(in super::super) token: u64,
-    /// What is asked.
+    /// The requested change.
     pub(in super::super) change: RosterChange,
 }
 
-/// A change of the roster that is logged; its effect on the configuration is waited for.
+/// A logged change of the roster that waits to take effect in the configuration.
 #[derive(Clone, Debug)]
 pub(super) struct Effect {
     token: u64,
@@ -29,7 +29,7 @@ pub(super) struct Effect {
     give_up_at: Ticks,
 }
 
-/// An operator waits for this node to lead.
+/// A transfer of leadership that an operator waits for.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Handover {
     token: u64,
@@ -80,12 +80,12 @@ impl Member {
         self.give_waiting(node);
     }
 
-    /// The leader says that the roster cannot change like this.
+    /// The leader refused a change of the roster.
     pub(super) fn roster_refused(&mut self, node: &mut Node, sequence: u64, error: RosterError) {
         if node.pending.remove(sequence).is_none() {
             return;
         }
-        // Who was told that its time is over has no errand any more.
+        // An operator that already got a timeout is not answered again.
         if let Some(errand) = node.errands.remove(&sequence) {
             node.admin_refused(errand.token, error_of(error, &errand.change));
         }
@@ -100,7 +100,7 @@ impl Member {
         self.note_effects(node);
     }
 
-    /// Answers whose change has taken effect, or not in time.
+    /// Answers the operators of changes that have taken effect or timed out.
     pub(super) fn note_effects(&mut self, node: &mut Node) {
         let (done, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.effects)
             .into_iter()
@@ -135,13 +135,13 @@ impl Member {
         }
     }
 
-    /// The node ends, or is not what it was: no operator is left waiting. `error` says so to those
-    /// whose change has not taken effect as far as this node knows.
+    /// Answers all waiting operators, because the node ends or gives up its identity. Changes that
+    /// are not known to have taken effect get `error`.
     pub(in super::super) fn end_errands(&mut self, node: &mut Node, error: &AdminError) {
         self.note_effects(node);
         let own = node.identity().node;
         for effect in std::mem::take(&mut self.effects) {
-            // No entry says so to who is out of the configuration.
+            // A node that is out of the configuration never receives the entry that says so.
             if self.is_removed && effect.change == (RosterChange::Remove { node: own }) {
                 self.say_done(node, vec![effect]);
             } else {
@@ -153,7 +153,7 @@ impl Member {
         }
     }
 
-    /// True once the configuration says what the change is for.
+    /// True once the applied configuration reflects the change.
     fn in_effect(&self, node: &Node, change: &RosterChange) -> bool {
         let config = &self.applied_config;
         let members = || config.current.iter().chain(config.next.iter().flatten());
@@ -163,7 +163,8 @@ impl Member {
                 config.next.is_none() && members().all(|member| member.identity.node != *node)
             }
             RosterChange::SetRank { node: about, .. } => {
-                // Who is away gets its rank when it is back; and a later change may overrule.
+                // An absent node gets its rank when it is back, and a later change may override
+                // this one.
                 let wanted = node.roster.rank(*about);
                 let away = |who| who != node.identity() && !node.is_linked(who);
                 let mut of_node = members().filter(|member| member.identity.node == *about);
@@ -198,7 +199,7 @@ impl Member {
         self.note_handover(node);
     }
 
-    /// Repeats what may be lost, and answers when the other node leads, or does not.
+    /// Repeats the request, which may be lost, and answers when the target leads or time is up.
     pub(super) fn note_handover(&mut self, node: &mut Node) {
         let Some(handover) = self.handover else { return };
         if self.core.leader().is_some_and(|leader| leader.node == handover.to) {
@@ -235,7 +236,7 @@ impl Member {
     }
 }
 
-/// What a commit's end means to an operator.
+/// Translates a commit's error for an operator.
 pub(in super::super) fn error_of_commit(error: CommitError, limit_ms: Ticks) -> AdminError {
     match error {
         CommitError::InDoubt(_) => AdminError::TimedOut { limit_ms },

@@ -1,11 +1,12 @@
-//! What became of a transaction, for who must know: a fence makes "not committed" final.
+//! The final outcome of a transaction: a fence makes "not committed" final.
 //!
-//! A transaction that the state knows nothing of may be under way still: with its origin, on a
-//! wire, in some leader's log. So the log itself is asked. A fence goes into it as any request
-//! does; where it is applied, the transaction has committed before it or never will, on every node
-//! and for every later leader, since certification refuses an id that is fenced.
+//! A transaction that the state does not know may still be in flight: at its origin, on the
+//! network, or in some leader's log. So the query goes through the log, as a fence that is logged
+//! like any request. Once the fence is applied, the transaction has either committed before it or
+//! never will. That holds on every node and for every later leader, since certification refuses a
+//! fenced id.
 //!
-//! A fence that enters the log twice says the same twice, so copies of it need no care.
+//! A fence that is logged twice has the same effect as one, so duplicates need no care.
 
 use quorate_engine::{CommitError, Outcome, TransactionId};
 
@@ -18,7 +19,7 @@ use super::Member;
 use quorate_consensus::{Identity, Term, Ticks};
 
 impl Member {
-    /// Somebody here asks what became of `wanted`. `id` is the question's own.
+    /// A local client asks for the outcome of `wanted`. `id` identifies the query.
     pub(in super::super) fn ask_outcome(
         &mut self,
         node: &mut Node,
@@ -44,7 +45,7 @@ impl Member {
         self.give_waiting(node);
     }
 
-    /// Logs a fence, unless too many are remembered of that origin.
+    /// Logs a fence, unless too many fences of that origin are remembered.
     pub(super) fn take_fence(
         &mut self,
         node: &mut Node,
@@ -68,14 +69,14 @@ impl Member {
         Ok(())
     }
 
-    /// A fence is applied. The error for the transaction's own caller, if it is one of this node.
+    /// A fence is applied. Returns the error for the transaction's caller, if that is on this node.
     pub(super) fn fence_applied(
         &mut self,
         node: &mut Node,
         fenced: TransactionId,
     ) -> Option<CommitError> {
         node.counters.fences += 1;
-        // Questions are named like transactions; a fence for one of them means nothing.
+        // Queries have ids like transactions; a fence for a query means nothing.
         let own = fenced.origin == node.origin() && node.pending.fence(fenced.sequence).is_none();
         let never = node.applier.outcome(fenced) == Outcome::NotCommitted;
         (own && never).then_some(CommitError::Fenced(fenced))

@@ -25,9 +25,9 @@ impl Member {
         }
     }
 
-    /// False if the disks of so many nodes take nothing for now that the others are no quorum, or
-    /// if this node has something that its own disk does not take. Then it gets no further: what is
-    /// asked for here would rest on old data, and nobody would hear how it ended.
+    /// False if the nodes with working disks are no quorum, or if this node has a write that its
+    /// own disk refuses. The node then makes no progress: a request would rest on old data, and its
+    /// caller would never learn the outcome.
     pub(in super::super) fn can_store(&self, node: &Node) -> bool {
         if node.disk_troubles().next().is_none() {
             return true;
@@ -39,7 +39,7 @@ impl Member {
         !is_behind && self.core.config().is_quorum(stores)
     }
 
-    /// What stands between this node and a leader with a quorum.
+    /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
         let config = self.core.config();
         let halves = std::iter::once(&config.current).chain(&config.next);
@@ -60,7 +60,8 @@ impl Member {
         }
     }
 
-    /// The same for people, who also hear which of the missing nodes run.
+    /// The reason as text for people, which also names the missing voters that run without their
+    /// data.
     pub(super) fn why_no_quorum(&self, node: &Node) -> String {
         let reason = self.quorum_reason(node);
         let lost = match &reason {
@@ -73,8 +74,8 @@ impl Member {
         }
     }
 
-    /// Voters that are connected and count for nothing, because they lost what they voted with:
-    /// they are other incarnations now, and only a quorum could give those a rank.
+    /// Voters that are connected but do not count, because they lost their state. They are new
+    /// incarnations now, and only a quorum could give them a rank.
     pub(in super::super) fn without_their_data(&self, node: &Node) -> Vec<NodeId> {
         let config = self.core.config();
         let voters = config.current.iter().chain(config.next.iter().flatten());
@@ -97,7 +98,7 @@ fn reaches(node: &Node, identity: Identity) -> bool {
     identity == node.identity() || node.is_linked(identity)
 }
 
-/// The rank that is reached in one half of a configuration, and all of it.
+/// The reachable rank and the total rank of one half of a configuration.
 fn ranks(node: &Node, half: &[Voter]) -> (u64, u64) {
     let sum = |wanted: &dyn Fn(&Voter) -> bool| {
         half.iter().filter(|voter| wanted(voter)).map(|voter| u64::from(voter.rank)).sum()

@@ -6,26 +6,27 @@
 //!     +-- applied here up to it <-ReadIndex-+
 //! ```
 //!
-//! Why this is linearizable. Whatever was acknowledged before the reader came is an entry that was
-//! committed before the question left. The one who committed it was a leader of some term, or a
-//! follower by early commit, up to what that leader said it has itself.
+//! Why this is linearizable: every write that was acknowledged before the reader came is an entry
+//! that was committed before the question left. It was committed either by the leader of some term,
+//! or early by a follower, up to the entry that its leader reported as durable.
 //!
-//! * The index is taken after the question arrived, so it covers everything that the answering
-//!   leader, or followers by its word, had committed by then.
-//! * An earlier term's commits are in front of the entry that opens its own term, and before that
-//!   one is committed it answers nobody.
-//! * A later term had not committed anything: a quorum still followed this one after the index was
-//!   taken.
+//! * The read index is taken after the question arrived, so it covers everything that the answering
+//!   leader had committed by then, or that its followers had committed early.
+//! * An earlier term's commits precede the entry that opens the leader's term, and the leader
+//!   answers no question before that entry is committed.
+//! * No later term had committed anything: a quorum still followed this leader after the read index
+//!   was taken.
 //!
-//! So all of it is in front of the index, and the reader begins when this node has applied that
-//! far. An entry of a later term serves as well, should the index have been cut off uncommitted.
+//! So the read index covers all these writes, and the reader begins when this node has applied that
+//! far. An entry of a later term serves as well, in case the entry at the read index was truncated
+//! before it committed.
 //!
-//! A node whose state is disputed (`digests`) refuses these readers, and a disputed leader answers
-//! nobody: the index would be right, and what stands behind it not.
+//! A node with a disputed state (`digests`) refuses these readers, and a disputed leader answers no
+//! question: the read index would be right, but the state at that index might not be.
 //!
-//! Readers who come while a question is under way share the next one. The leader gathers all
-//! questions that come while a round is under way into one next round. A question may be asked
-//! again, of any leader: every answer to it is of a moment after it first left.
+//! Readers that come while a question is in flight share the next one. The leader gathers all
+//! questions that come during a round into the next round. A question may be repeated, to any
+//! leader: every answer to it reflects a moment after it was first sent.
 //!
 //! Invariants:
 //!
@@ -44,20 +45,20 @@ use super::Member;
 use super::arrival::OWN_READER;
 use crate::fresh::{FreshError, Freshness};
 
-/// After how long without an answer a question is asked again, ms. Links do not lose messages while
-/// they last; this is for leaders who were not ready to answer.
+/// After how long without an answer a question is repeated, ms. Links do not lose messages while
+/// they last; this is for leaders that were not ready to answer.
 const ASK_AGAIN_MS: Ticks = 40;
 
-/// Somebody who waits.
+/// A waiting reader.
 #[derive(Debug)]
 struct Reader {
     deadline: Ticks,
     limit_ms: u64,
-    /// The index that must be visible; none for who asked for everything.
+    /// The log index that must be visible; `None` for a linearizable read.
     index: Option<Index>,
 }
 
-/// The question under way. It leaves again until it is answered.
+/// The question in flight. It is repeated until it is answered.
 #[derive(Debug)]
 struct Question {
     number: u64,
@@ -65,7 +66,7 @@ struct Question {
     asked_at: Ticks,
 }
 
-/// Readers who know how far this node must come.
+/// Readers that have their read index, and wait until this node has applied it.
 #[derive(Debug)]
 struct Confirmed {
     entry: EntryIndex,
@@ -77,7 +78,7 @@ struct Confirmed {
 #[derive(Debug)]
 struct Round {
     number: u64,
-    /// What was committed when it began.
+    /// The commit index when the round began.
     commit: EntryIndex,
     askers: BTreeMap<Identity, u64>,
 }
@@ -88,12 +89,12 @@ pub(super) struct Reads {
     readers: BTreeMap<u64, Reader>,
     deadlines: BTreeSet<(Ticks, u64)>,
     at_least: BTreeSet<(Index, u64)>,
-    /// Readers for whom no question has left.
+    /// Readers that wait for the next question.
     next: Vec<u64>,
     question: Option<Question>,
     confirmed: Vec<Confirmed>,
     questions: u64,
-    /// Whose questions, and which, wait for the next round.
+    /// The questions that wait for the next round, by sender.
     askers: BTreeMap<Identity, u64>,
     round: Option<Round>,
     rounds: u64,
@@ -117,7 +118,7 @@ impl Reads {
         self.askers.remove(&peer);
     }
 
-    /// This node leads no longer: who asked will ask its successor.
+    /// This node no longer leads: the askers will ask its successor.
     pub(super) fn stop_leading(&mut self) {
         self.askers.clear();
         self.round = None;
@@ -135,7 +136,7 @@ impl Reads {
         assert!(before.is_none(), "reader {token} came twice");
     }
 
-    /// Takes a reader out of everything but the lists of tokens, which skip who is gone.
+    /// Removes a reader from everything but the lists of tokens, where stale tokens are skipped.
     fn remove(&mut self, token: u64) -> Option<Reader> {
         let reader = self.readers.remove(&token)?;
         self.deadlines.remove(&(reader.deadline, token));
@@ -145,7 +146,7 @@ impl Reads {
         Some(reader)
     }
 
-    /// Makes the waiting readers a question, unless one is under way.
+    /// Forms a question for the waiting readers, unless one is in flight.
     fn form_question(&mut self, now: Ticks) -> Option<u64> {
         if self.question.is_some() || self.next.is_empty() {
             return None;
@@ -156,8 +157,8 @@ impl Reads {
         Some(self.questions)
     }
 
-    /// A peer, or this node, asks this leader. Who asks again while its question is in the round
-    /// under way gets that answer.
+    /// A peer, or this node, asks this leader. A repeated question that is already in the current
+    /// round gets that round's answer.
     fn ask(&mut self, from: Identity, number: u64) {
         let in_round = |round: &Round| round.askers.get(&from) == Some(&number);
         if !self.round.as_ref().is_some_and(in_round) {
@@ -184,7 +185,7 @@ impl Reads {
         self.confirmed.push(Confirmed { entry, term, readers: question.readers });
     }
 
-    /// The readers for whom everything is applied now.
+    /// Removes the readers for which this node has applied enough.
     fn take_ready(&mut self, applied: EntryIndex, term: Term, visible: Index) -> Vec<u64> {
         let is_ready =
             |confirmed: &mut Confirmed| confirmed.entry <= applied || confirmed.term < term;
@@ -201,14 +202,14 @@ impl Reads {
         ready
     }
 
-    /// The readers whose time is over, and whether the leader had answered.
+    /// Removes the readers that passed their deadline, each with whether the leader had answered.
     fn take_expired(&mut self, now: Ticks) -> Vec<(u64, Reader, bool)> {
         let mut expired = Vec::new();
         while let Some(&(deadline, token)) = self.deadlines.first() {
             if deadline > now {
                 break;
             }
-            let reader = self.remove(token).expect("who has a deadline waits");
+            let reader = self.remove(token).expect("a reader with a deadline waits");
             let holds = |found: &Confirmed| found.readers.contains(&token);
             let confirmed = self.confirmed.iter().any(holds);
             expired.push((token, reader, confirmed));
@@ -219,7 +220,7 @@ impl Reads {
         expired
     }
 
-    /// The readers who need a leader and have no answer of one.
+    /// Removes the readers that need a leader's answer and have none.
     fn take_unconfirmed(&mut self) -> Vec<u64> {
         let asked = self.question.take().map_or(Vec::new(), |question| question.readers);
         let mut tokens: Vec<u64> = asked.into_iter().chain(self.next.drain(..)).collect();
@@ -227,7 +228,7 @@ impl Reads {
         tokens
     }
 
-    /// The readers who want to be sure that nothing newer is elsewhere.
+    /// Removes the readers of linearizable reads.
     fn take_linearizable(&mut self) -> Vec<u64> {
         let wants = self.readers.iter().filter(|(_, reader)| reader.index.is_none());
         let mut tokens: Vec<u64> = wants.map(|(token, _)| *token).collect();
@@ -243,7 +244,7 @@ impl Reads {
         std::mem::take(&mut self.readers).into_keys().collect()
     }
 
-    /// Who is gone must not pile up in the lists while no leader answers.
+    /// Drops stale tokens, which must not pile up in the lists while no leader answers.
     fn forget_gone(&mut self) {
         let waits = |token: &u64| self.readers.contains_key(token);
         self.next.retain(waits);
@@ -259,7 +260,7 @@ impl Reads {
 }
 
 impl Member {
-    /// A local reader wants to see at least that.
+    /// A local reader asks for a state of the given freshness.
     pub(in super::super) fn fresh(
         &mut self,
         node: &mut Node,
@@ -279,9 +280,9 @@ impl Member {
         self.reads.insert(token, Reader { deadline, limit_ms, index });
     }
 
-    /// A peer asks how far it must come. Only the leader can tell; another one says nothing, and
-    /// the peer asks again. A leader tells members only: the log does not reach anybody else, and
-    /// one that is on its way out must not take itself for a member.
+    /// A peer asks for a read index. Only the leader can answer; other nodes stay silent, and the
+    /// peer asks again. A leader answers members only: the log reaches no other node, and a node on
+    /// its way out must not mistake itself for a member.
     pub(super) fn read_asked(&mut self, from: Identity, number: u64) {
         let is_member = from == self.core.identity() || self.core.config().contains(from);
         if self.is_leading() && is_member {
@@ -301,7 +302,8 @@ impl Member {
         self.answer_reads(node);
     }
 
-    /// What follows for readers from any input.
+    /// At the end of a turn: refuses readers without a quorum, and starts the next question and
+    /// round.
     pub(super) fn settle_reads(&mut self, node: &mut Node) {
         self.refuse_disputed_reads(node);
         if !self.reads.is_asking() {
@@ -322,7 +324,7 @@ impl Member {
         self.start_read_round(node);
     }
 
-    /// What this node would show may be wrong.
+    /// Refuses linearizable reads while this node's state may be wrong.
     fn refuse_disputed_reads(&mut self, node: &mut Node) {
         if !self.digests.is_disputed() {
             return;
@@ -333,7 +335,7 @@ impl Member {
         }
     }
 
-    /// Another leader is known, or the same one again: what was asked may be lost.
+    /// Repeats the question to a new leader, or to the same one after a broken link.
     pub(super) fn repeat_question(&mut self, node: &mut Node, leader: Identity) {
         let Some(question) = &mut self.reads.question else { return };
         question.asked_at = node.now;
@@ -341,7 +343,7 @@ impl Member {
         self.ask_leader(node, leader, number);
     }
 
-    /// Asks again what was asked long ago.
+    /// Repeats a question that has long been unanswered.
     pub(super) fn repeat_old_question(&mut self, node: &mut Node) {
         let Some(leader) = self.core.leader() else { return };
         let is_old = |question: &Question| node.now >= question.asked_at + ASK_AGAIN_MS;
@@ -372,7 +374,7 @@ impl Member {
         self.drive(node, CoreInput::ReadIndex { token: number });
     }
 
-    /// The core confirmed a round: everybody in it gets the index.
+    /// The core confirmed a round: every asker in it gets the read index.
     pub(super) fn read_ready(&mut self, node: &mut Node, number: u64, index: EntryIndex) {
         if self.digests.is_disputed() {
             return self.read_refused(number);
@@ -390,7 +392,7 @@ impl Member {
         }
     }
 
-    /// The core does not serve this round: who asked waits for another.
+    /// The core refused this round: its askers wait for the next one.
     pub(super) fn read_refused(&mut self, number: u64) {
         let Some(round) = self.reads.round.take_if(|round| round.number == number) else { return };
         for (asker, token) in round.askers {
@@ -398,7 +400,7 @@ impl Member {
         }
     }
 
-    /// Something was published, or confirmed.
+    /// Answers the readers that are ready, after a publication or a confirmation.
     pub(super) fn answer_reads(&mut self, node: &mut Node) {
         if self.reads.readers.is_empty() {
             return;
@@ -435,7 +437,7 @@ impl Member {
         }
     }
 
-    /// The node ends: nobody is left waiting.
+    /// Fails all waiting readers, because the node ends or gives up its identity.
     pub(in super::super) fn end_reads(&mut self, node: &mut Node, error: &FreshError) {
         for token in self.reads.take_all() {
             self.tell_reader(node, token, Err(error.clone()));
@@ -476,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_while_a_question_is_under_way_shares_the_next() {
+    fn readers_that_come_during_a_question_share_the_next() {
         let mut reads = reads(0..3);
         assert_eq!(reads.form_question(0), Some(1));
         reads.insert(7, Reader { deadline: 200, limit_ms: 100, index: None });
@@ -495,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_takes_all_askers_once_and_the_next_takes_who_came_meanwhile() {
+    fn a_round_takes_all_askers_once_and_the_next_takes_the_later_ones() {
         let mut reads = Reads::default();
         let (first, second) = (Identity::new(1, 1), Identity::new(2, 2));
         reads.ask(first, 5);
@@ -513,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_time_is_over_is_forgotten_everywhere() {
+    fn an_expired_reader_is_removed_from_every_list() {
         let mut reads = reads(0..4);
         reads.form_question(0);
         reads.confirm(1, EntryIndex(9), Term(1));

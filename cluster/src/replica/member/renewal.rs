@@ -1,24 +1,25 @@
-//! A newer dictionary in a running cluster.
+//! Schema changes in a running cluster.
 //!
 //! ```text
-//!   a node whose program brought a newer one -- Request::Renew --> leader: is it newer?
-//!   every node takes its state over at that index  <-- Item::Dictionary, the last of its window
+//!   a node with a newer program schema ------ Request::Renew --> leader: is it newer?
+//!   every node converts its state at that index  <-- Item::Dictionary, the last of its window
 //! ```
 //!
-//! What stands behind such an item in the log is of a dictionary that is there only once the item
-//! is applied: before that nobody can read it, or certify against it. So a leader logs nothing
-//! behind one that it has not applied, and puts off whatever is asked; and one that finds more
-//! behind it in its log, which another leader wrote, puts it off likewise until it can read that.
+//! The items after a schema change in the log use a dictionary that exists only once the change is
+//! applied: until then no node can read them or certify against them. So a leader logs nothing
+//! after a schema change that it has not applied, and defers all requests. If its log already has
+//! later items from another leader, it likewise defers requests until it can read those items.
 //!
-//! An index that the newer program does not declare stays while another program does, and so does
-//! what it drops. Each node whose program needs less than there is tells the leader what that
-//! program declares; once all nodes of the cluster have, the leader logs a dictionary without what
-//! none of them needs. Nodes of the first release tell nothing, so nothing is dropped beside them.
+//! An index that the newer program does not declare stays while another program declares it, and so
+//! do the fields and classes that it drops. Each node with a program that needs less than the
+//! cluster has reports that program's dictionary to the leader. Once all nodes of the cluster have
+//! reported, the leader logs a dictionary without the items that none of them needs. Nodes of the
+//! first release do not report, so nothing is dropped while one is listed.
 //!
-//! The request has no id and is repeated until its node sees the effect: to log it twice does no
-//! harm, since what was brought before is not newer. Records can make a newer dictionary impossible
-//! (two with a key that is to be unique). All nodes find that alike when they apply it, and stay as
-//! they are; the node that asked ends, and says why.
+//! The request has no id and is repeated until its node sees the effect. Logging it twice does no
+//! harm, since a dictionary that was adopted before is not newer. The records can make a schema
+//! change impossible (two records share a key that is to be unique). All nodes find that alike when
+//! they apply it, and keep their schema; the node that asked ends and reports the reason.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,29 +42,29 @@ use crate::error::ClusterError;
 /// How often a node repeats its request to one leader, ms: a schema may be long.
 const REPEAT_MS: Ticks = 1000;
 
-/// For so long a leader does not look again whether the data fits into memory under a newer
-/// dictionary: that takes as long as taking it over.
+/// For this long a leader does not check again whether the data fits into memory under a newer
+/// dictionary, ms: the check takes as long as the conversion.
 const LOOK_AGAIN_MS: Ticks = 60_000;
 
-/// How often a node tells the leader what its program declares while the cluster has more, ms.
+/// How often a node reports its program's dictionary while the cluster's has more, ms.
 const TELL_MS: Ticks = 2000;
 
-/// For so long the leader takes that for true: a node that is started anew may run another program.
+/// For this long the leader trusts such a report, ms: a restarted node may run another program.
 const TOLD_MS: Ticks = 3 * TELL_MS;
 
-/// Begins a text that tells what a program declares. It is sent as a [`Request::Renew`], which
-/// nodes of the first release refuse: the text is not canonical.
+/// The prefix of a report of a program's dictionary. It is sent as a [`Request::Renew`], which
+/// nodes of the first release refuse because the text is not canonical.
 const PROGRAM: &str = "// The program of node ";
 
-/// What a leader knows of newer dictionaries, and may not do yet.
+/// A leader's state for schema changes: the pending change and the requests that it defers.
 #[derive(Debug, Default)]
 pub(super) struct Barrier {
-    /// Where a newer dictionary is in its log that is not applied.
+    /// The log index of a schema change that is logged and not applied.
     pub(super) index: Option<Index>,
-    /// What was asked meanwhile: no more than nodes may have under way.
+    /// The deferred requests: no more than the nodes may have in flight.
     put_off: Vec<(Identity, Term, TransactionId, Request)>,
-    /// What the programs of nodes declare that do not need all that the cluster has, and when they
-    /// said so.
+    /// The reported dictionaries of programs that need less than the cluster has, with the time of
+    /// each report.
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
 }
 
@@ -80,8 +81,8 @@ impl Barrier {
         self.index.is_some() && node.settings.bug != is_overtaken
     }
 
-    /// Its node may be started anew with another program, or by the first release, which tells
-    /// nothing.
+    /// Forgets the peer's report. Its node may restart with another program, or with the first
+    /// release, which does not report.
     pub(super) fn link_broke(&mut self, peer: Identity) {
         self.programs.remove(&peer);
     }
@@ -92,15 +93,15 @@ impl Barrier {
 }
 
 impl Member {
-    /// Looks whether the cluster's dictionary does for this node's program, and asks for the
-    /// program's own if that is newer.
+    /// Checks whether the cluster's dictionary serves this node's program, and requests a schema
+    /// change if the program needs more.
     pub(super) fn settle_dictionary(&mut self, node: &mut Node) {
         if node.is_at_home || self.end.is_some() {
             return;
         }
         match node.lineage.judge(&node.brought) {
             Verdict::Fits => node.is_at_home = true,
-            // What it has not applied yet may have brought it, or what leads there.
+            // Entries that are not applied yet may adopt this dictionary, or an ancestor of it.
             Verdict::Refused(_) if !self.is_current() => {}
             Verdict::Refused(diff) => {
                 self.end = Some(Err(ClusterError::Schema(EvolveError::Refused(diff))));
@@ -109,8 +110,8 @@ impl Member {
         }
     }
 
-    /// Looks from time to time whether the cluster's dictionary still does for this node's program,
-    /// and whether it has more than that.
+    /// Checks periodically whether the cluster's dictionary still serves this node's program, and
+    /// whether it has more than the program needs.
     fn look_at_dictionary(&mut self, node: &mut Node) {
         let is_recent = |(_, at): (Term, Ticks)| node.now < at + TELL_MS;
         let is_due = node.is_at_home && !self.asked_dictionary.is_some_and(is_recent);
@@ -121,7 +122,7 @@ impl Member {
         let (data, program) = (&node.lineage.dictionary, &node.brought);
         let words = program.in_words_of(data);
         if !data.serves(&words) {
-            // A node of the first release brought a dictionary and took something away.
+            // A node of the first release changed the schema and dropped something.
             if let Verdict::Wants(wanted) = node.lineage.judge(program) {
                 self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
             }
@@ -132,8 +133,7 @@ impl Member {
         }
     }
 
-    /// A node told what its program declares: if that was the last one, what nobody needs is
-    /// dropped.
+    /// A node reported its program's dictionary. Once all nodes have, the unused items are dropped.
     fn note_program(&mut self, node: &mut Node, told: &str) -> Result<(), RefusalReason> {
         let (identity, program) = read_program(told).ok_or(RefusalReason::Malformed)?;
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
@@ -162,7 +162,7 @@ impl Member {
         let is_asked = self
             .asked_dictionary
             .is_some_and(|(asked, at)| asked == term && node.now < at + REPEAT_MS);
-        // What this node has not applied yet may have brought it.
+        // Entries that this node has not applied yet may already hold the change.
         if !is_asked && self.is_current() {
             self.asked_dictionary = Some((term, node.now));
             self.asked_behind.get_or_insert(self.core.last().0);
@@ -170,7 +170,7 @@ impl Member {
         }
     }
 
-    /// The leader logs a newer dictionary, unless it is none.
+    /// The leader logs a schema change, unless the dictionary is not newer.
     pub(super) fn take_dictionary(
         &mut self,
         node: &mut Node,
@@ -194,7 +194,7 @@ impl Member {
         wanted: &Dictionary,
         text: &str,
     ) -> Result<(), RefusalReason> {
-        // A node that asked in vain finds that out when it has applied as much, or asks again.
+        // The requesting node finds the same once it has applied as much, or asks again.
         let Some((_, dictionary)) = node.lineage.next(wanted) else { return Ok(()) };
         if self.digests.is_disputed() {
             return Ok(());
@@ -218,7 +218,7 @@ impl Member {
         Ok(())
     }
 
-    /// Takes the state over to a newer dictionary, which a leader logged at `index`.
+    /// Converts the state to a newer dictionary, which a leader logged at `index`.
     pub(super) fn apply_dictionary(
         &mut self,
         node: &mut Node,
@@ -231,7 +231,7 @@ impl Member {
             node.applier.skip(index);
             return Ok(());
         };
-        // Errors about records have the names that the program knows.
+        // Errors about records use the names that the program knows.
         let dictionary = Arc::new(dictionary.seen_by(&node.brought));
         match node.applier.renew(index, &dictionary) {
             Ok(()) => {
@@ -255,13 +255,13 @@ impl Member {
         Ok(())
     }
 
-    /// Goes on leading once the newer dictionary is applied: what follows in the log can be read,
-    /// and what was put off is looked at.
+    /// Resumes logging once the schema change is applied: the later entries can be read now, and
+    /// the deferred requests are handled.
     pub(super) fn lift_barrier(&mut self, node: &mut Node) {
         self.look_at_dictionary(node);
         if std::mem::take(&mut self.has_dropped) {
-            // The first release cannot read such an item. With a checkpoint behind it, that release
-            // can be taken back on this node's folder.
+            // The first release cannot read such an item. With a checkpoint after it, this node's
+            // folder can be downgraded to that release.
             self.checkpoint_due(node);
         }
         let applied = node.applier.applied();
@@ -282,14 +282,15 @@ impl Member {
 }
 
 impl Leading {
-    /// The next index is a newer dictionary's; nothing is logged behind it before it is applied.
+    /// Gives the next log index to a schema change. Nothing is logged after it until it is applied.
     pub(super) fn close_off(&mut self) {
         let index = self.tail.next();
         self.tail.skip(index);
         self.barrier.index = Some(index);
     }
 
-    /// The same leader behind its barrier, or before the next one; and what was put off.
+    /// Rebuilds this leader after its barrier, up to the next one if any. Also returns the deferred
+    /// requests.
     #[allow(clippy::type_complexity)] // it is taken apart at once
     fn go_on(
         mut self,
@@ -305,7 +306,7 @@ impl Leading {
     }
 }
 
-/// What stands behind [`PROGRAM`]: the node, and the dictionary of its program.
+/// Parses the text after [`PROGRAM`]: the node, and the dictionary of its program.
 fn read_program(told: &str) -> Option<(Identity, Dictionary)> {
     let (identity, text) = told.split_once('\n')?;
     let (node, incarnation) = identity.split_once(", ")?;

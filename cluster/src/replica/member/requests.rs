@@ -15,13 +15,13 @@ use super::super::node::{Ending, Node};
 use super::super::pending::{Asked, Ended, Freed, Wish};
 use super::Member;
 
-/// An own request that an applied item settled, by its sequence.
+/// A local request that an applied item settled, by its sequence.
 pub(super) type Done = (u64, Result<Index, CommitError>);
 
-/// How many requests are known that came more than once.
+/// How many repeated requests are remembered.
 const REPEATED_MAX: usize = 1 << 16;
 
-/// What a node knows of a dispute that it did not see itself.
+/// The reason given for a dispute that only the leader has seen.
 const DISPUTED: &str = "the leader's state differs from that of other nodes, and no quorum has the \
     same; its status says more";
 
@@ -68,8 +68,8 @@ impl Member {
         }
     }
 
-    /// The leader is known, maybe again after its link was away: copies given to it may be lost. It
-    /// knows those it has. Then whatever waited for a leader.
+    /// Repeats the requests given to this leader, since a broken link may have lost them; the
+    /// leader recognizes duplicates. Then sends the waiting requests.
     pub(super) fn repeat_requests(&mut self, node: &mut Node, leader: Identity) {
         if leader != node.identity() {
             let term = self.core.term();
@@ -97,13 +97,13 @@ impl Member {
         }
     }
 
-    /// A copy of a request came: a refusal speaks of it, too, from now on.
+    /// Notes the number of a request's newest copy, which a later refusal must name.
     pub(super) fn note_copy(&mut self, from: Identity, id: TransactionId, copy: u32) {
         if copy > 1 && is_of(id.origin, from) {
             self.repeated.insert(id, copy);
         }
         if self.repeated.len() > REPEATED_MAX {
-            // Its refusal speaks of the first copy only, and tells nothing then.
+            // A refusal of that request then names only the first copy, which frees nothing.
             self.repeated.pop_first();
         }
     }
@@ -113,7 +113,7 @@ impl Member {
         (itself && self.leading.is_some()) || (!itself && node.is_linked(leader))
     }
 
-    /// The leader of `term` did not put it into its log.
+    /// The leader of `term` did not log a request of this node.
     pub(super) fn refused(
         &mut self,
         node: &mut Node,
@@ -157,7 +157,7 @@ impl Member {
         self.refused_for_good(node, (sequence, error), term, reason);
     }
 
-    /// The entries that settle these own requests are applied and visible.
+    /// Answers local requests, now that the entries that settle them are applied and visible.
     pub(super) fn answer(&mut self, node: &mut Node, done: Vec<Done>) {
         for (sequence, result) in done {
             self.settle_request(node, sequence, result);
@@ -186,7 +186,7 @@ impl Member {
         }
     }
 
-    /// An image took the place of entries: what it holds is answered from its table.
+    /// An image replaced entries: answers the pending requests from its table of outcomes.
     pub(super) fn answer_from_image(&mut self, node: &mut Node) {
         for sequence in node.pending.sequences() {
             let id = node.transaction_id(sequence);
@@ -206,7 +206,7 @@ impl Member {
         self.resolve(node);
     }
 
-    /// What an applied entry of a later term left out is given to the next leader.
+    /// Frees the requests that an applied entry of a later term left out, for the next leader.
     pub(super) fn resolve(&mut self, node: &mut Node) {
         let lost = node.pending.resolve(self.settled_term(node));
         node.counters.resubmissions += lost.again as u64;
@@ -242,7 +242,7 @@ impl Member {
         }
     }
 
-    /// Without a quorum no leader can be waited for.
+    /// Fails the waiting requests if there is no quorum, since no leader can be expected.
     pub(super) fn refuse_without_quorum(&mut self, node: &mut Node) {
         if !node.pending.has_waiting() || self.may_commit(node) {
             return;

@@ -1,4 +1,4 @@
-//! What a member puts on disk, and what it says only when that is there.
+//! A member's writes to disk, and the messages that must wait for them.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -14,10 +14,10 @@ use super::super::node::Node;
 use super::super::stored::{Checkpoint, Persist};
 use super::Member;
 
-/// So many entries are applied before they are shown, while a node starts.
+/// While a node starts, it publishes after this many applied entries.
 const AT_ONCE: u64 = 4096;
 
-/// So many messages may wait for the disk before it is looked for those that say less than others.
+/// Once this many messages wait for the disk, superseded ones are dropped.
 const HELD_SOME: usize = 64;
 
 /// The kind of a message of which only the newest matters.
@@ -55,14 +55,15 @@ impl Member {
         }
     }
 
-    /// The state came from elsewhere, and nothing that rests on it may be said before it is stored.
+    /// Stores a state that came from elsewhere. No message that rests on it may be sent earlier.
     pub(super) fn persist_beginning(&mut self, node: &mut Node) {
         let hard = Some(self.core.hard_state());
         self.persist_with(node, (hard, None), true, self.is_origin);
         self.persisted_before = node.persisting;
     }
 
-    /// Has this stored: the state as it is applied now if the log begins anew with it, and entries.
+    /// Requests a write of `hard` and the appended entries, and of the applied state if the log
+    /// restarts from it.
     pub(super) fn persist(
         &self,
         node: &mut Node,
@@ -103,7 +104,7 @@ impl Member {
         }));
     }
 
-    /// More of what was to be stored is.
+    /// More of the requested writes are stored.
     pub(in super::super) fn persisted(&mut self, node: &mut Node) {
         let sequence = node.persisted.saturating_sub(self.persisted_before);
         if sequence > 0 {
@@ -112,7 +113,7 @@ impl Member {
         self.release_held(node);
     }
 
-    /// Says something once so much is stored.
+    /// Sends a message once the write with sequence `after` is stored.
     pub(super) fn say_after(
         &mut self,
         node: &mut Node,
@@ -126,7 +127,7 @@ impl Member {
         if self.held.len() >= HELD_SOME
             && let Some(kind) = repeated(&message)
         {
-            // A disk may take nothing for days, and the newest of a kind says all.
+            // A disk may refuse writes for days, and the newest message of a kind implies the rest.
             self.held.retain(|(at, who, older)| {
                 (*at, *who) != (after, to) || repeated(older) != Some(kind)
             });
@@ -134,7 +135,7 @@ impl Member {
         self.held.push((after, to, message));
     }
 
-    /// Says something that rests on all this node has by now.
+    /// Sends a message once all writes requested so far are stored.
     pub(in super::super) fn promise(
         &mut self,
         node: &mut Node,
@@ -151,7 +152,7 @@ impl Member {
         }
     }
 
-    /// Applies what was known to be committed when it was stored, before this node meets anybody.
+    /// Applies the stored entries that were known to be committed, before this node meets any peer.
     pub(super) fn apply_known(&mut self, node: &mut Node) {
         while self.applied_entry < self.core.commit() && self.end.is_none() {
             let upto = EntryIndex(self.applied_entry.0 + AT_ONCE).min(self.core.commit());

@@ -1,22 +1,22 @@
-//! The windows that a leader has under way, and whether their way is long.
+//! The windows that a leader has in flight, and whether its links are slow.
 //!
-//! Next to each other, nodes commit a window in less than a tick, and the machine is busy with
-//! that: a second window beside it only costs. Far from each other they wait for the line, and
-//! whoever missed a window would wait for two round trips. So on a long line the next window may
-//! follow as soon as it holds its share of what is under way.
+//! Nodes that are close to each other commit a window in less than a tick, and that keeps the
+//! machine busy: a second window in flight only adds cost. Distant nodes wait for the network, and
+//! a commit that just missed a window would wait for two round trips. So on slow links the next
+//! window may follow as soon as it holds its share of the transactions in flight.
 //!
-//! The line counts as long once [`SLOW_WINDOWS`] windows in a row took a tick or more. A machine
-//! that is overloaded looks the same; there windows are large, and a second one costs nothing.
+//! The links count as slow once [`SLOW_WINDOWS`] windows in a row took a tick or more. An
+//! overloaded machine looks the same, but there windows are large, and a second one costs nothing.
 
 use std::collections::VecDeque;
 
 use quorate_consensus::{EntryIndex, Ticks};
 
-/// So many windows in a row must have taken a tick. Next to each other a few do, by chance.
+/// This many windows in a row must have taken a tick. Between close nodes a few do by chance.
 const SLOW_WINDOWS: u32 = 32;
 
-/// On a long line a window is sent if all others under way hold no more than so many times what it
-/// does: their number stays logarithmic.
+/// On slow links a window is sent if all others in flight hold at most this many times its
+/// transactions, which keeps the number of windows logarithmic.
 const SHARE: u64 = 2;
 
 /// A window of this many commits shares its round trip well enough, and waits for no more.
@@ -28,7 +28,7 @@ pub(super) struct UnderWay {
     /// Oldest first: the entry of each, and when it was proposed.
     windows: VecDeque<(EntryIndex, Ticks)>,
     slow_in_a_row: u32,
-    /// How many clients had a commit in the log or in the open window when the last were answered.
+    /// How many clients had a commit in the log or in the open window at the last answers.
     clients: u64,
 }
 
@@ -79,11 +79,11 @@ mod tests {
             assert_eq!(short, (1..=last).collect::<Vec<_>>());
         }
         way.slow_in_a_row = SLOW_WINDOWS;
-        assert!(!way.expects_more(1), "on a long line the others are far");
+        assert!(!way.expects_more(1), "on slow links the other clients are far");
     }
 
     #[test]
-    fn a_second_window_follows_on_long_lines_only_and_with_its_share() {
+    fn a_second_window_follows_on_slow_links_only_and_with_its_share() {
         let mut way = UnderWay::default();
         let commit = |way: &mut UnderWay, entry, ticks: Ticks| {
             way.proposed(EntryIndex(entry), 7);
@@ -96,7 +96,7 @@ mod tests {
         assert!(!way.may_follow(4, 9), "less than its share");
         way.proposed(EntryIndex(33), 7);
         way.committed(EntryIndex(32), 7);
-        assert!(way.may_follow(4, 8), "what is not committed says nothing yet");
+        assert!(way.may_follow(4, 8), "an uncommitted window does not count yet");
         way.committed(EntryIndex(33), 7);
         assert!(!way.may_follow(4, 1), "one was fast");
     }

@@ -1,4 +1,4 @@
-//! Tests of the rules by which a node in question has heard enough, and skips runs.
+//! Tests of the rules by which a node in question has enough answers, and skips runs.
 
 use quorate_consensus::Member;
 
@@ -12,7 +12,7 @@ fn members(ranks: &[u32]) -> Vec<Member> {
     ranks.iter().enumerate().map(member).collect()
 }
 
-/// Whether it is enough for node 1 that these answered.
+/// Whether the answers of these nodes are enough for node 1.
 fn is_enough(current: &[u32], next: Option<&[u32]>, answered: &[u32]) -> bool {
     let config = Config { current: members(current), next: next.map(members) };
     let answers = answered.iter().map(|node| (Identity::new(*node, 1), None)).collect();
@@ -20,18 +20,18 @@ fn is_enough(current: &[u32], next: Option<&[u32]>, answered: &[u32]) -> bool {
 }
 
 #[test]
-fn those_who_are_silent_may_have_decided_in_the_next_configuration() {
+fn silent_nodes_may_have_decided_in_the_next_configuration() {
     // Node 0 is about to leave. Then nodes 1 and 2 are a quorum, and node 3 is none.
     let (now, next) = (&[3, 2, 2, 1], &[0, 2, 2, 1]);
     assert!(is_enough(now, None, &[0, 2]));
     assert!(!is_enough(now, Some(next), &[0, 3]));
     assert!(is_enough(now, Some(next), &[0, 2, 3]));
-    // A change by one rank is made at once, and those who did not hear of it know nothing.
+    // A change by one rank takes effect at once, and the nodes that missed it know nothing of it.
     assert!(!is_enough(&[1, 1, 1, 1], None, &[0, 3]));
 }
 
 #[test]
-fn a_disk_from_before_an_earlier_skip_gets_ahead_of_the_runs_behind_that_skip() {
+fn a_disk_from_before_an_earlier_skip_gets_ahead_of_the_runs_after_that_skip() {
     let seen = run_after_catching_up(3, Term(7)) + 100;
     assert!(run_after_catching_up(1, Term(8)) >= seen + RUNS_AHEAD);
     assert!(run_after_catching_up(seen, Term(7)) >= seen + RUNS_AHEAD);
@@ -39,7 +39,7 @@ fn a_disk_from_before_an_earlier_skip_gets_ahead_of_the_runs_behind_that_skip() 
 }
 
 #[test]
-fn nobody_waits_for_more_than_all_who_have_a_rank() {
+fn the_answers_of_all_voters_are_always_enough() {
     assert!(is_enough(&[1, 1], None, &[0]));
     assert!(is_enough(&[1, 5, 0], None, &[0]));
     assert!(is_enough(&[0, 1], None, &[]));

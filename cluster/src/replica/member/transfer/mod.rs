@@ -3,21 +3,21 @@
 //! ```text
 //!   leader                                                    receiver
 //!   pins its state: O(1)
-//!   makes a piece, when there is room  -- Image(piece) ----->  builds it in, beside its own state
+//!   makes a piece, when there is room  -- Image(piece) ----->  adds it, beside its own state
 //!   forgets it                         <---- Received(n) ----
 //!        ...                                                   ...
 //!   the log goes on behind the image   <---- Installed ------  switches, in one step
 //! ```
 //!
-//! Each step makes or takes at most one piece, so that a commit waits for one piece at most, and
-//! pieces have a connection of their own, so that no heartbeat or window waits for any. While
-//! nobody commits, steps follow each other at once. What is under way is bounded by number and
-//! bytes: a slow receiver costs nobody else anything.
+//! Each step produces or consumes at most one piece, so a commit waits for one piece at most.
+//! Pieces have their own connection, so no heartbeat or window waits for them. While nothing is
+//! committed, steps follow each other at once. The pieces in flight are bounded in number and
+//! bytes: a slow receiver does not affect other nodes.
 //!
-//! A broken link ends nothing for a while: the leader keeps the pinned state and the pieces not
-//! confirmed, the receiver what it built. When the same two are linked again the leader asks
-//! (`AskImage`) what is there, and goes on behind it. Another leader, or one that forgot, begins
-//! anew with a newer image.
+//! A transfer survives a broken link for a while: the leader keeps the pinned state and the
+//! unconfirmed pieces, and the receiver keeps its partial image. When the two are linked again, the
+//! leader asks (`AskImage`) how many pieces arrived, and continues from there. Another leader, or
+//! one that forgot the transfer, starts over with a newer image.
 //!
 //! The parts: `sending` and `receiving` are the two sides of one image, `pace` says when a piece
 //! may be made, `tail` how much of the log is kept meanwhile.
@@ -51,26 +51,26 @@ use tail::Tail;
 #[derive(Default)]
 pub(super) struct Transfers {
     sending: BTreeMap<Identity, Sending>,
-    /// What receivers need of the log, from the start of their image until they have caught up.
+    /// The log that each receiver needs, from the start of its image until it has caught up.
     tails: BTreeMap<Identity, Tail>,
     receiving: Option<Receiving>,
-    /// Once so much is persisted, the image that was installed last is.
+    /// The sequence of the write that stores the image installed last.
     installed_with: u64,
-    /// Images begun by this node: numbers them.
+    /// How many images this node has begun; numbers them.
     begun: u64,
     pace: Pace,
-    /// Who got the newest piece.
+    /// The receiver of the newest piece.
     turn: Option<Identity>,
 }
 
 impl Transfers {
-    /// Images are the leader's business.
+    /// Drops all outgoing transfers: only a leader sends images.
     pub(super) fn stop_sending(&mut self) {
         self.sending.clear();
         self.tails.clear();
     }
 
-    /// True if somebody who can be reached waits for the rest of an image.
+    /// True if a linked receiver waits for the rest of an image.
     pub(super) fn is_helping(&self, node: &Node) -> bool {
         self.sending.keys().any(|receiver| node.is_linked(*receiver))
     }
@@ -80,7 +80,7 @@ impl Transfers {
         self.pace.note_commit(now);
     }
 
-    /// True if there is something to look at from time to time.
+    /// True if there is periodic work to do.
     pub(super) fn is_busy(&self) -> bool {
         !self.sending.is_empty() || !self.tails.is_empty() || self.receiving.is_some()
     }
@@ -101,7 +101,7 @@ impl Transfers {
         next.min().unwrap_or(NEVER)
     }
 
-    /// Whose turn it is: who has room, in order of identity.
+    /// The next receiver that has room, round-robin in order of identity.
     fn next_in_turn(&self, limits: PieceLimits) -> Option<Identity> {
         let has_room = |(_, sending): &(&Identity, &Sending)| sending.has_room(limits);
         let behind = self.sending.iter().filter(has_room);
@@ -146,10 +146,10 @@ impl Member {
         self.transfers.next_piece_at(node) <= now
     }
 
-    /// Sends what is made, and makes one piece more if there is room.
+    /// Sends the pieces that are ready, and makes one more if there is room.
     pub(super) fn pump_images(&mut self, node: &mut Node) {
         if self.digests.is_disputed() {
-            return; // a state that may be wrong goes nowhere
+            return; // a state that may be wrong is not sent
         }
         for (to, sending) in &mut self.transfers.sending {
             while let Some(piece) = sending.take_unsent() {
@@ -174,7 +174,8 @@ impl Member {
         }
     }
 
-    /// What time asks for: words that may be lost, links that stay broken, logs that went on.
+    /// Periodic work: asks receivers again, drops those that stay away, and restarts outdated
+    /// images.
     pub(super) fn look_at_images(&mut self, node: &mut Node) {
         self.look_at_receiving(node);
         if !self.is_leading() {
@@ -190,8 +191,8 @@ impl Member {
                 continue;
             }
             match sending.due(node.now) {
-                // The log behind it is gone: it would be of no use, however much of it is there.
-                // Nor would another one be to who says nothing: its disk may be full.
+                // The log after the image is gone, so the image is useless however much of it
+                // arrived. A silent receiver gets no new one: its disk may be full.
                 Due::Nothing
                     if node.is_linked(peer)
                         && first_kept > id.last.next()
@@ -210,7 +211,7 @@ impl Member {
         self.drop_tails(node);
     }
 
-    /// A receiver needs no more than others once all it still has to be sent would be kept anyway.
+    /// Stops holding the log for a receiver once the entries that it still needs are kept anyway.
     fn drop_tails(&mut self, node: &Node) {
         let oldest = self.kept.oldest_within(node.log_keep_bytes());
         let oldest = oldest.unwrap_or(self.applied_entry.next());
@@ -225,8 +226,8 @@ impl Member {
         });
     }
 
-    /// What must be kept of the log for those who get an image, or just got one, and for those who
-    /// follow it and need none.
+    /// The part of the log that must be kept for current and recent receivers of images, and for
+    /// linked followers.
     pub(super) fn log_hold(&self, node: &Node) -> Option<Hold> {
         if !self.is_leading() {
             return None;
@@ -247,7 +248,7 @@ impl Member {
         hold
     }
 
-    /// A receiver may have gone on without its image, or its leader may be gone for good.
+    /// Drops an incoming image if this node has caught up without it, or its sender stays away.
     fn look_at_receiving(&mut self, node: &mut Node) {
         let applied = self.applied_entry;
         let leader = self.core.leader();
@@ -259,7 +260,7 @@ impl Member {
     }
 
     pub(super) fn image_link_up(&mut self, node: &mut Node, peer: Identity) {
-        // Another life of that node has nothing of what the old one had.
+        // Another incarnation of that node has none of the old one's pieces.
         self.transfers.sending.retain(|who, _| who.node != peer.node || *who == peer);
         if let Some(sending) = self.transfers.sending.get_mut(&peer) {
             sending.linked_again(node.now);
@@ -273,7 +274,7 @@ impl Member {
         }
     }
 
-    /// A receiver says how much of an image it holds.
+    /// A receiver reports how much of an image it holds.
     pub(super) fn image_received(
         &mut self,
         node: &mut Node,
@@ -295,9 +296,9 @@ impl Member {
         }
     }
 
-    /// True if the state that this member got last still waits for its disk. While that is full a
-    /// leader's log goes on, and it would send one state after the other; none could be stored. So
-    /// this member says nothing, and its leader asks less and less often.
+    /// True if the state that this member received last still waits for its disk. While the disk is
+    /// full, the leader's log goes on, and the leader would send one image after another, none of
+    /// which could be stored. So this member stays silent, and its leader asks less and less often.
     fn waits_for_disk(&self, node: &Node) -> bool {
         node.persisted < self.persisted_before.max(self.transfers.installed_with)
     }
@@ -323,7 +324,7 @@ impl Member {
         }
         let standing = self.standing(node);
         if let Some(link) = node.links.get_mut(&from.node) {
-            link.standing = Some(standing); // its own word for it may be lost
+            link.standing = Some(standing); // the peer's own `Standing` may be lost
         }
         self.drive(node, CoreInput::ImageSent { to: from, last });
         self.admit(node);
@@ -340,12 +341,12 @@ impl Member {
         }
         let last = piece.id.last;
         if last <= self.applied_entry {
-            // All of it is here already; a leader that does not know would send it for ever.
+            // The image is already applied; unless told, the leader would send it for ever.
             self.promise(node, from, PeerMessage::Installed { last });
             return;
         }
         if self.is_leading() {
-            return; // nobody else can know more
+            return; // no other node can have a newer state
         }
         match receive_piece(node, &mut self.transfers.receiving, from, piece) {
             Ok(None) => {}
@@ -375,8 +376,8 @@ impl Member {
         self.kept.clear();
         self.digests.replaced();
         self.farewell.installed(&config, stopped);
-        // The entries in between may have given them what they wanted, and let them go since. Who
-        // still wants something asks again.
+        // The skipped entries may have admitted these joiners and removed them again. A joiner that
+        // still waits asks again.
         self.joiners.clear();
         self.adopt_roster(node, roster);
         self.note_end();

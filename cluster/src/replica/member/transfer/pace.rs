@@ -1,27 +1,26 @@
 //! How fast pieces of images are made.
 //!
-//! Commits come first: who makes a piece certifies and applies nothing meanwhile, and whoever
-//! builds it in may share a processor with those who do. So while something is committed, a leader
-//! rests behind each piece for as long as the piece was work. How many pieces that makes does not
-//! matter: small ones let commits in more often, and an image of them comes as soon.
+//! Commits come first. A leader certifies and applies nothing while it makes a piece, and the
+//! receiver may share a processor with nodes that do. So while commits are coming in, a leader
+//! rests after each piece in proportion to the work that the piece took. The number of pieces does
+//! not matter: small ones let commits in more often, and the image arrives just as soon.
 
 use quorate_consensus::Ticks;
 
-/// A leader on which something was committed within this time counts as busy, ms.
+/// A leader counts as busy for this long after a commit, ms.
 const BUSY_MS: Ticks = 20;
 
-/// Behind a full piece a busy leader does nothing for state transfer for this long, us. Behind a
-/// smaller one it rests for that one's share of it.
+/// After a full piece a busy leader pauses state transfer for this long, us. After a smaller piece
+/// it pauses proportionally less.
 const FULL_REST_US: u64 = 3_000;
 
-/// The work and the bytes of a full piece: with the limits that nodes have by default, one is as
-/// large as either allows.
+/// The work and the bytes of a full piece, under the default limits.
 const FULL: Made = Made { work: 2 * 1_024, bytes: 256 << 10 };
 
 /// How much time not used for pieces may be made up for, us. The clock's ticks are coarse.
 const BURST_US: u64 = 20_000;
 
-/// What a piece was.
+/// The cost of one piece.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Made {
     /// See [`ImageStream::work`](quorate_engine::ImageStream::work).
@@ -33,7 +32,7 @@ pub(super) struct Made {
 #[derive(Debug, Default)]
 pub(super) struct Pace {
     busy_until: Ticks,
-    /// Until when a busy leader rests from what it made, us.
+    /// Until when a busy leader rests after its last pieces, us.
     rests_until_us: u64,
     /// By when, at the rate asked for, everything made so far is sent, us.
     free_at_us: u64,
@@ -51,14 +50,14 @@ impl Pace {
         if rate > 0 {
             return self.free_at_us.div_ceil(1_000);
         }
-        // Within a tick nobody knows how late it is: rests that are shorter add up.
+        // The clock has no resolution below a tick, so shorter rests add up.
         if now < self.busy_until { self.rests_until_us / 1_000 } else { now }
     }
 
     /// A piece was made.
     pub(super) fn made(&mut self, piece: Made, now: Ticks, rate: u64) {
         let now_us = now.saturating_mul(1_000);
-        // Rests that no commit asked for are not made up for when one comes.
+        // Rests that were skipped while the leader was idle are not made up for later.
         let owed_us = if now < self.busy_until { self.rests_until_us } else { 0 };
         self.rests_until_us = owed_us.max(now_us).saturating_add(piece.rest_us());
         if rate > 0 {
@@ -98,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_kept_whatever_the_size_of_the_pieces() {
+    fn a_rate_is_kept_for_any_piece_size() {
         for piece_bytes in [100, 1_000, 10_000, 3_000_000] {
             let bytes = made_within(60_000, 100_000, piece_bytes, false);
             let most = 60 * 100_000 + 100_000 * BURST_US / 1_000_000 + piece_bytes;
@@ -131,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_becomes_busy_owes_no_rest_for_what_it_made_before() {
+    fn a_leader_that_becomes_busy_owes_no_rest_for_earlier_pieces() {
         let mut pace = Pace::default();
         for now in 1_000..3_000 {
             pace.made(FULL, now, 0);
@@ -141,7 +140,7 @@ mod tests {
         assert!(next <= 3_000 + FULL_REST_US / 1_000, "the next piece waits until {next}");
     }
 
-    /// How many ms of commits without a pause an image takes that is so much in all.
+    /// How many ms an image of this total cost takes during continuous commits.
     fn time_beside_commits(image: Made, pieces: u64) -> Ticks {
         let piece = Made { work: image.work / pieces, bytes: image.bytes / pieces };
         let (mut pace, mut now) = (Pace::default(), 1_000);
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_commits_an_image_takes_as_long_whatever_the_size_of_its_pieces() {
+    fn beside_commits_an_image_takes_as_long_for_any_piece_size() {
         for image in [Made { work: 1_000_000, ..FULL }, Made { bytes: 100 << 20, ..FULL }] {
             let whole_pieces = (image.work / FULL.work).max(image.bytes / FULL.bytes);
             let usual = time_beside_commits(image, whole_pieces);

@@ -1,7 +1,7 @@
 //! The receiver's side of one image.
 //!
-//! Pieces are built in as they come, beside what the node holds; nothing is switched here. Of two
-//! images the one of the newer term, or the later one of the same leader, wins.
+//! Pieces are added to the image as they come, beside the node's own state; nothing is switched
+//! here. An image of a newer term, or a later image of the same leader, replaces the current one.
 
 use std::sync::Arc;
 
@@ -22,16 +22,16 @@ pub(in super::super::super) struct Receiving {
     id: ImageId,
     head: ImageHead,
     builder: ImageBuilder,
-    /// How many pieces are built in.
+    /// How many pieces were added.
     pieces: u64,
     done_bytes: u64,
-    /// When the application last heard of it.
+    /// When progress was last reported to the application.
     said_at: Option<Ticks>,
     /// Since when nothing more can come from the sender.
     stale_since: Option<Ticks>,
 }
 
-/// An image that arrived whole, and where the log goes on behind it.
+/// An image that arrived whole, and the position at which the log continues.
 pub(in super::super::super) struct ReceivedImage {
     pub(in super::super::super) from: Identity,
     pub(in super::super::super) id: ImageId,
@@ -39,15 +39,15 @@ pub(in super::super::super) struct ReceivedImage {
     pub(in super::super::super) built: ImageBuilder,
 }
 
-/// Takes a piece of an image in. `Some` once the image is whole.
+/// Adds a piece to an image. Returns `Some` once the image is whole.
 ///
-/// A piece that does not go on where the last one ended is answered with what is here: the sender
-/// goes on there, or begins anew if that is less than it was told before.
+/// A piece that is out of order is answered with the number of pieces held. The sender continues
+/// from there, or starts over if that is less than was confirmed before.
 ///
 /// # Errors
 ///
-/// [`ImageError`]: the sender's image is wrong. What was built is gone; the node's own state is
-/// untouched.
+/// [`ImageError`]: the sender's image is invalid. The partial image is dropped; the node's own
+/// state is untouched.
 pub(in super::super::super) fn receive_piece(
     node: &mut Node,
     receiving: &mut Option<Receiving>,
@@ -56,23 +56,23 @@ pub(in super::super::super) fn receive_piece(
 ) -> Result<Option<ReceivedImage>, ImageError> {
     let id = piece.id;
     if receiving.as_ref().is_some_and(|current| current.id > id) {
-        return Ok(None); // of a leader that is none any more, or an image given up
+        return Ok(None); // from a former leader, or of an abandoned image
     }
     if receiving.as_ref().is_none_or(|current| current.id < id) {
         let Some(head) = piece.head else {
-            *receiving = None; // whoever sent it leads no more, or has given up on it
+            *receiving = None; // the older image's sender no longer leads, or has abandoned it
             node.send(from, PeerMessage::Received { image: id, pieces: 0 });
             return Ok(None);
         };
         if piece.number != 0 || head.config.validate().is_err() {
-            return Ok(None); // nobody sends that
+            return Ok(None); // no correct node sends that
         }
         node.counters.images_begun += 1;
         *receiving = Some(Receiving::new(node, from, id, *head));
     }
     let Some(current) = receiving.as_mut() else { return Ok(None) };
     if current.from != from {
-        return Ok(None); // a term has one leader: nobody sends that
+        return Ok(None); // a term has one leader: no correct node sends that
     }
     current.stale_since = None;
     if current.pieces == piece.number {
@@ -126,7 +126,7 @@ impl Receiving {
         if self.from == from && self.id == id { self.pieces } else { 0 }
     }
 
-    /// Notes whether its sender can go on, and tells whether it is time to give up on it.
+    /// Notes whether the sender can continue. True if it is time to give up on the image.
     pub(in super::super::super) fn is_given_up(&mut self, now: Ticks, may_go_on: bool) -> bool {
         if may_go_on {
             self.stale_since = None;

@@ -1,8 +1,8 @@
-//! The sender's side of one image: which piece goes next, and what the other end holds.
+//! The sender's side of one image: which piece goes next, and how much the receiver holds.
 //!
 //! Pieces are made from a pinned state only when there is room for them, and stay here until they
-//! are confirmed, so that a broken link costs nothing but the time it is broken. Knows neither
-//! links nor messages of others; a receiver's word is checked before it moves anything.
+//! are confirmed, so a broken link costs only the time that it is broken. This module knows nothing
+//! of links or other messages. A receiver's report is checked before it changes anything.
 
 use std::collections::VecDeque;
 
@@ -14,25 +14,25 @@ use super::super::super::message::{ImageHead, ImageId, ImagePiece};
 use super::pace::Made;
 use super::receiving::EVENT_EVERY_MS;
 
-/// Pieces that may be under way at once, so that small ones cost little memory besides their bytes.
-/// Many, since how fast an image comes is what is under way divided by the time to an answer.
+/// How many pieces may be in flight at once, so that small ones cost little memory besides their
+/// bytes. The limit is high, since throughput is the bytes in flight divided by the round trip.
 pub(super) const PIECES_IN_FLIGHT: usize = 256;
 
-/// So many pieces of full size may be under way at once; one more begins while there is room.
+/// This many pieces of full size may be in flight at once; one more begins while there is room.
 pub(super) const FULL_PIECES_IN_FLIGHT: u64 = 8;
 
-/// Without a word from the other end for this long, it is asked and gets again what it did not
-/// confirm, ms. Links lose nothing while they last, so this is not for speed. Doubles up to
+/// After this long without progress the receiver is asked, and unconfirmed pieces are sent again,
+/// ms. Links lose nothing while they last, so this need not be fast. Doubles up to
 /// `1 << ASK_SHIFT_MAX` times itself.
 const ASK_AFTER_MS: Ticks = 1_000;
 
 /// See [`ASK_AFTER_MS`].
 const ASK_SHIFT_MAX: u32 = 3;
 
-/// Asked in vain so often, the other end gets a newer image.
+/// After this many queries without progress, the receiver gets a newer image.
 pub(super) const ASKS_MAX: u32 = 10;
 
-/// Asked so often without a better word, the other end is believed to hold less than it did.
+/// After this many queries, a receiver that reports fewer pieces than it confirmed is believed.
 const ASKS_UNTIL_BELIEVED: u32 = 2;
 
 /// A transfer whose link broke goes on if the link is back within this time, ms.
@@ -64,41 +64,41 @@ pub(super) struct Sending {
     exhausted: bool,
     /// Since when the link is broken.
     cut_at: Option<Ticks>,
-    /// The link is new: nothing is sent before the other end says what it holds.
+    /// The link is new: nothing is sent before the receiver reports how much it holds.
     awaits_word: bool,
-    /// When the other end last moved it on, or was last asked.
+    /// When the receiver last made progress, or was last asked.
     moved_at: Ticks,
-    /// How often it was asked since it last moved anything.
+    /// How often the receiver was asked since its last progress.
     asked: u32,
-    /// The other end has said something about this image.
+    /// The receiver has reported on this image at least once.
     is_answered: bool,
-    /// When the application last heard of it.
+    /// When progress was last reported to the application.
     said_at: Option<Ticks>,
 }
 
-/// What a receiver's word means for the transfer.
+/// The effect of a receiver's report on the transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Word {
-    /// It holds more than it did, or is back: go on.
+    /// The receiver holds more than before, or is back: continue.
     GoOn {
-        /// It goes on after its link broke, not at the beginning.
+        /// The transfer resumes after a broken link, not from the beginning.
         resumed: bool,
     },
-    /// It no longer holds what it confirmed: it needs another image.
+    /// The receiver lost pieces that it had confirmed, and needs another image.
     Forgotten,
-    /// Nothing new, or nothing a correct receiver says.
+    /// Nothing new, or a report that no correct receiver sends.
     Nothing,
 }
 
-/// What time asks for.
+/// The action that a timer calls for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Due {
     Nothing,
-    /// Ask the other end what it holds.
+    /// Ask the receiver how much it holds.
     Ask,
-    /// It was asked often enough: another image.
+    /// The receiver was asked often enough: begin another image.
     Restart,
-    /// Its link was broken for too long.
+    /// The link was broken for too long.
     Forget,
 }
 
@@ -136,13 +136,13 @@ impl Sending {
         (done, self.total_bytes())
     }
 
-    /// About how long the image is; more than what was confirmed, until all is.
+    /// The approximate size of the image; more than the confirmed bytes, until all are confirmed.
     pub(super) fn total_bytes(&self) -> u64 {
         let made = self.confirmed_bytes + self.window_bytes;
         if self.exhausted { made } else { self.stream.total_bytes().max(made + 1) }
     }
 
-    /// True if the other end has said anything.
+    /// True if the receiver has reported at least once.
     pub(super) fn is_answered(&self) -> bool {
         self.is_answered
     }
@@ -172,7 +172,7 @@ impl Sending {
     /// Makes the next piece. `None` at the end of the image.
     pub(super) fn make_piece(&mut self, limits: PieceLimits, now: Ticks) -> Option<Made> {
         if self.window.is_empty() {
-            self.moved_at = now; // nothing was under way that could have moved
+            self.moved_at = now; // nothing was in flight, so no progress was due
         }
         let before = self.stream.work();
         let Some(piece) = self.stream.next_piece(limits.objects, limits.bytes) else {
@@ -185,7 +185,7 @@ impl Sending {
         Some(Made { work: self.stream.work() - before, bytes })
     }
 
-    /// The next piece for the link, of those that are made.
+    /// The next piece that is made and not sent.
     pub(super) fn take_unsent(&mut self) -> Option<ImagePiece> {
         if !self.has_unsent() {
             return None;
@@ -197,14 +197,14 @@ impl Sending {
         Some(ImagePiece { id: self.id, number, total_bytes: self.total_bytes(), head, bytes })
     }
 
-    /// The other end holds the first `pieces` of the image.
+    /// The receiver holds the first `pieces` of the image.
     pub(super) fn receiver_holds(&mut self, pieces: u64, now: Ticks) -> Word {
         self.is_answered = true;
         if self.cut_at.is_some() || pieces > self.confirmed + self.window.len() as u64 {
             return Word::Nothing;
         }
         if pieces < self.confirmed {
-            // A word repeated late looks like that too; one that holds nothing says so only then.
+            // A late duplicate looks the same, but a report of zero pieces is never a duplicate.
             let certain = pieces == 0 || self.asked >= ASKS_UNTIL_BELIEVED;
             return if certain { Word::Forgotten } else { Word::Nothing };
         }
@@ -225,7 +225,8 @@ impl Sending {
         Word::GoOn { resumed }
     }
 
-    /// Whether to tell the application now: the last word always, others now and then.
+    /// Whether to report progress to the application now: always at the end, otherwise now and
+    /// then.
     pub(super) fn is_news(&mut self, now: Ticks) -> bool {
         let due = self.said_at.is_none_or(|said_at| now >= said_at + EVENT_EVERY_MS);
         if due || self.is_confirmed() {
@@ -235,12 +236,12 @@ impl Sending {
         false
     }
 
-    /// The link broke: what is not confirmed may be lost.
+    /// The link broke: unconfirmed pieces may be lost.
     pub(super) fn cut(&mut self, now: Ticks) {
         self.cut_at = Some(now);
     }
 
-    /// The link is back. The other end is to be asked what it holds.
+    /// The link is back. The receiver must be asked how much it holds.
     pub(super) fn linked_again(&mut self, now: Ticks) {
         self.cut_at = None;
         self.awaits_word = true;
@@ -248,7 +249,7 @@ impl Sending {
         self.asked = 0;
     }
 
-    /// When [`Sending::due`] is to be looked at.
+    /// When [`Sending::due`] must be called next.
     pub(super) fn due_at(&self) -> Ticks {
         match self.cut_at {
             Some(cut_at) => cut_at + KEEP_MS,
@@ -257,7 +258,7 @@ impl Sending {
         }
     }
 
-    /// What is to be done by now. Who is asked gets again what it did not confirm.
+    /// The action that is due by now. With `Ask`, the unconfirmed pieces are sent again.
     pub(super) fn due(&mut self, now: Ticks) -> Due {
         if now < self.due_at() {
             return Due::Nothing;

@@ -1,10 +1,11 @@
-//! How much of the log is kept for one who gets an image.
+//! How much of the log is kept for the receiver of an image.
 //!
-//! An image is of use only if the log goes on behind it when it is installed, and stays until that
-//! is sent too. What is written meanwhile must therefore be kept: as many bytes as the image itself
-//! has, or twice what is kept anyway if that is more. Then a transfer converges whenever it is
-//! faster than the writers: its tail is shorter than the image, the tail's tail shorter again. Who
-//! is outrun all the same gets the double the next time, [`DOUBLINGS_MAX`] times at most.
+//! An image is useful only if the log after it still exists when it is installed, and until that
+//! log is sent too. Entries written meanwhile must therefore be kept: as many bytes as the image
+//! itself has, or twice the usual amount if that is more. A transfer then converges whenever it is
+//! faster than the writers: its tail is shorter than the image, and the tail's tail is shorter
+//! again. If the writers outrun a receiver anyway, its allowance doubles for the next image, at
+//! most [`DOUBLINGS_MAX`] times.
 
 use quorate_consensus::{EntryIndex, Ticks};
 
@@ -14,37 +15,37 @@ use super::sending::KEEP_MS;
 /// How often the allowance doubles, at most: a bound on memory.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// So many full windows are kept for every follower that is linked.
+/// This many full windows are kept for every linked follower.
 const WINDOWS_UNDER_WAY: usize = 4;
 
-/// What one follower needs of the log, from its image on until the log's usual end reaches it.
+/// The log that one follower needs, from its image until it is within the part that is kept anyway.
 #[derive(Debug)]
 pub(super) struct Tail {
     /// The last entry of its image.
     last: EntryIndex,
     image_bytes: u64,
-    /// Images that were of no use, because the log behind them was gone.
+    /// How many images were useless because the log after them was gone.
     outruns: u32,
     cut_at: Option<Ticks>,
 }
 
-/// What must not be forgotten yet.
+/// A part of the log that must not be compacted yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Hold {
-    /// Entries behind this one.
+    /// Entries from this one on are held ...
     pub(in super::super) from: EntryIndex,
-    /// As long as no more bytes than this are kept.
+    /// ... as long as no more bytes than this are kept.
     pub(in super::super) limit_bytes: usize,
 }
 
 impl Tail {
-    /// What an image needs, which follows `before` if that one was outrun.
+    /// The tail of a new image. `before` is that of the previous image, if it was outrun.
     pub(super) fn new(last: EntryIndex, image_bytes: u64, before: Option<&Self>) -> Self {
         let outruns = before.map_or(0, |before| before.outruns.saturating_add(1));
         Self { last, image_bytes, outruns, cut_at: None }
     }
 
-    /// What is needed by a follower that holds everything up to `matched`.
+    /// The hold for a follower that has everything up to `matched`.
     pub(super) fn hold(&self, matched: EntryIndex, log_keep_bytes: usize) -> Hold {
         let image_bytes = usize::try_from(self.image_bytes).unwrap_or(usize::MAX);
         let once = log_keep_bytes.saturating_mul(2).max(image_bytes);
@@ -52,7 +53,7 @@ impl Tail {
         Hold { from: matched.max(self.last), limit_bytes }
     }
 
-    /// Notes whether its link is there; true if it was not for too long.
+    /// Notes whether the follower is linked. True if it has been unlinked for too long.
     pub(super) fn is_given_up(&mut self, now: Ticks, linked: bool) -> bool {
         if linked {
             self.cut_at = None;
@@ -63,14 +64,14 @@ impl Tail {
 }
 
 impl Hold {
-    /// What a linked follower needs that holds everything up to `matched`: a log shorter than what
-    /// is under way to it would make it need an image, again and again.
+    /// The hold for a linked follower that has everything up to `matched`. With a log shorter than
+    /// the windows in flight to it, the follower would need an image again and again.
     pub(super) fn of_follower(matched: EntryIndex, log_keep_bytes: usize, node: &Node) -> Self {
         let under_way = node.settings.window_bytes.saturating_mul(WINDOWS_UNDER_WAY);
         Self { from: matched, limit_bytes: log_keep_bytes.max(under_way) }
     }
 
-    /// Both.
+    /// A hold that covers both.
     pub(super) fn and(self, other: Option<Self>) -> Self {
         let Some(other) = other else { return self };
         Self {
@@ -85,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_grows_with_the_image_and_with_each_one_outrun_and_has_an_end() {
+    fn the_allowance_grows_with_the_image_and_with_each_outrun_up_to_a_limit() {
         let limit = |tail: &Tail, keep| tail.hold(EntryIndex(0), keep).limit_bytes;
         let mut tail = Tail::new(EntryIndex(7), 1_000, None);
         assert_eq!((limit(&tail, 1), limit(&tail, 4_000)), (1_000, 8_000));

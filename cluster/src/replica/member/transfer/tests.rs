@@ -1,4 +1,4 @@
-//! One image between two ends, over a wire that breaks wherever it likes.
+//! One image between a sender and a receiver, over a link that can break at any point.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ fn dictionary() -> Dictionary {
         .unwrap()
 }
 
-/// A database with so many records, of different lengths.
+/// A database with this many records, of different lengths.
 fn database(records: u64) -> Database {
     let db = Database::open("test", dictionary(), DatabaseParams::default()).unwrap();
     let write = |tx: &quorate_engine::Transaction<'_>| {
@@ -52,7 +52,7 @@ fn sending(applier: &Applier) -> Sending {
     Sending::new(ID, head, applier.image_stream(), 0)
 }
 
-/// Takes all that is made, and makes what there is room for.
+/// Takes all pieces that are made, and makes more while there is room.
 fn pump(sending: &mut Sending, now: Ticks) -> Vec<ImagePiece> {
     let mut pieces = Vec::new();
     loop {
@@ -65,7 +65,7 @@ fn pump(sending: &mut Sending, now: Ticks) -> Vec<ImagePiece> {
     }
 }
 
-/// The other end, and the wire to it and back.
+/// The receiver, and the link to it and back.
 struct Wire {
     pieces: VecDeque<ImagePiece>,
     words: VecDeque<u64>,
@@ -144,7 +144,7 @@ proptest! {
                     sending.cut(now);
                     prop_assert!(pump(&mut sending, now).is_empty(), "sent to nobody");
                     sending.linked_again(now);
-                    prop_assert!(pump(&mut sending, now).is_empty(), "nobody said what is there");
+                    prop_assert!(pump(&mut sending, now).is_empty(), "no report yet");
                     wire.words.push_back(wire.held);
                 }
             }
@@ -176,7 +176,7 @@ fn pieces_under_way_are_bounded_by_number_too() {
 }
 
 #[test]
-fn words_that_cannot_be_true_move_nothing() {
+fn impossible_reports_change_nothing() {
     let db = database(100);
     let mut sending = sending(&db.applier());
     let sent = pump(&mut sending, 0).len() as u64;
@@ -185,9 +185,9 @@ fn words_that_cannot_be_true_move_nothing() {
     assert_eq!(sending.receiver_holds(0, 1), Word::Nothing, "no news");
     assert_eq!(sending.receiver_holds(2, 1), Word::GoOn { resumed: false });
     assert_eq!(sending.receiver_holds(2, 1), Word::Nothing, "said before");
-    assert_eq!(sending.receiver_holds(1, 1), Word::Nothing, "an old word again");
+    assert_eq!(sending.receiver_holds(1, 1), Word::Nothing, "a late duplicate");
     sending.cut(2);
-    assert_eq!(sending.receiver_holds(3, 2), Word::Nothing, "an old link's last words");
+    assert_eq!(sending.receiver_holds(3, 2), Word::Nothing, "a report from the old link");
     sending.linked_again(3);
     assert_eq!(sending.receiver_holds(2, 3), Word::GoOn { resumed: true });
     assert_eq!(pump(&mut sending, 3)[0].number, 2);
@@ -218,7 +218,7 @@ fn a_receiver_that_insists_on_less_than_it_confirmed_is_believed() {
 }
 
 #[test]
-fn what_is_not_confirmed_is_asked_for_again_and_again_and_then_given_up() {
+fn unconfirmed_pieces_are_sent_again_until_the_image_is_restarted() {
     let db = database(100);
     let mut sending = sending(&db.applier());
     assert_eq!(sending.due(1_000_000), Due::Nothing, "nothing is under way");
@@ -229,7 +229,7 @@ fn what_is_not_confirmed_is_asked_for_again_and_again_and_then_given_up() {
         assert!(sending.due_at() > now, "asked {asked} times");
         now = sending.due_at();
         assert_eq!(sending.due(now), Due::Ask);
-        assert_eq!(pump(&mut sending, now).len(), sent, "what may be lost is sent again");
+        assert_eq!(pump(&mut sending, now).len(), sent, "unconfirmed pieces are sent again");
     }
     assert_eq!(sending.due(sending.due_at()), Due::Restart);
     assert_eq!(sending.receiver_holds(1, now), Word::GoOn { resumed: false });
