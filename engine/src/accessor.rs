@@ -1,8 +1,8 @@
-//! Accessors and viewers: fields that were found by their names once.
+//! Accessors and viewers: fields that are looked up by name once and then read many times.
 //!
-//! Each knows its class by address, and holds the dictionary so that no other class can get that
-//! address. One comparison then proves that a record has the layout in which the fields were found.
-//! For a record of any other dictionary the fields are found again by their names.
+//! Each stores the address of its class, and holds the dictionary so that no other class can get
+//! that address. One comparison then proves that a record has the layout in which the fields were
+//! found. For a record of any other dictionary the fields are looked up by name again.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -41,11 +41,11 @@ struct FoundClass {
 }
 
 impl Database {
-    /// Finds a field by its names, for reading it from many records.
+    /// Looks up a field by class and field name, for reading it from many records.
     ///
-    /// The accessor is good for every record of a class of that name that has the field, also under
-    /// a newer dictionary or in another database. There it finds the field again for each record,
-    /// so make a new one after a change of the schema to get its speed back.
+    /// The accessor works for every record of a class of that name that has the field, also after a
+    /// schema change or in another database. In those cases it looks the field up for each record,
+    /// so make a new accessor after a schema change to get its speed back.
     ///
     /// ```
     /// # use quorate_engine::{Accessor, Database, DatabaseParams, Isolation};
@@ -79,8 +79,8 @@ impl Database {
         Ok(Accessor { class, field: field.into(), place, read_as: PhantomData })
     }
 
-    /// Finds the fields of a [`View`] in its class. The viewer is good wherever an
-    /// [accessor](Database::accessor) is.
+    /// Looks up the fields of a [`View`] in its class. The viewer works wherever an
+    /// [accessor](Database::accessor) does.
     ///
     /// # Errors
     ///
@@ -107,7 +107,7 @@ impl<T: FieldView<K>, K> Accessor<T, K> {
         {
             return Ok(value);
         }
-        // In a box, so that the usual path keeps its value in registers.
+        // The error is boxed so that the usual path keeps its value in registers.
         self.read_otherwise(record).map_err(|error| *error)
     }
 

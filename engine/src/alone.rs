@@ -1,9 +1,8 @@
 //! The built-in commit path: one node alone, certify and apply under one lock.
 //!
-//! It is the same pipeline as in a cluster, with an order of one and no tail: what is certified
-//! is applied and published before the next is looked at. So a transaction is settled before the
-//! next one has a name, nobody can ask twice, and its name says where it is: its sequence is its
-//! index.
+//! The pipeline is the same as in a cluster, but without a tail: a certified write set is applied
+//! and published before the next is certified. So a transaction is settled before the next one gets
+//! an id, no transaction is submitted twice, and the sequence in its id is its log index.
 
 use std::sync::atomic::Ordering;
 
@@ -16,18 +15,18 @@ use crate::transaction::Pinned;
 use crate::write_set::WriteSet;
 use crate::{Index, Outcome, ReadSet, Refusal, TransactionId};
 
-/// The only origin there is.
+/// The origin of all transactions of a standalone database.
 const ORIGIN: u128 = 0;
 
-/// What became of a transaction, if everything up to `visible` is known.
+/// The outcome of a transaction, given that the log is known up to `visible`.
 pub(crate) fn outcome(id: TransactionId, visible: Index) -> Outcome {
     let is_there = id.origin == ORIGIN && (1..=visible.0).contains(&id.sequence);
     if is_there { Outcome::Committed(Index(id.sequence)) } else { Outcome::Unknown }
 }
 
-/// Names, certifies, applies and publishes a write set that was made here. Reads of local classes
-/// are certified with the rest. The transaction's snapshot, which is of this `dictionary`, ends
-/// once it is certified, so that publishing can free its memory.
+/// Gives a local transaction's write set its id, then certifies, applies and publishes it. Reads of
+/// local classes are certified with the rest. The transaction's snapshot, which belongs to
+/// `dictionary`, is released after certification, so that publishing can free its memory.
 ///
 /// The footprint is made only if another commit came since the snapshot, or another transaction is
 /// open that may conflict with this one.
@@ -40,7 +39,7 @@ pub(crate) fn commit(
 ) -> Result<(Index, TransactionId, Vec<Given>), Refusal> {
     let read = &snapshot.meta;
     let footprint_of = |set: &WriteSet<'_>| set.footprint_in(dictionary, shared.key_points);
-    // Other writers need not wait for it.
+    // Computed before the lock is taken, so that other writers need not wait for it.
     let is_overtaken = shared.visible.load(Ordering::Relaxed) != read.index.0;
     let mut footprint = is_overtaken.then(|| footprint_of(&write_set));
     let mut writer = shared.writer.lock();

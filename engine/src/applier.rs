@@ -1,4 +1,4 @@
-//! The applier: how write sets that somebody else ordered become visible here.
+//! The applier: makes the write sets that a commit path has ordered visible in this database.
 
 mod decoded;
 
@@ -22,11 +22,11 @@ use crate::{
 
 pub use decoded::{Certified, DecodedWriteSet};
 
-/// The hands of whoever runs the node: certifies, applies in order, publishes, makes and installs
-/// images. Its calls belong into one thread; clients read and run on beside it and are only
-/// ever in its way for one local commit.
+/// The interface for the code that runs a node: it certifies, applies in order, publishes, and
+/// makes and installs images. Call it from one thread. Clients keep reading and running beside it,
+/// and block it for one local commit at most.
 ///
-/// Invariant: the state after index n is a function of what was applied at 1..=n alone.
+/// Invariant: the state after log index n depends only on the items applied at 1..=n.
 #[derive(Clone, Debug)]
 pub struct Applier {
     database: Database,
@@ -37,13 +37,13 @@ impl Applier {
         Applier { database }
     }
 
-    /// Decides whether `submission` may get the next index of `tail`, from what is applied, the
-    /// tail and the budget; changes nothing. On success give the footprint to
-    /// [`Tail::observe`] with the index the transaction gets.
+    /// Decides whether `submission` may get the next log index of `tail`, from the applied state,
+    /// the tail and the budget; changes nothing. On success, pass the footprint to
+    /// [`Tail::observe`] with the log index that the transaction gets.
     ///
     /// A repeat of a transaction that is applied or in the tail is [`Refusal::Known`]. The write
-    /// set must have been decoded by [`Submission::decode`] or made by this process; another
-    /// one is refused as a conflict.
+    /// set must have been decoded by [`Submission::decode`] or made by this process; a malformed
+    /// write set is refused as a conflict.
     pub fn certify(&self, tail: &Tail, submission: &Submission) -> Result<Footprint, Refusal> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let Ok(write_set) = WriteSet::decode(&submission.write_set, dictionary) else {
@@ -56,11 +56,11 @@ impl Applier {
         Ok(footprint)
     }
 
-    /// As [`Applier::certify`], and fair to who lost often: what is reserved for others is refused
-    /// as a conflict, and a transaction that loses once more may get a reservation. `now` is the
-    /// time in the ticks of `reservations`.
+    /// As [`Applier::certify`], but fair to transactions that have lost often: a write to data that
+    /// is reserved for another transaction is refused as a conflict, and a transaction that loses
+    /// again may get a reservation. `now` is the time in the ticks of `reservations`.
     ///
-    /// Only ever refuses more than [`Applier::certify`]; a repeat is known before anything else.
+    /// Never admits a transaction that [`Applier::certify`] refuses. Repeats are detected first.
     pub fn certify_fairly(
         &self,
         tail: &Tail,
@@ -102,9 +102,9 @@ impl Applier {
         }
     }
 
-    /// What a transaction lost against that [`Applier::certify_fairly`] has just refused as a
-    /// conflict: a snapshot that has this index does not lose against the same again. None if it
-    /// lost against nothing but a reservation, whose holder is yet to commit.
+    /// The log index that a transaction lost against, after [`Applier::certify_fairly`] refused it
+    /// as a conflict. A retry on a snapshot with this log index cannot lose against the same
+    /// commit. None if it lost only against a reservation, as the holder has yet to commit.
     pub fn rival(&self, tail: &Tail, submission: &Submission) -> Option<Index> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let write_set = WriteSet::decode(&submission.write_set, dictionary).ok()?;
@@ -122,15 +122,15 @@ impl Applier {
         self.database.shared.writer.lock().rival(tail, request)
     }
 
-    /// Begins a batch: bodies of others, one after another, on the newest visible state. It may run
-    /// in another thread than the applier.
+    /// Begins a batch, which runs the bodies of several requests one after another on the newest
+    /// visible state. The batch may run in another thread than the applier.
     pub fn batch(&self) -> Batch<'_> {
         Batch::new(&self.database.shared)
     }
 
-    /// [`Applier::certify_fairly`] of what [`Batch::into_submission`] made. The footprint is None
-    /// if nothing was written: then only what was read was certified, and nothing is to be
-    /// observed.
+    /// [`Applier::certify_fairly`] for a submission from [`Batch::into_submission`]. The footprint
+    /// is None if the batch wrote nothing: then only its reads were certified, and the tail has
+    /// nothing to observe.
     pub fn certify_batch(
         &self,
         tail: &Tail,
@@ -148,9 +148,8 @@ impl Applier {
         Ok(None)
     }
 
-    /// Applies at `index` a write set, if there is one, which settles all these requests: those
-    /// that committed are known as such from now on, the others never will. As
-    /// [`Applier::apply`] otherwise.
+    /// Applies an optional write set at `index` and records the outcomes of the `settled` requests:
+    /// each either committed at `index` or will never commit. Otherwise as [`Applier::apply`].
     ///
     /// # Panics
     ///
@@ -189,11 +188,11 @@ impl Applier {
         Ok(())
     }
 
-    /// Applies `write_set` at `index`: it is in the working state then, not yet visible. It was
-    /// decided before; nothing is decided here.
+    /// Applies `write_set` at `index`. It is then in the working state, but not yet visible. The
+    /// write set was certified before; this call decides nothing.
     ///
-    /// Bytes that no correct leader writes are refused; then nothing of them is applied, and the
-    /// node cannot go on with this log.
+    /// Bytes that no correct leader writes are refused. Nothing of them is applied, and the node
+    /// cannot continue with this log.
     ///
     /// # Panics
     ///
@@ -204,7 +203,7 @@ impl Applier {
         self.apply_decoded(index, write_set, (&decoded, &footprint))
     }
 
-    /// As [`Applier::apply`], of a write set from a [`Tap`] with chosen classes.
+    /// As [`Applier::apply`], for a write set from a [`Tap`] with chosen classes.
     pub fn apply_part(&self, index: Index, part: &[u8]) -> Result<(), Malformed> {
         let mut write_set = WriteSet::decode(part, self.dictionary())?;
         write_set.byte_delta =
@@ -229,14 +228,15 @@ impl Applier {
         Ok(())
     }
 
-    /// Applies write sets behind [`Applier::applied`], as [`Applier::apply`] does one by one, while
-    /// a log is read again. Quicker: their memory is asked for side by side, and nothing of them is
-    /// remembered for certification. Transactions that began before end with `SnapshotTooOld` if
-    /// they write. Some may be published before [`Applier::publish`], if their memory is needed.
+    /// Applies the write sets that follow [`Applier::applied`] when a log is replayed. This is
+    /// faster than [`Applier::apply`] for each: their memory is prefetched together, and no history
+    /// is kept for certification. Transactions that began before end with `SnapshotTooOld` if they
+    /// write. Some write sets may be published before [`Applier::publish`], to free memory.
     ///
     /// # Errors
     ///
-    /// [`Malformed`] of the one behind [`Applier::applied`]: those before it are applied.
+    /// [`Malformed`] for the first write set that does not apply. The earlier write sets are
+    /// applied, so it is the one after [`Applier::applied`].
     pub fn replay<B: AsRef<[u8]>>(&self, write_sets: &[B]) -> Result<(), Malformed> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let mut decoded = Vec::with_capacity(write_sets.len());
@@ -248,7 +248,7 @@ impl Applier {
         writer.look_ahead(dictionary, &decoded);
         let replayed = decoded.iter().try_for_each(|write_set| {
             if writer.make_room(write_set).is_err() {
-                shared.publish(&mut writer); // the versions before have memory that nobody reads
+                shared.publish(&mut writer); // frees the older versions without readers
                 make_room(&mut writer, write_set)?;
             }
             writer.replay(dictionary, write_set)
@@ -257,7 +257,7 @@ impl Applier {
         replayed.and(is_sound)
     }
 
-    /// Passes over `index`, a log item without data.
+    /// Skips `index`, a log item without data.
     ///
     /// # Panics
     ///
@@ -266,9 +266,9 @@ impl Applier {
         self.database.shared.writer.lock().skip(index);
     }
 
-    /// Passes over `index`, a log item that changes no records but is known by an id, like a
-    /// transaction's: [`Applier::known`] says from now on that `id` committed at `index`, unless
-    /// something is known of it already. `low_water` is that of its origin, as in a [`Submission`].
+    /// Skips `index`, a log item that changes no records but has an id like a transaction's. From
+    /// now on [`Applier::known`] reports that `id` committed at `index`, unless `id` has an outcome
+    /// already. `low_water` is the low water mark of its origin, as in a [`Submission`].
     ///
     /// # Panics
     ///
@@ -277,8 +277,8 @@ impl Applier {
         self.database.shared.writer.lock().note(index, id, low_water);
     }
 
-    /// Passes over `index`, a fence: from now on `id` is [`Outcome::NotCommitted`] and is refused
-    /// for ever. If it committed before, or was settled otherwise, nothing but the index changes.
+    /// Applies a fence at `index`: from now on `id` is [`Outcome::NotCommitted`] and is always
+    /// refused. If `id` committed before, or was settled otherwise, only the log index changes.
     ///
     /// # Panics
     ///
@@ -287,15 +287,15 @@ impl Applier {
         self.database.shared.writer.lock().fence(index, id);
     }
 
-    /// What became of a transaction, as far as the log is known here: what is applied says, and
-    /// behind that `tail`. Who leads must not log anything with an id that is not
-    /// [`Outcome::Unknown`], except a fence, which is harmless.
+    /// The outcome of a transaction according to the applied state and, after that, `tail`. The
+    /// leader may log an item only if its id is [`Outcome::Unknown`]. A fence is the exception, as
+    /// it is harmless.
     pub fn known(&self, tail: &Tail, id: TransactionId) -> Outcome {
         self.database.shared.writer.lock().known(tail, id)
     }
 
-    /// False if too many fences of the origin of `id` are remembered or on their way: whoever leads
-    /// must ask before it logs one, so that the memory for them stays bounded. The origin's next
+    /// False if too many fences for the origin of `id` are applied or in the tail. The leader must
+    /// check this before it logs a fence, so that fences take bounded memory. The origin's next
     /// commits make room.
     pub fn may_fence(&self, tail: &Tail, id: TransactionId) -> bool {
         let writer = self.database.shared.writer.lock();
@@ -303,12 +303,12 @@ impl Applier {
         applied + tail.fences(id.origin) < FENCES_MAX
     }
 
-    /// Goes on behind `least` or a little later, and publishes: the same data, in a new count,
-    /// whose beginning is returned. Transactions that began before end with `SnapshotTooOld` if
-    /// they write.
+    /// Moves the log index forward to `least` or a little later, publishes the unchanged data
+    /// there, and returns the new log index. Transactions that began before end with
+    /// `SnapshotTooOld` if they write.
     ///
-    /// For a cluster that is formed again from this node: what other nodes gave the indexes up to
-    /// there is another history.
+    /// For a cluster that is formed again from this node: other nodes may have used the skipped log
+    /// indexes for a different history.
     ///
     /// # Panics
     ///
@@ -328,43 +328,44 @@ impl Applier {
         shared.publish(&mut shared.writer.lock());
     }
 
-    /// Frees the history of a database alone if everything is published, no read-write transaction
-    /// is open, and then `is_idle` says that no submission waits to be certified or applied.
-    /// Commits wait while `is_idle` runs. In a cluster it does nothing.
+    /// Frees the history of a standalone database if everything is published, no read-write
+    /// transaction is open, and `is_idle` then reports that no submission waits to be certified or
+    /// applied. Commits wait while `is_idle` runs. In a cluster it does nothing.
     pub fn forget_unneeded_history(&self, is_idle: impl FnOnce() -> bool) {
         let shared = &self.database.shared;
         shared.forget_history(&mut shared.writer.lock(), is_idle);
     }
 
-    /// The oldest snapshot at which a transaction that writes can have read.
+    /// The oldest snapshot on which a writing transaction can still be certified.
     pub fn floor(&self) -> Index {
         self.database.shared.writer.lock().floor()
     }
 
-    /// The newest index applied, visible or not.
+    /// The newest applied log index, visible or not.
     pub fn applied(&self) -> Index {
         self.database.shared.writer.lock().root().index
     }
 
-    /// What the replicated records and their keys take in the working state, bytes: about the size
-    /// of an image. The same on all nodes that applied the same.
+    /// The bytes that the replicated records and their keys take in the working state: about the
+    /// size of an image. Equal on all nodes that applied the same log.
     pub fn used_bytes(&self) -> u64 {
         self.database.shared.writer.lock().root().used_bytes
     }
 
-    /// What became of a transaction, in the working state.
+    /// The outcome of a transaction in the working state.
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         self.database.shared.writer.lock().exactly_once().outcome(id)
     }
 
-    /// Whether a transaction committed at `index`, which is applied; none if that is forgotten.
-    /// With the write sets of a log it tells if that log is of this history.
+    /// Whether transaction `id` committed at the applied log index `index`; None if that is
+    /// forgotten. Called for the write sets of a log, it shows whether the log belongs to this
+    /// database's history.
     pub fn committed_at(&self, id: TransactionId, index: Index) -> Option<bool> {
         self.database.shared.writer.lock().exactly_once().committed_at(id, index)
     }
 
-    /// The transaction that committed at `index`; none if there was none, or it is forgotten. Of
-    /// each origin at least the newest is remembered.
+    /// The transaction that committed at `index`; None if there was none, or it is forgotten. At
+    /// least the newest transaction of each origin is remembered.
     pub fn transaction_at(&self, index: Index) -> Option<TransactionId> {
         self.database.shared.writer.lock().exactly_once().transaction_at(index)
     }
@@ -374,13 +375,12 @@ impl Applier {
         self.database.shared.writer.lock().state_hash(self.dictionary())
     }
 
-    /// A digest of the replicated part of the working state (the state hash, the index and the
-    /// bytes used) and of `beside`, which is what the caller replicates beside it. Two nodes that
-    /// applied the same log have the same. Cheap, whatever the size of the data: linear in the
-    /// number of classes.
+    /// A digest of the replicated part of the working state (the state hash, the log index and the
+    /// bytes used) and of `beside`, the caller's own replicated state. Two nodes that applied the
+    /// same log have the same digest. The cost is linear in the number of classes, not in the size
+    /// of the data.
     ///
-    /// What is known of transactions by their ids, and the history that certification looks at, are
-    /// not in it.
+    /// The digest covers neither the outcomes of transactions nor the certifier's history.
     pub fn digest(&self, beside: &[u8]) -> u128 {
         let mut writer = self.database.shared.writer.lock();
         let state = writer.state_hash(self.dictionary());
@@ -388,8 +388,9 @@ impl Applier {
         told_digest(state, root.index.0, root.used_bytes, beside)
     }
 
-    /// An image of the working state, to be read piece by piece. The state is pinned: commits go
-    /// on beside it. Cheap, whatever the size of the data. Any thread may ask for one.
+    /// An image of the working state, to be read piece by piece. The state is pinned, and commits
+    /// continue meanwhile. The cost does not depend on the size of the data. Any thread may call
+    /// this.
     pub fn image_stream(&self) -> ImageStream {
         let shared = &self.database.shared;
         let held = shared.writer.lock().hold();
@@ -397,8 +398,8 @@ impl Applier {
         ImageStream::new(Arc::clone(dictionary), held)
     }
 
-    /// An image of the working state, and behind it every write set that this applier applies.
-    /// Any thread may ask for one. The tap ends if more than `limit_bytes` wait in it. `wake` is
+    /// An image of the working state, followed by every write set that this applier applies. Any
+    /// thread may call this. The tap ends if more than `limit_bytes` are queued in it. `wake` is
     /// called while commits wait, so it must not block; see [`Tap::await_more`].
     pub fn tap(&self, limit_bytes: usize, wake: impl Fn() + Send + Sync + 'static) -> Tap {
         let shared = &self.database.shared;
@@ -409,8 +410,8 @@ impl Applier {
         writer.taps.open((Arc::clone(dictionary), image), limit_bytes, Box::new(wake))
     }
 
-    /// Says that this database is a guest which holds only these replicated classes. Transactions
-    /// refuse the others with [`Error::NotChosen`](crate::Error::NotChosen).
+    /// Declares this database a guest that holds only these replicated classes. Transactions refuse
+    /// other classes with [`Error::NotChosen`](crate::Error::NotChosen).
     ///
     /// # Panics
     ///
@@ -419,10 +420,10 @@ impl Applier {
         self.database.shared.chosen.choose(classes);
     }
 
-    /// Reads a submission that a guest made, and makes sure that every node can apply it if the
-    /// leader admits it. Certification does not look at records, and a logged write set that
-    /// contradicts them would stop all nodes. Any thread may ask; commits wait as long as applying
-    /// it takes.
+    /// Decodes a guest's submission, and checks that every node can apply it if the leader admits
+    /// it. Certification does not look at records, and a logged write set that contradicts them
+    /// would stop all nodes. Any thread may call this; commits wait for as long as applying the
+    /// write set takes.
     ///
     /// # Errors
     ///
@@ -462,24 +463,24 @@ impl Applier {
         image::collect(self.image_stream())
     }
 
-    /// How large this database's segment may become, in bytes: what the leader of its cluster has
-    /// to know, see [`Applier::meet_segments`].
+    /// The maximum size of this database's segment, in bytes. The cluster's leader needs it; see
+    /// [`Applier::meet_segments`].
     pub fn segment_size_bytes(&self) -> u64 {
         self.database.shared.writer.lock().room.segment_bytes()
     }
 
-    /// From now on the segments of the cluster's other nodes may become so large, in bytes. As a
-    /// leader this node admits what all of them can hold, unless its program gave a size.
+    /// Sets the maximum segment sizes of the cluster's other nodes, in bytes. As a leader this node
+    /// admits only as much data as all of them can hold, unless its program set a size.
     pub fn meet_segments(&self, sizes_bytes: Vec<u64>) {
         self.database.shared.writer.lock().room.meet(sizes_bytes);
     }
 
-    /// The database that it changes.
+    /// The database that this applier changes.
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    /// What the newest applied state is of.
+    /// The dictionary of the newest applied state.
     pub fn dictionary(&self) -> &Arc<Dictionary> {
         &self.database.shared.dictionaries.applied().dictionary
     }
@@ -489,52 +490,52 @@ impl Applier {
         self.database.shared.dictionaries.applied().digest
     }
 
-    /// Takes the pieces of an image of this database's dictionary. It changes nothing here, and
-    /// may be fed by any thread.
+    /// A builder that takes the pieces of an image with this database's dictionary. It does not
+    /// change the database, and any thread may feed it.
     pub fn image_builder(&self) -> ImageBuilder {
         self.image_builder_of(Arc::clone(self.dictionary()))
     }
 
-    /// As [`Applier::image_builder`], for an image of this dictionary. What comes out is for
+    /// As [`Applier::image_builder`], for an image with this dictionary. Pass the result to
     /// [`Applier::adopt_built`].
     pub fn image_builder_of(&self, dictionary: Arc<Dictionary>) -> ImageBuilder {
         ImageBuilder::new(dictionary, &self.database.shared)
     }
 
-    /// Makes of `old`, the state of a database with an older dictionary, that of this database's
-    /// dictionary at `index`, which is to be the place of the change in the order of commits.
-    /// [`Applier::install_built`] switches to it; until then it changes nothing here.
+    /// Converts `old`, the state of a database with an older schema, to this database's schema.
+    /// `index` is the log index of the schema change. The database is unchanged until
+    /// [`Applier::install_built`] switches to the result.
     ///
-    /// Records keep their ids, creation indexes and autoids, counters and outcomes go on; new
-    /// fields have their default or null. What transactions wrote before `index` is not remembered
-    /// for certification: those that began before end with `SnapshotTooOld` if they write.
+    /// Records keep their ids, creation indexes and autoids; counters and outcomes are kept too.
+    /// New fields get their default or null. The certifier's history before `index` is dropped, so
+    /// transactions that began before end with `SnapshotTooOld` if they write.
     ///
-    /// The same state, dictionary and index give the same state hash on every node, or the same
+    /// The same state, dictionary and log index give the same state hash on every node, or the same
     /// error, except [`EvolveError::Memory`]. Takes time linear in the data (times its logarithm
-    /// for indexes), and memory for all of it beside the old. It may run in any thread.
+    /// for indexes), and memory for a second copy of the data. It may run in any thread.
     ///
     /// # Panics
     ///
-    /// If `index` is not behind that of `old`.
+    /// If `index` is not greater than the log index of `old`.
     pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
         let shared = &self.database.shared;
         image::evolve(shared, old, self.dictionary(), shared.reserved_bytes, index)
     }
 
-    /// Applies a newer dictionary at `index`: the working state is taken over as by
-    /// [`Applier::evolve`], and what comes behind `index` is of that dictionary. It becomes visible
-    /// with the state: a transaction has the dictionary of its snapshot.
+    /// Applies a schema change at `index`: the working state is converted as by
+    /// [`Applier::evolve`], and later log items use `dictionary`. The dictionary is published with
+    /// the state: a transaction uses the dictionary of its snapshot.
     ///
-    /// Records of local classes are taken over if they fit; a class whose records do not begins
-    /// empty. Subscribers hear of a gap: every record may be another.
+    /// The records of a local class are converted if they fit; otherwise the class starts empty.
+    /// Subscribers are notified of a gap, as every record may have changed.
     ///
-    /// The numbers of classes, and of their fields, should be those that they had, since programs
-    /// go on that remember them: see [`Dictionary::numbered_like`].
+    /// Classes and fields should keep their numbers, since running programs remember them: see
+    /// [`Dictionary::numbered_like`].
     ///
     /// # Errors
     ///
-    /// As [`Applier::evolve`]. Nothing changed then, not even the index: who is to go on passes it
-    /// over by [`Applier::skip`] or [`Applier::note`].
+    /// As [`Applier::evolve`]. Nothing has changed then, not even the log index: to continue, call
+    /// [`Applier::skip`] or [`Applier::note`] for it.
     ///
     /// # Panics
     ///
@@ -548,8 +549,8 @@ impl Applier {
         self.switch(built).map(drop).map_err(|_| EvolveError::Memory)
     }
 
-    /// [`Applier::renew`] and [`Applier::publish`] for a database that orders its commits itself,
-    /// which wait meanwhile. `from` is the digest of the dictionary that is to be changed.
+    /// [`Applier::renew`] and [`Applier::publish`] for a database that orders its own commits.
+    /// Commits wait meanwhile. `from` is the digest of the dictionary to be replaced.
     pub fn renew_alone(
         &self,
         from: u128,
@@ -576,9 +577,9 @@ impl Applier {
         Ok(index)
     }
 
-    /// Whether [`Applier::renew`] would find the memory it needs, and leave some for what is to be
-    /// inserted: to be asked where it is decided, since those who do it later cannot refuse. Takes
-    /// as long.
+    /// Whether [`Applier::renew`] would find enough memory and leave some for inserts. Call it
+    /// before the schema change is logged, since the nodes that apply the change cannot refuse it.
+    /// Takes as long as the change itself.
     pub fn has_room_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
         let old = self.image_stream();
         let shared = &self.database.shared;
@@ -590,20 +591,19 @@ impl Applier {
         }
     }
 
-    /// [`Applier::install_built`] of an image in one go. Takes time linear in the data.
+    /// [`Applier::install_built`] for a whole image. Takes time linear in the data.
     pub fn install(&self, bytes: &[u8]) -> Result<Index, ImageError> {
         let mut builder = self.image_builder();
         image::push_all(&mut builder, bytes)?;
         self.install_built(builder)
     }
 
-    /// Replaces all replicated data by what was built, in one step, and publishes it; gives its
-    /// index. Local classes stay. Transactions that began before end with `SnapshotTooOld` if
+    /// Replaces all replicated data by the built image in one step, publishes it, and returns its
+    /// log index. Local classes stay. Transactions that began before end with `SnapshotTooOld` if
     /// they write.
     ///
-    /// Cheap, whatever the size of the data: everything was checked while it was built, and what
-    /// is replaced goes as a whole, once nobody reads it any more. On an error nothing was
-    /// changed.
+    /// The cost does not depend on the size of the data: the image was checked while it was built,
+    /// and the old data is freed as a whole after its last reader ends. An error changes nothing.
     pub fn install_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
         if !self.is_of_mine(&built) {
             return Err(ImageError::OtherDictionary);
@@ -611,8 +611,8 @@ impl Applier {
         self.adopt_built(built)
     }
 
-    /// As [`Applier::install_built`], and takes the dictionary of what was built, if it is another.
-    /// Local classes are taken over as by [`Applier::renew`] then, which takes time linear in them.
+    /// As [`Applier::install_built`], but also switches to the image's dictionary if it differs.
+    /// Local classes are then converted as by [`Applier::renew`], in time linear in their size.
     pub fn adopt_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
         let index = self.switch(built)?;
         self.publish();
@@ -625,7 +625,7 @@ impl Applier {
             || dictionary_digest(built.dictionary()) == self.dictionary_digest()
     }
 
-    /// Makes what was built the working state.
+    /// Makes the built image the working state.
     fn switch(&self, built: ImageBuilder) -> Result<Index, ImageError> {
         self.switch_in(&mut self.database.shared.writer.lock(), built)
     }
@@ -649,7 +649,7 @@ impl Applier {
     }
 }
 
-/// What is in the log must be applied, whatever the budget says; but not without memory.
+/// A logged write set must be applied even if it exceeds the budget, but it still needs memory.
 fn make_room(writer: &mut Writer, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
     let what = "more than the memory holds beside the versions that are still read here";
     writer.make_room(write_set).map_err(|_| Malformed { what, offset: 0 })

@@ -1,14 +1,14 @@
-//! How long a transaction has been open, and until when somebody waits for an event: all that the
-//! engine asks a clock for.
+//! The engine's only two uses of a clock: the age of a transaction, and the deadline of a wait for
+//! an event.
 //!
-//! The first only ever makes the node that ran a transaction refuse it before anybody else has
-//! heard of it. Nothing that is decided, logged or applied depends on either.
+//! The age can only make a node refuse its own transaction before submitting it. Nothing that is
+//! certified, logged or applied depends on a clock.
 
 use std::time::{Duration, Instant};
 
 use crate::CommitError;
 
-/// When `timeout` will be over; None if that is beyond all time.
+/// The instant at which `timeout` ends; None if it cannot be represented.
 pub(crate) fn deadline(timeout: Duration) -> Option<Instant> {
     Instant::now().checked_add(timeout)
 }
@@ -16,7 +16,7 @@ pub(crate) fn deadline(timeout: Duration) -> Option<Instant> {
 /// How far the coarse clock may be behind: many ticks of the slowest kernel.
 const COARSE_LAG: Duration = Duration::from_millis(250);
 
-/// Since when a transaction is open, and how long it may be.
+/// The start of a transaction, and its time limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Age {
     began: Instant,
@@ -40,7 +40,7 @@ impl Age {
         })
     }
 
-    /// Refuses a transaction that is older than it may be.
+    /// Refuses a transaction that has exceeded its time limit.
     #[inline]
     pub(crate) fn check(self) -> Result<(), CommitError> {
         let is_young = coarse_ns().is_some_and(|now_ns| now_ns < self.young_until_ns);

@@ -1,23 +1,23 @@
-//! The seam between transactions and whoever orders them: a submission goes in, a ticket comes
-//! back, and the ticket tells how it ended.
+//! The interface between transactions and the layer that orders them: a submission goes in, and a
+//! ticket for its outcome comes back.
 //!
-//! Only the agreement lives here. One node alone needs none of it (`alone`); a cluster implements
-//! it.
+//! Only the traits live here. A standalone database needs none of them (see `alone`); a cluster
+//! implements them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::{Access, BeginError, CommitError, Index, Submission, TransactionId};
 
-/// Orders the commits of replicated classes, in place of the built-in order of one node alone.
+/// Orders the commits of replicated classes, in place of a standalone database's built-in order.
 ///
 /// All methods are called from clients' threads, many at once.
 pub trait CommitPath: Send + Sync + 'static {
     /// May a transaction begin? Called first in [`Connection::begin`](crate::Connection::begin).
     fn admit(&self, access: Access) -> Result<(), BeginError>;
 
-    /// Hands a submission in. May block for room among the commits under way, not for the outcome:
-    /// that is for the ticket to tell, and the commit goes on if the ticket is dropped.
+    /// Submits a transaction. May block until there is room among the pending commits, but not for
+    /// the outcome, which the ticket reports. The commit continues if the ticket is dropped.
     ///
     /// # Errors
     ///
@@ -28,12 +28,12 @@ pub trait CommitPath: Send + Sync + 'static {
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError>;
 
-    /// The id for the next commit, and the low water to advertise: all sequences below it are
+    /// The id for the next commit, and the low water mark to advertise: all sequences below it are
     /// settled. Each id is passed to [`CommitPath::submit`] exactly once, right after this.
     fn next_id(&self) -> (TransactionId, u64);
 
-    /// True if no other node ever certifies what runs here. Then it may be certified more exactly
-    /// than all releases agree on.
+    /// True if no other node ever certifies this database's transactions. Certification may then be
+    /// more exact than the form that all releases share.
     fn is_alone(&self) -> bool {
         false
     }
@@ -45,8 +45,8 @@ pub trait CommitPath: Send + Sync + 'static {
     }
 }
 
-/// Where the outcome of one submission will be. It is asked for by one thread at a time, and not
-/// again once it has answered.
+/// Reports the outcome of one submission. One thread at a time calls it, and no thread calls it
+/// again after it has answered.
 pub trait CommitTicket: Send + Sync {
     /// Blocks until the outcome is known; if it committed, until it is applied and published here,
     /// so that the caller sees its own writes.
@@ -59,7 +59,7 @@ pub trait CommitTicket: Send + Sync {
     fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>>;
 }
 
-/// The ticket of a submission whose outcome was known at once.
+/// The ticket of a submission with an immediate outcome.
 impl CommitTicket for Result<Acknowledged, CommitError> {
     fn wait(&self) -> Result<Acknowledged, CommitError> {
         self.clone()
@@ -74,10 +74,10 @@ impl CommitTicket for Result<Acknowledged, CommitError> {
     }
 }
 
-/// What a commit path says of a transaction that committed.
+/// A commit path's answer for a transaction that committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acknowledged {
-    /// Its index.
+    /// Its log index.
     pub index: Index,
     /// The nodes that have applied it, if that was asked for. See
     /// [`Committed::applied_by`](crate::Committed::applied_by).
@@ -90,7 +90,7 @@ impl From<Index> for Acknowledged {
     }
 }
 
-/// What a commit waits for, and how long.
+/// The acknowledgement that a commit waits for, and its time limit.
 ///
 /// ```
 /// use std::time::Duration;
@@ -103,15 +103,16 @@ impl From<Index> for Acknowledged {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CommitOptions {
-    /// Who must have it before the commit is done; default [`Acknowledge::Quorum`].
+    /// The nodes that must have the transaction before the commit returns; default
+    /// [`Acknowledge::Quorum`].
     pub acknowledge: Acknowledge,
-    /// How long the commit may take; default none: what the cluster's parameters say. A database
-    /// alone never waits, so it has no use for this.
+    /// How long the commit may take; the default, None, uses the cluster's parameters. A standalone
+    /// database never waits, and ignores it.
     pub limit: Option<Duration>,
 }
 
 impl CommitOptions {
-    /// The same options, waiting for others.
+    /// The same options with another acknowledgement.
     #[must_use]
     pub fn acknowledge(mut self, acknowledge: Acknowledge) -> Self {
         self.acknowledge = acknowledge;
@@ -126,7 +127,8 @@ impl CommitOptions {
     }
 }
 
-/// Who must have a transaction before its commit is done. It is visible on this node in any case.
+/// The nodes that must have a transaction before its commit returns. It is visible on this node in
+/// any case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Acknowledge {

@@ -10,15 +10,15 @@ use crate::transact;
 use crate::transaction::Pinned;
 use crate::{Access, BeginError, Committed, Database, Error, Isolation, Transaction};
 
-/// A place among the connections of a database; dropping it gives the place back.
+/// A connection to a database. It counts against `max_connections` until it is dropped.
 ///
 /// It may move between threads, and serves one transaction at a time.
 #[derive(Debug)]
 pub struct Connection {
     database: Database,
-    /// Where it says which version it reads.
+    /// The slot in which it pins the version that it reads.
     reading: Reading<Root>,
-    /// False for an internal connection, which has no place to give back.
+    /// False for an internal connection, which does not count against the limit.
     is_counted: bool,
     /// Not shared between threads: it reads one version at a time.
     not_sync: PhantomData<Cell<()>>,
@@ -54,14 +54,14 @@ impl Connection {
 
     /// Runs `body` in a read-write transaction and commits it.
     ///
-    /// If the commit ends with `Conflict` or `SnapshotTooOld`, everything is run again on a new
-    /// snapshot, after a pause that grows from nothing to a few milliseconds, at most
-    /// `transact_attempts` times; then it is [`Error::Exhausted`]. So `body` may run many
-    /// times and must have no other effects. Its own errors roll back and are passed on; so are
-    /// all other errors of the commit.
+    /// If the commit ends with `Conflict` or `SnapshotTooOld`, `body` runs again on a new snapshot,
+    /// after a pause that grows from nothing to a few milliseconds. After `transact_attempts` runs
+    /// the result is [`Error::Exhausted`]. So `body` may run many times and must have no other
+    /// effects. An error from `body` rolls back and is returned, as is any other error of the
+    /// commit.
     ///
-    /// In a cluster, what it uses is reserved for it for a while once it has lost six times: so a
-    /// long transaction gets its turn among short ones.
+    /// In a cluster, a transaction that has lost six times gets its data reserved for a while, so
+    /// that a long transaction gets its turn among short ones.
     pub fn transact<R>(
         &mut self,
         isolation: Isolation,
@@ -70,8 +70,8 @@ impl Connection {
         transact::transact(self, isolation, body).map(|(result, _)| result)
     }
 
-    /// As [`Connection::transact`], and gives the commit too: its index, and the lasting handles
-    /// of inserted records.
+    /// As [`Connection::transact`], and also returns the commit, with its log index and the
+    /// permanent handles of inserted records.
     pub fn transact_committed<R>(
         &mut self,
         isolation: Isolation,

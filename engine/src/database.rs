@@ -1,4 +1,4 @@
-//! The database: what is shared by all connections, and how one is opened and closed.
+//! The database: the state that all connections share, opening and closing.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -63,21 +63,21 @@ pub struct Database {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What all connections of one database share.
+/// The state that all connections of one database share.
 pub(crate) struct Shared {
     pub(crate) name: String,
     pub(crate) dictionaries: Dictionaries,
     pub(crate) chosen: Chosen,
     pub(crate) params: DatabaseParams,
-    /// How many addresses a copy of the replicated classes gets.
+    /// The address space reserved for a copy of the replicated classes.
     pub(crate) reserved_bytes: u64,
-    /// Where snapshots come from.
+    /// The published versions, from which snapshots are taken.
     pub(crate) versions: Arc<Versions<Root>>,
-    /// The index of the newest published version.
+    /// The log index of the newest published version.
     pub(crate) visible: AtomicU64,
     pub(crate) writer: Mutex<Writer>,
-    /// The large records whose digests the newest version's root lacks. It is locked after the
-    /// writer, and while a version is published that changes it.
+    /// The large records that are missing from the digest in the newest version's root. Locked
+    /// after the writer, and held while a version that changes the list is published.
     unhashed: Mutex<Vec<RecordId>>,
     pub(crate) commit_path: Option<Arc<dyn CommitPath>>,
     pub(crate) key_points: KeyPoints,
@@ -87,7 +87,7 @@ pub(crate) struct Shared {
     /// Calls observers.
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) counters: Counters,
-    /// The index of the newest image installed: older snapshots are of another past.
+    /// The log index of the newest image installed: older snapshots belong to another history.
     pub(crate) installed: AtomicU64,
     /// Counts transactions that insert, from 1.
     pub(crate) serials: AtomicU64,
@@ -101,7 +101,7 @@ pub(crate) struct Shared {
 const CLOSED: u32 = u32::MAX;
 
 impl Database {
-    /// Opens an empty database in memory, alone: it orders its commits itself.
+    /// Opens an empty standalone database in memory, which orders its own commits.
     ///
     /// `name` is for people; it is not looked up anywhere.
     pub fn open(
@@ -112,8 +112,8 @@ impl Database {
         Database::open_shared(name, dictionary, params, None)
     }
 
-    /// Opens an empty database whose commits of replicated classes are ordered by `commit_path`;
-    /// the ordered write sets come back through the [`Applier`]. Local classes are ordered here.
+    /// Opens an empty database that lets `commit_path` order the commits of replicated classes. The
+    /// ordered write sets come back through the [`Applier`]. Local classes are ordered here.
     pub fn open_with(
         name: &str,
         dictionary: Dictionary,
@@ -166,18 +166,18 @@ impl Database {
         &self.shared.name
     }
 
-    /// The dictionary of transactions that begin now. A change of the schema, or in a cluster a
-    /// newer program, can replace it while the database is open; a transaction keeps its own.
+    /// The dictionary of transactions that begin now. A schema change, which in a cluster a newer
+    /// program may also cause, replaces it while the database is open; a transaction keeps its own.
     pub fn dictionary(&self) -> &Dictionary {
         &self.shared.dictionaries.visible().dictionary
     }
 
-    /// How it was opened.
+    /// The parameters it was opened with.
     pub fn params(&self) -> &DatabaseParams {
         &self.shared.params
     }
 
-    /// A new connection. Dropping it gives its place back. Never blocks.
+    /// A new connection, which counts against `max_connections` until it is dropped. Never blocks.
     pub fn connect(&self) -> Result<Connection, ConnectError> {
         let limit = self.shared.params.max_connections;
         let one_more = |open: u32| (open < limit).then(|| open + 1);
@@ -214,38 +214,39 @@ impl Database {
         transact::transact(&mut connection, isolation, body).map(|(result, _)| result)
     }
 
-    /// The newest index that transactions which begin now will see.
+    /// The log index that a transaction sees if it begins now.
     pub fn visible_index(&self) -> Index {
         Index(self.shared.visible.load(Ordering::Acquire))
     }
 
-    /// A 128-bit hash of all replicated records, free places and counters at the visible index.
-    /// Databases with equal indexes in one order of commits have equal hashes.
+    /// A 128-bit hash of all replicated records, free places and counters at the visible log index.
+    /// Databases at the same log index of the same log have equal hashes.
     pub fn state_hash(&self) -> u128 {
         let (version, root) = self.shared.newest_with_digest();
         let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
         store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
 
-    /// What became of a transaction, as far as the visible state knows. Asks nobody, but may wait
-    /// for a commit that is being applied: to be asked about transactions in doubt, not about each.
+    /// The outcome of a transaction according to the visible state. Contacts no other node, but may
+    /// wait for a commit that is being applied: use it for transactions in doubt, not for every
+    /// commit.
     pub fn known_outcome(&self, id: TransactionId) -> Outcome {
         if self.shared.commit_path.is_none()
             && let own @ Outcome::Committed(_) = alone::outcome(id, self.visible_index())
         {
             return own;
         }
-        // Alone, an image may have brought what others committed.
+        // A standalone database may have installed an image with the commits of other origins.
         let writer = self.shared.writer.lock();
         match writer.exactly_once().outcome(id) {
-            // Applied, and not shown yet.
+            // Applied, but not published yet.
             Outcome::Committed(index) if index > self.visible_index() => Outcome::Unknown,
             outcome => outcome,
         }
     }
 
-    /// Counts and sizes, at one moment. Frees the memory of old versions that nobody reads any
-    /// more, and commits wait for that: to be asked now and then, not at each commit.
+    /// Counts and sizes, at one moment. Also frees old versions that have no readers, and commits
+    /// wait for that: call it now and then, not at each commit.
     pub fn statistics(&self) -> Statistics {
         let Shared { dictionaries, counters, .. } = &*self.shared;
         let mut writer = self.shared.writer.lock();
@@ -259,15 +260,15 @@ impl Database {
         counters.statistics(dictionary, allowed, &version, (memory, oldest), feed)
     }
 
-    /// Verifies everything visible: the entries of every index are exactly the keys of the live
+    /// Verifies the visible state: the entries of every index are exactly the keys of the live
     /// records, unique keys are unique, all sums are right. Takes time linear in the data and
-    /// blocks nobody.
+    /// blocks neither readers nor writers.
     pub fn check(&self) -> Result<(), Damage> {
         let (version, root) = self.shared.newest_with_digest();
         store::check(&version, &root, &self.shared.dictionaries.of(root.dictionary).dictionary)
     }
 
-    /// Closes the database: no connection can be made any more, and nobody hears of later changes.
+    /// Closes the database: it accepts no new connections, and subscribers get no further changes.
     /// Refused while connections are open.
     pub fn close(&self) -> Result<(), CloseError> {
         let connections = &self.shared.connections;
@@ -281,15 +282,15 @@ impl Database {
         }
     }
 
-    /// The way ordered write sets come in. Only whoever runs the node may use it: one thread at a
-    /// time, and only with a database opened by [`Database::open_with`].
+    /// The entry point for ordered write sets. Only the code that runs the node may use it: one
+    /// thread at a time, and only with a database opened by [`Database::open_with`].
     pub fn applier(&self) -> Applier {
         Applier::new(self.clone())
     }
 }
 
 impl Shared {
-    /// Shows what `writer`, which is this database's, has applied.
+    /// Publishes the working state of `writer`, which is this database's writer.
     pub(crate) fn publish(&self, writer: &mut Writer) {
         let index = match writer.large.take_news() {
             Some(records) => {
@@ -301,7 +302,7 @@ impl Shared {
         };
         self.dictionaries.show(writer.root().dictionary);
         self.visible.store(index.0, Ordering::Release);
-        // Only now: who hears of a change and begins a transaction must see it.
+        // Events go out last: a subscriber that then begins a transaction must see the change.
         writer.tell(index);
     }
 
@@ -311,8 +312,8 @@ impl Shared {
         self.open_writers.as_ref().map(OpenWriters::enter)
     }
 
-    /// Forgets the history that no transaction can ask for, if `is_idle` says that no submission is
-    /// under way. `writer` is this database's.
+    /// Forgets the history if no transaction can need it and `is_idle` reports that no submission
+    /// is pending. `writer` is this database's writer.
     pub(crate) fn forget_history(
         &self,
         writer: &mut Writer,
@@ -346,7 +347,7 @@ impl Shared {
         (version, root)
     }
 
-    /// The newest version, for as long as it is wanted.
+    /// The newest version, pinned until the result is dropped.
     pub(crate) fn newest(&self) -> HeldSnapshot {
         self.versions.session().hold()
     }

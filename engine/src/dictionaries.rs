@@ -1,11 +1,11 @@
 //! The dictionaries that a database has had since it was opened: usually one.
 //!
-//! Each version of the data names the one it is of. Transactions, events and lookups go on with
-//! that of their beginning, so none is forgotten while the database is open. Equal ones are kept
-//! once: how many there are is how many different ones somebody made.
+//! Each version of the data names its dictionary. Transactions, events and lookups keep using the
+//! dictionary that they started with, so no dictionary is dropped while the database is open. Equal
+//! dictionaries are kept once, so the list grows only with distinct schemas.
 //!
-//! All of them have the names of the program, which opened the database with the first: the data
-//! may have others, see [`Dictionary::seen_by`].
+//! All of them use the names of the program, which opened the database with the first dictionary.
+//! The stored names may differ; see [`Dictionary::seen_by`].
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -15,22 +15,22 @@ use quorate_schema::Dictionary;
 use crate::dictionary_digest;
 use crate::lookup::Indexed;
 
-/// Which of the dictionaries of one open database.
+/// Identifies a dictionary within one open database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DictionaryId(u32);
 
-/// See the module.
+/// An append-only list of dictionaries.
 pub(crate) struct Dictionaries {
     first: Known,
-    /// That of the newest applied state, and of the newest published one.
+    /// The ids of the dictionaries of the newest applied and the newest published state.
     applied: AtomicU32,
     visible: AtomicU32,
 }
 
-/// A dictionary, and those that came later.
+/// A dictionary, with a link to the next.
 pub(crate) struct Known {
     pub(crate) dictionary: Arc<Dictionary>,
-    /// Tells it from all others, those of other databases too.
+    /// Distinguishes it from all other dictionaries, also across databases.
     pub(crate) digest: u128,
     /// By the id of the index.
     pub(crate) indexes: Box<[Indexed]>,
@@ -63,12 +63,12 @@ impl Dictionaries {
         self.all().nth(id.0 as usize).expect("ids are given out with their dictionaries")
     }
 
-    /// That of the newest applied state. Only the applier changes it.
+    /// The dictionary of the newest applied state. Only the applier changes it.
     pub(crate) fn applied(&self) -> &Known {
         self.of(DictionaryId(self.applied.load(Ordering::Acquire)))
     }
 
-    /// That of the newest state which transactions can read.
+    /// The dictionary of the newest state that transactions can read.
     pub(crate) fn visible(&self) -> &Known {
         self.of(DictionaryId(self.visible.load(Ordering::Acquire)))
     }
@@ -77,7 +77,7 @@ impl Dictionaries {
         self.all().find(|known| known.digest == digest)
     }
 
-    /// The id of a dictionary, which is kept from now on, in the words of the program.
+    /// Adds a dictionary with the program's names, unless it is known, and returns its id.
     pub(crate) fn keep(&self, dictionary: &Arc<Dictionary>) -> DictionaryId {
         let digest = dictionary_digest(dictionary);
         let mut known = &self.first;

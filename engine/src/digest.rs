@@ -2,12 +2,12 @@
 //! hash, the dictionary.
 //!
 //! All of it is xxh3, and all of it is replicated state: two nodes that hash differently decide
-//! differently. The test vectors at the bottom hold every function still; changing one is a
-//! change of the wire version.
+//! differently. The test vectors at the bottom freeze every function; changing one changes the wire
+//! version.
 //!
-//! The state hash is *additive*: each record adds a hash of itself to a 128-bit sum, and leaving
-//! takes it away again, so the sum follows the state at constant cost and does not depend on the
-//! order in which the state was reached.
+//! The state hash is *additive*: each record adds its hash to a 128-bit sum, and a removal
+//! subtracts it. So the sum follows the state at constant cost and does not depend on the order in
+//! which the state was reached.
 
 use quorate_schema::{ClassId, Dictionary, IndexId};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed, xxh3_128, xxh3_128_with_seed};
@@ -27,21 +27,22 @@ pub(crate) fn record_point(class: ClassId, id: u64) -> u64 {
 
 /// How unique keys become points.
 ///
-/// Of a key of up to 8 bytes xxh3 takes little more than the exclusive or with its seed. If seeds
-/// are neighbours, as the numbers of indexes are, a short key of one index has the point of another
-/// short key of another index: who writes the one always conflicts with who writes the other at the
-/// same time. That costs a run more and hides nothing.
+/// For a key of up to 8 bytes, xxh3 depends on little more than the key XOR the seed. With adjacent
+/// seeds, such as the numbers of indexes, a short key of one index has the same point as another
+/// short key of another index, so concurrent writers of the two always conflict. That costs a retry
+/// and hides no conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyPoints {
-    /// As in every release so far. In a cluster nodes of two releases certify what the other ones
-    /// read, and a point made otherwise would hide a conflict.
+    /// As in every release so far. In a cluster, nodes of two releases certify each other's reads,
+    /// and a point computed differently would hide a conflict.
     Frozen,
-    /// With seeds that are far apart: where no other node ever certifies.
+    /// With seeds that are far apart, for a database that no other node ever certifies for.
     Apart,
 }
 
 impl KeyPoints {
-    /// The point of one key of one unique index: written by all that gives or takes the key.
+    /// The point of one key of one unique index: written by every operation that adds or removes
+    /// the key.
     #[inline]
     pub(crate) fn point(self, index: IndexId, key: &[u8]) -> u64 {
         let seed = u64::from(POINT_UNIQUE_KEY) << 32 | u64::from(index.0);
@@ -52,7 +53,7 @@ impl KeyPoints {
     }
 }
 
-/// The point of which records a class has: written by insert and delete.
+/// The point of a class's set of records: written by insert and delete.
 pub(crate) fn membership_point(class: ClassId) -> u64 {
     let mut bytes = [0; 5];
     bytes[0] = POINT_MEMBERSHIP;
@@ -60,14 +61,14 @@ pub(crate) fn membership_point(class: ClassId) -> u64 {
     xxh3_64(&bytes)
 }
 
-/// What one record adds to the state hash.
+/// One record's term of the state hash.
 pub(crate) fn record_digest(class: ClassId, id: u64, creation: u64, image: &[u8]) -> u128 {
     // Class 4, id 8, creation 8 and four zeros, put together as the words that are hashed.
     let words = [u64::from(class.0) | id << 32, id >> 32 | creation << 32, creation >> 32];
     xxh3_128_with_seed(image, xxh3_64(words.map(u64::to_le_bytes).as_flattened()))
 }
 
-/// What one place in the free list of a class adds to the state hash.
+/// The term of the state hash for one place in the free list of a class.
 pub(crate) fn free_digest(class: ClassId, position: u64, id: u64) -> u128 {
     let mut bytes = [0; 24];
     bytes[..4].copy_from_slice(b"free");
@@ -77,7 +78,7 @@ pub(crate) fn free_digest(class: ClassId, position: u64, id: u64) -> u128 {
     xxh3_128(&bytes)
 }
 
-/// What the counters of a class add to the state hash.
+/// The term of the state hash for the counters of a class.
 pub(crate) fn counters_digest(class: ClassId, next_id: u64, next_autoid: u64) -> u128 {
     let mut bytes = [0; 24];
     bytes[..4].copy_from_slice(b"next");
@@ -87,8 +88,8 @@ pub(crate) fn counters_digest(class: ClassId, next_id: u64, next_autoid: u64) ->
     xxh3_128(&bytes)
 }
 
-/// What nodes tell each other of their state at one place of the log: the state hash, what is
-/// counted beside it, and what the caller's layer replicates.
+/// The digest that nodes compare at one log index: the state hash, the log index, the bytes used,
+/// and the replicated state of the caller's layer.
 pub(crate) fn told_digest(state: u128, index: u64, used_bytes: u64, beside: &[u8]) -> u128 {
     let mut hasher = Xxh3::new();
     hasher.update(b"told");
@@ -99,10 +100,10 @@ pub(crate) fn told_digest(state: u128, index: u64, used_bytes: u64, beside: &[u8
     hasher.digest128()
 }
 
-/// A hash of a dictionary, local classes included: equal exactly if the canonical DDL of what is
-/// stored under it is equal ([`Dictionary::as_stored`]). Programs may have other names for it.
+/// A hash of a dictionary, local classes included. Two hashes are equal exactly if the stored forms
+/// ([`Dictionary::as_stored`]) have the same canonical DDL. Programs may use other names.
 ///
-/// Nodes compare it before they talk, and an image carries that of its dictionary.
+/// Nodes compare it when they connect, and an image carries the digest of its dictionary.
 pub fn dictionary_digest(dictionary: &Dictionary) -> u128 {
     xxh3_128(dictionary.as_stored().to_ddl().as_bytes())
 }

@@ -1,12 +1,12 @@
 //! Every error of the engine, one enum for each operation, all convertible to [`Error`].
 //!
-//! Each message says what happened, what state the data is in, and what to do next. The variants
-//! are for programs; strings in them are for people.
+//! Each message states the failure, the state of the data, and the next step. The variants are for
+//! programs; strings in them are for people.
 //!
-//! Messages end in logs, so they name classes, fields and indexes, and not what records hold: a key
-//! stands in a field of its error. Two exceptions are made where nobody could do anything without
-//! the value: one that does not fit its field is described, and a newer schema that wants a key to
-//! be unique names one that two records have.
+//! Messages end up in logs, so they name classes, fields and indexes, but no contents of records: a
+//! key is kept in a field of its error. There are two exceptions, where the error is useless
+//! without the value: a value that does not fit its field is described, and a schema change that
+//! makes an index unique names a duplicate key.
 
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{SchemaDiff, ValueError};
@@ -19,10 +19,10 @@ use crate::{Handle, Index, TransactionId};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The system gives no addresses for the segment.
+    /// The system refused the address space for the segment.
     #[error("no memory for the segment: {problem}; open the database with a smaller one")]
     Memory {
-        /// What the system said.
+        /// The system's error message.
         problem: String,
     },
     /// A parameter is out of its range.
@@ -30,7 +30,7 @@ pub enum OpenError {
     InvalidParameter {
         /// The name of the field of [`DatabaseParams`](crate::DatabaseParams).
         field: &'static str,
-        /// What it must be.
+        /// The rule that the value breaks.
         problem: &'static str,
     },
 }
@@ -60,7 +60,7 @@ pub enum CloseError {
     /// Connections are open. The database goes on working.
     #[error("{open} connections are still open; drop them first, the database goes on working")]
     ConnectionsOpen {
-        /// How many.
+        /// The number of open connections.
         open: u32,
     },
 }
@@ -89,13 +89,13 @@ pub enum BeginError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CommitError {
-    /// A concurrent transaction was first. What begins after this answer sees its result, so trying
-    /// again at once has something to gain. (It may be missing for a while longer only where the
-    /// cluster cannot commit now, or the time limit of the commit was over.)
+    /// A concurrent transaction committed first. A transaction that begins after this error sees
+    /// that commit, so an immediate retry is useful. (The commit may stay invisible for longer only
+    /// if the cluster cannot commit now, or the commit's time limit has passed.)
     #[error("a concurrent transaction wrote what this one used; nothing was written, run it again")]
     Conflict,
     /// The snapshot is older than the history that is kept to find conflicts: much was committed
-    /// since the transaction began, or the data was taken over anew.
+    /// since the transaction began, or the data was replaced by an image or a schema change.
     #[error(
         "since the transaction began, others committed more than is remembered to find conflicts \
          (from index {floor} on), or the data was taken over anew; nothing was written, run it \
@@ -109,11 +109,11 @@ pub enum CommitError {
     /// The transaction needs more memory than is left. Deleting makes room.
     #[error("{}", no_memory(*used_bytes, *needed_bytes, *allowed_bytes))]
     SegmentFull {
-        /// What records and indexes use now, in bytes.
+        /// The bytes that records and indexes use now.
         used_bytes: u64,
-        /// What the transaction would add, in bytes.
+        /// The bytes that the transaction would add.
         needed_bytes: u64,
-        /// What may be used, in bytes.
+        /// The bytes that may be used.
         allowed_bytes: u64,
     },
     /// The transaction was open for longer than it may be.
@@ -136,8 +136,8 @@ pub enum CommitError {
         /// The limit, in bytes.
         limit_bytes: u64,
     },
-    /// The order of commits cannot go on now; the transaction was refused before it entered any
-    /// log and will not commit.
+    /// The cluster cannot order commits now; the transaction was refused before it entered any log
+    /// and will not commit.
     #[error(
         "no quorum: {reason}; the transaction entered no log and will not commit, run it again \
          once there is a quorum"
@@ -169,16 +169,16 @@ pub enum CommitError {
         }
     )]
     NotEverywhere {
-        /// Its index.
+        /// Its log index.
         index: Index,
         /// The live nodes that had not applied it.
         missing: Vec<u32>,
     },
-    /// Somebody asked for the outcome of the transaction before it had one, and was told that it
-    /// will never commit.
+    /// A caller asked for the outcome of the transaction before it had one, and the answer was that
+    /// it will never commit.
     #[error("{0} was given up by whoever asked for its outcome; nothing was written, run it again")]
     Fenced(TransactionId),
-    /// Whoever orders the commits could not read the transaction. It entered no log.
+    /// The node that orders the commits could not read the transaction. It entered no log.
     #[error("{reason}; nothing was written, run the same version on all nodes")]
     Rejected {
         /// Why, for people.
@@ -241,8 +241,8 @@ pub enum Error {
     /// A value does not fit its field.
     #[error(transparent)]
     Value(#[from] ValueError),
-    /// A committed record, or one of this transaction, has this key already. The message leaves
-    /// the key out, as it may be what nobody should read in a log; programs find it here.
+    /// A committed record, or a record of this transaction, has this key already. The message
+    /// leaves the key out, as it may be too sensitive for a log; programs find it here.
     #[error(
         "index {index} of class {class} has this key already; nothing was written, take another \
          key or update the record that has this one"
@@ -252,7 +252,7 @@ pub enum Error {
         class: String,
         /// The unique index.
         index: String,
-        /// The key, readable; of long text and bytes only how long they are.
+        /// The key, in readable form; long text and bytes are shown by their length only.
         key: String,
     },
     /// The record does not exist in the transaction's view.
@@ -307,7 +307,7 @@ pub enum Error {
     UnknownClass {
         /// The name given.
         name: String,
-        /// A class it may be meant to be.
+        /// A class with a similar name.
         hint: Option<String>,
     },
     /// The database is a guest that holds other classes only.
@@ -323,7 +323,7 @@ pub enum Error {
         class: String,
         /// The name given.
         name: String,
-        /// A field it may be meant to be.
+        /// A field with a similar name.
         hint: Option<String>,
     },
     /// The class has no such index.
@@ -333,7 +333,7 @@ pub enum Error {
         class: String,
         /// The name given.
         name: String,
-        /// An index it may be meant to be.
+        /// An index with a similar name.
         hint: Option<String>,
     },
     /// The record is of another class than the type it was to be read or written as.
@@ -344,13 +344,13 @@ pub enum Error {
         /// The class of the record.
         found: String,
     },
-    /// The system gives no thread to call observers from.
+    /// The system refused to start the thread that calls observers.
     #[error("no thread for observers: {problem}; nothing is observed, end other threads first")]
     NoThread {
-        /// What the system said.
+        /// The system's error message.
         problem: String,
     },
-    /// An order was asked of an index that has none.
+    /// The operation needs an ordered index, and was given a hash index.
     #[error("index {index} of class {class} is a hash index: it finds equal keys only, use a tree")]
     NotOrdered {
         /// The class.
@@ -389,12 +389,12 @@ pub enum ImageError {
     /// The checksum is wrong: the bytes were damaged on their way.
     #[error("the image is damaged: its checksum is {found:#010x}, not {expected:#010x}")]
     Checksum {
-        /// What the image says.
+        /// The checksum stored in the image.
         expected: u32,
-        /// What its bytes give.
+        /// The checksum computed from its bytes.
         found: u32,
     },
-    /// A piece came that is not the next one.
+    /// A piece arrived out of order.
     #[error(
         "piece {found} of an image came where piece {expected} was due; nothing was changed, \
          begin again with the first piece"
@@ -420,12 +420,12 @@ pub enum ImageError {
     /// The image is of another dictionary.
     #[error("the image is of another dictionary; open the database with the same one")]
     OtherDictionary,
-    /// The image is older than what the database has.
+    /// The image is older than the database's state.
     #[error("the image is at index {image}, the database already at {applied}")]
     Older {
-        /// The index of the image.
+        /// The log index of the image.
         image: Index,
-        /// The index of the database.
+        /// The log index of the database.
         applied: Index,
     },
     /// The image is of a version this program does not read.
@@ -436,7 +436,7 @@ pub enum ImageError {
     Malformed(#[from] Malformed),
 }
 
-/// Why the dictionary of an open database was not changed.
+/// Why the schema of an open database was not changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SchemaChangeError {
@@ -449,7 +449,7 @@ pub enum SchemaChangeError {
     /// Such a change cannot be made here.
     #[error("the schema was not changed: {reason}")]
     Unsupported {
-        /// Why, and the way out.
+        /// The reason, and the remedy.
         reason: String,
     },
     /// The quorum, a node or the disk is missing for now.
@@ -458,7 +458,7 @@ pub enum SchemaChangeError {
         /// The missing part.
         reason: String,
     },
-    /// The change may be made or not.
+    /// The outcome of the change is unknown.
     #[error("the schema may be changed or not, so look at it before you try again: {reason}")]
     InDoubt {
         /// Why that is not known.
@@ -466,11 +466,11 @@ pub enum SchemaChangeError {
     },
 }
 
-/// Why records were not taken over by a newer dictionary. Nothing was changed.
+/// Why records were not converted in a schema change. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum EvolveError {
-    /// The dictionary has no place for what records hold, or may hold.
+    /// The new schema has no place for values that records hold, or may hold.
     #[error(
         "existing records do not fit the schema given; nothing was changed, mend what `!` points \
          at, or use the newest schema they had:\n{0}"
@@ -490,22 +490,22 @@ pub enum EvolveError {
         /// The values of the key.
         key: String,
     },
-    /// With its new fields a record is longer than one may be.
+    /// With its new fields a record exceeds the maximum length.
     #[error("record {id} of class {class} does not fit the newer schema: {error}")]
     Record {
         /// The class.
         class: String,
         /// The place of the record.
         id: u64,
-        /// What is wrong.
+        /// The error from encoding the record.
         error: ValueError,
     },
-    /// There is no memory for the records beside those there are.
+    /// There is no memory for the converted records beside the old ones.
     #[error("no memory for all records beside the old ones; nothing was changed, give more")]
     Memory,
 }
 
-/// What [`Database::check`](crate::Database::check) found wrong: a defect of the engine or of the
+/// A fault that [`Database::check`](crate::Database::check) found: a defect of the engine or of the
 /// memory it runs in, never of a program that uses it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
@@ -549,7 +549,7 @@ pub enum Damage {
         class: String,
         /// The record's place in its class.
         id: u64,
-        /// What is wrong.
+        /// A description of the damage.
         problem: &'static str,
     },
     /// The sum kept while applying is not the sum of the records.
@@ -564,7 +564,7 @@ pub enum Damage {
     },
 }
 
-/// Why there is no memory for a transaction. If the segment may have as much, the system refused.
+/// The message for a transaction without memory. If the segment has room, the system refused.
 fn no_memory(used: u64, needed: u64, allowed: u64) -> String {
     if used > allowed {
         return format!(
@@ -591,7 +591,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_commit_that_did_not_end_well_says_why_and_what_to_do() {
+    fn a_commit_error_states_its_cause_and_a_remedy() {
         let id = TransactionId { origin: 1, sequence: 2 };
         for (error, why, what_to_do) in [
             (CommitError::InDoubt(id), "disk or the other nodes did not answer", "its outcome by"),
@@ -604,7 +604,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lacks_memory_hears_the_parameter() {
+    fn a_lack_of_memory_names_the_parameter() {
         let text = |used_bytes, needed_bytes, allowed_bytes| {
             CommitError::SegmentFull { used_bytes, needed_bytes, allowed_bytes }.to_string()
         };

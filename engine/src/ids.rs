@@ -1,24 +1,24 @@
-//! The numbers by which transactions and records are named, and the modes a transaction has.
+//! The ids of transactions and records, and the modes of a transaction.
 //!
-//! Only plain values live here; what they mean is decided where they are used.
+//! Only plain values live here; the modules that use them give them their meaning.
 
 use std::fmt;
 
 use quorate_schema::{ClassId, Reference};
 
-/// The place of a transaction in the one order of all replicated transactions: it rises from one
-/// to the next, from 1.
+/// A log index: the position of a transaction in the total order of all replicated transactions. It
+/// rises from one transaction to the next, from 1.
 ///
-/// Numbers may be left out: in a cluster, nodes that stop and return, questions for an outcome,
-/// changes of the members and newer schemas take places too, and after a `recover` the count goes
-/// on far ahead. So the difference of two indexes is not the number of transactions between them.
+/// Numbers may be skipped: in a cluster, restarts of nodes, queries for an outcome, membership
+/// changes and schema changes take log indexes too, and after a `recover` the count jumps far
+/// ahead. So the difference of two log indexes is not the number of transactions between them.
 ///
-/// It is also a time: a snapshot is the index it was taken at. 0 is the empty database.
+/// It also serves as a time: a snapshot is identified by its log index. 0 is the empty database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Index(pub u64);
 
 impl Index {
-    /// The index after this one.
+    /// The next log index.
     #[must_use]
     pub fn next(self) -> Index {
         Index(self.0 + 1)
@@ -31,13 +31,13 @@ impl fmt::Display for Index {
     }
 }
 
-/// Names one attempt to commit, for ever.
+/// The permanent id of one attempt to commit.
 ///
-/// `origin` says who ran the transaction and is opaque here; `sequence` counts up from 1, with what
-/// else that origin asks of a cluster.
+/// `origin` identifies the process that ran the transaction, and is opaque here. `sequence` counts
+/// up from 1, and also numbers the origin's other requests to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId {
-    /// Who ran it.
+    /// The process that ran the transaction.
     pub origin: u128,
     /// Its number at that origin, from 1.
     pub sequence: u64,
@@ -49,26 +49,26 @@ impl fmt::Display for TransactionId {
     }
 }
 
-/// A record as a program holds it: its class, its place there, and when it was created.
+/// A program's name for a record: its class, its place in the class, and its creation index.
 ///
-/// The creation index notices that the place was reused: a handle of a deleted record finds
-/// nothing, never another record. A handle from [`Transaction::insert`](crate::Transaction::insert)
-/// is *provisional*: good inside its transaction only, until
-/// [`Committed::resolve`](crate::Committed::resolve) gives the lasting one.
+/// The creation index detects a reused place: a handle of a deleted record finds nothing, never
+/// another record. A handle from [`Transaction::insert`](crate::Transaction::insert) is
+/// *provisional* and valid inside its transaction only;
+/// [`Committed::resolve`](crate::Committed::resolve) gives the permanent handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Handle {
     /// The class of the record.
     pub class: ClassId,
     /// Its place in the class, or its provisional number.
     pub id: u64,
-    /// The index that created it, or [`Reference::PROVISIONAL`].
+    /// The log index that created it, or [`Reference::PROVISIONAL`].
     pub creation: u64,
 }
 
 impl Handle {
-    /// What an item of a list stores to name no record: null, which a `ref` field has for that,
-    /// cannot stand there, and is stored as this if it is written. Places and indexes count from 1,
-    /// so no record is ever named so; looked up, it finds nothing.
+    /// The reference that names no record in a list. A `ref` field uses null for that, but a list
+    /// item cannot be null, so a null written there is stored as this value. Places and log indexes
+    /// count from 1, so looking it up never finds a record.
     pub const NOTHING: Reference = Reference { id: 0, creation: 0 };
 
     /// The handle of the record of `class` that a `ref` field names.
@@ -76,7 +76,7 @@ impl Handle {
         Handle { class, id: reference.id, creation: reference.creation }
     }
 
-    /// What a `ref` field stores to name this record.
+    /// The value that a `ref` field stores to name this record.
     pub fn reference(&self) -> Reference {
         Reference { id: self.id, creation: self.creation }
     }
@@ -97,7 +97,7 @@ impl fmt::Display for Handle {
     }
 }
 
-/// What a transaction may do.
+/// Whether a transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Access {
     /// Reads only; its commit cannot fail.
@@ -106,18 +106,18 @@ pub enum Access {
     ReadWrite,
 }
 
-/// Against what a transaction that writes is protected.
+/// The isolation level of a transaction that writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Isolation {
-    /// Snapshot isolation: of two concurrent transactions that write the same record or the same
-    /// unique key, the one that commits last fails with a conflict. So does one that made a
-    /// reference to a record which the other has updated or deleted by then. The other way round
-    /// both commit: a reference to a record that is deleted behind it leads nowhere, as any other
-    /// whose target is gone. Write skew is possible.
+    /// Snapshot isolation: if two concurrent transactions write the same record or the same unique
+    /// key, the later commit fails with a conflict. A commit also fails if it makes a reference to
+    /// a record that a concurrent commit has already updated or deleted. In the opposite order both
+    /// commit, and the reference dangles like any other reference to a deleted record. Write skew
+    /// is possible.
     #[default]
     Snapshot,
-    /// Strict serializability: it also fails if anything it read was changed since its snapshot.
-    /// The absence of records in a range and keys that it found free are read, too. A transaction
-    /// that wrote nothing counts as read-only, and sees a consistent prefix.
+    /// Strict serializability: a commit also fails if anything the transaction read has changed
+    /// since its snapshot. The absence of records in a range and keys that were found free count as
+    /// reads. A transaction that wrote nothing counts as read-only, and sees a consistent prefix.
     Serializable,
 }

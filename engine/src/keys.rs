@@ -1,4 +1,4 @@
-//! Small questions about indexes and their keys that several modules ask of the dictionary.
+//! Helpers for indexes and their keys that several modules share.
 
 use std::cell::Cell;
 
@@ -31,7 +31,7 @@ pub(crate) fn with_buffer<R>(with: impl FnOnce(&mut Vec<u8>) -> R) -> R {
     thread_local! {
         static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
-    // It is taken out, so a nested call gets another one.
+    // The buffer is taken out, so a nested call gets another buffer.
     let mut lent = BUFFER.take();
     lent.clear();
     let result = with(&mut lent);
@@ -61,18 +61,18 @@ pub(crate) fn readable(dictionary: &Dictionary, index: &IndexDef, key: &[u8]) ->
     }
 }
 
-/// What one record takes of the budget without its index entries, in bytes: its image and a
-/// fixed sum for its place. The formula is part of the replicated contract.
+/// The bytes that one record takes of the budget without its index entries: its image and a fixed
+/// amount for its place. The formula is part of the replicated contract.
 pub(crate) fn record_bytes(image: &[u8]) -> i64 {
     64 + image.len() as i64
 }
 
-/// What one index entry takes of the budget, in bytes.
+/// The bytes that one index entry takes of the budget.
 pub(crate) fn entry_bytes(key: &[u8]) -> i64 {
     48 + key.len() as i64
 }
 
-/// What a record takes with all its entries, in bytes.
+/// The bytes that a record takes with all its entries.
 pub(crate) fn total_bytes(dictionary: &Dictionary, class: &ClassDef, image: &[u8]) -> i64 {
     let entries =
         class.indexes.iter().map(|index| entry_bytes(&key_of(dictionary, index, image).bytes));

@@ -2,20 +2,20 @@
 //!
 //! A [`Database`] holds the records of a [`Dictionary`](quorate_schema::Dictionary) in memory. A
 //! [`Transaction`] runs on a snapshot and keeps its writes to itself; its commit turns them into
-//! one [`WriteSet`], which is certified against everything ordered before it and applied. Alone,
-//! the database orders its write sets itself; with a [`CommitPath`] somebody else does, and
-//! feeds the ordered write sets back through the [`Applier`].
+//! one [`WriteSet`], which is certified against everything ordered before it and applied. A
+//! standalone database orders its write sets itself. Otherwise a [`CommitPath`] orders them, and
+//! feeds them back through the [`Applier`].
 //!
 //! ```text
 //!   Transaction --write set, reads--> CommitPath (or the built-in one)
-//!        ^                                 | certify (pure), give an index
+//!        ^                                 | certify (pure), give a log index
 //!        | snapshot = a pinned version      v
 //!      version <--- publish ------ Applier: apply in order, decide nothing
 //! ```
 //!
-//! Invariant: the replicated state after index n is a function of the write sets 1..=n, and of
-//! where newer dictionaries took over.
-//! Nothing here knows a network or a file; a clock tells only how long a transaction is open.
+//! Invariant: the replicated state after log index n is a function of the write sets and schema
+//! changes at 1..=n. Nothing here uses a network or a file; a clock only limits how long a
+//! transaction is open and how long a caller waits for events.
 
 mod accessor;
 mod alone;

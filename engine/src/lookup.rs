@@ -1,6 +1,6 @@
-//! Lookups: an index that was found by its names once.
+//! Lookups: an index that is found by name once and then used many times.
 //!
-//! Names are for people; comparing them again and again takes as long as the look into the index.
+//! Comparing the names for every search would take as long as the search itself.
 
 use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, KeyForm};
 
@@ -15,18 +15,18 @@ pub struct Lookup {
     /// The digest of the dictionary in which it was found.
     pub(crate) dictionary: u128,
     pub(crate) class: ClassId,
-    /// Among the indexes of the class.
+    /// The position among the indexes of the class.
     pub(crate) position: usize,
     pub(crate) index: IndexId,
     /// No two records have one key.
     pub(crate) is_single: bool,
 }
 
-/// What lookups need to know of an index, worked out once for each dictionary.
+/// The facts about an index that lookups need, computed once for each dictionary.
 pub(crate) struct Indexed {
     position: usize,
     is_single: bool,
-    /// The quick way to its keys, if it is single and has one.
+    /// The fast way to build its keys, if it is single and has such a form.
     pub(crate) form: Option<KeyForm>,
 }
 
@@ -55,7 +55,7 @@ impl Lookup {
         }
     }
 
-    /// The index of the same names in `now`, if this was found in a dictionary that `all` know.
+    /// The index with the same names in `now`, if this lookup comes from a dictionary in `all`.
     #[cold]
     pub(crate) fn again(&self, all: &Dictionaries, now: &Known) -> Result<Lookup, Error> {
         let then = &all.with_digest(self.dictionary).ok_or(Error::OtherLookup)?.dictionary;
@@ -68,9 +68,9 @@ impl Lookup {
 }
 
 impl Database {
-    /// Finds an index by its names, for
-    /// [`Transaction::look_up`](crate::Transaction::look_up). It is good for this database, also
-    /// under a newer dictionary that still has the index, and for every other one with the same
+    /// Finds an index by class and index name, for
+    /// [`Transaction::look_up`](crate::Transaction::look_up). The lookup works for this database,
+    /// also after a schema change that keeps the index, and for every other database with the same
     /// dictionary.
     ///
     /// # Errors

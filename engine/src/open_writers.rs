@@ -7,18 +7,18 @@
 //!   read the newest version         count == 0? then forget the history
 //! ```
 //!
-//! Whichever fence comes first: either the writer sees the count, or the transaction reads the new
-//! version and never asks about older writes. Forgetting raises the floor, so even a mistake here
-//! would refuse a commit as too old, and could not hide a conflict.
+//! In either order of the fences, the writer sees the count, or the transaction reads the new
+//! version and never needs older writes. Forgetting raises the floor, so even a mistake here would
+//! refuse a commit as too old, and could not hide a conflict.
 
 use std::sync::atomic::{AtomicUsize, Ordering, fence};
 
-/// See the module. It has cache lines of its own, since read-only transactions read its neighbours.
+/// The counter. It has its own cache lines, since read-only transactions read its neighbours.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct OpenWriters(AtomicUsize);
 
-/// One of the transactions counted, until it is dropped.
+/// Counts one transaction until it is dropped.
 #[derive(Debug)]
 pub(crate) struct OpenWriter<'w>(&'w OpenWriters);
 

@@ -1,43 +1,44 @@
 //! Exactly once: which transactions of which origin are in the replicated state, and which never
 //! will be.
 //!
-//! An origin that does not hear how its commit ended may ask or submit again; so the state
-//! itself remembers, for each origin, the sequences that committed and at which index. It forgets
-//! those below the origin's *low water*, which every write set carries: the origin knows how these
-//! ended. Another program that asks about one of them hears that it is forgotten.
+//! An origin that does not learn the outcome of its commit may ask or submit again. So the state
+//! itself remembers, for each origin, the sequences that committed and their log indexes. It
+//! forgets the sequences below the origin's *low water mark*, which every write set carries: the
+//! origin knows their outcomes. Another program that asks about such a sequence gets
+//! [`Outcome::Forgotten`].
 //!
-//! A *fence* is an item of the log that settles a transaction whose fate nobody knows: if it has
-//! not committed before the fence, it never will, because whoever decides finds it here. The first
-//! that the log says about an id counts: a fence behind the commit changes nothing, and neither
-//! does a second one.
+//! A *fence* is a log item that settles a transaction with an unknown outcome: if the transaction
+//! has not committed before the fence, it never will, because the leader finds the fence here. The
+//! first outcome in the log counts: a fence after the commit changes nothing, and neither does a
+//! second fence.
 //!
 //! Invariants:
-//! * no remembered sequence is below its origin's low water;
-//! * what is remembered of a sequence never changes, until it is forgotten;
-//! * at most [`ORIGINS_MAX`] origins are remembered; the one whose newest commit or fence is oldest
-//!   is forgotten first. Like everything here that is a function of the log alone.
+//! * no remembered sequence is below its origin's low water mark;
+//! * the outcome of a sequence never changes, until it is forgotten;
+//! * at most [`ORIGINS_MAX`] origins are remembered; the origin with the oldest last commit or
+//!   fence is forgotten first. Like everything here, that is a function of the log alone.
 
 use std::collections::BTreeMap;
 
 use crate::{Index, TransactionId};
 
-/// How many origins are remembered. Each start of a diskless node is one more; 1024 starts with
-/// commits between the first try and the repeat of one transaction do not happen.
+/// How many origins are remembered. Each start of a diskless node adds one. We assume fewer than
+/// 1024 starts with commits between the first try and the repeat of one transaction.
 pub(crate) const ORIGINS_MAX: usize = 1024;
 
-/// How many fences of one origin a leader lets into the log before the origin's low water has to
-/// forget some; 24 bytes each.
+/// The most fences of one origin that a leader admits until the origin's low water mark passes some
+/// of them; 24 bytes each.
 pub(crate) const FENCES_MAX: usize = 4096;
 
-/// What became of a transaction, as far as the replicated state knows.
+/// The outcome of a transaction, as far as the replicated state knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It committed at this index.
+    /// It committed at this log index.
     Committed(Index),
     /// It did not commit and never will: a fence for it is in the log.
     NotCommitted,
-    /// Its own node heard how it ended, and went on: the others may forget that with the next
-    /// commit of that node.
+    /// Its own node has learned the outcome, and a later commit of that node allowed the other
+    /// nodes to forget it.
     Forgotten,
     /// It has not committed up to now. It may still be under way.
     Unknown,
@@ -54,24 +55,24 @@ pub struct Settled {
     pub committed: bool,
 }
 
-/// The memory of all origins. See the module for the invariants.
+/// The outcomes of all origins. See the module for the invariants.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExactlyOnce {
     pub(crate) origins: BTreeMap<u128, Origin>,
 }
 
-/// What is remembered of one origin.
+/// The remembered outcomes of one origin.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Origin {
     pub(crate) low_water: u64,
-    /// The index of its newest commit or fence.
+    /// The log index of its newest commit or fence.
     pub(crate) last: Index,
     fates: BTreeMap<u64, Fate>,
-    /// How many of the fates are fences.
+    /// How many of the outcomes are fences.
     fences: usize,
 }
 
-/// What the log says of a transaction.
+/// The outcome of a transaction that the log has settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Committed(Index),
@@ -88,7 +89,7 @@ impl From<Fate> for Outcome {
 }
 
 impl Fate {
-    /// As one number: no transaction has index 0, so that stands for a fence.
+    /// Encodes it as one number: no transaction has log index 0, so that stands for a fence.
     pub(crate) fn to_number(self) -> u64 {
         match self {
             Fate::Committed(index) => index.0,
@@ -111,10 +112,10 @@ impl Origin {
         &self.fates
     }
 
-    /// Remembers the fate of a sequence of which nothing is known.
+    /// Remembers the outcome of a sequence that has none yet.
     pub(crate) fn remember(&mut self, sequence: u64, fate: Fate) {
         let before = self.fates.insert(sequence, fate);
-        debug_assert_eq!(before, None, "what is remembered of {sequence} never changes");
+        debug_assert_eq!(before, None, "the outcome of {sequence} never changes");
         self.fences += usize::from(fate == Fate::Fenced);
     }
 }
@@ -136,7 +137,7 @@ impl ExactlyOnce {
             Outcome::Forgotten => None,
             Outcome::Unknown if self.origins.contains_key(&id.origin) => Some(false),
             Outcome::Unknown => {
-                // Of a full table the origins that were in use last are left.
+                // A full table has kept only the most recently used origins.
                 let oldest = self.origins.values().map(|origin| origin.last).min();
                 let may_be_forgotten = self.origins.len() >= ORIGINS_MAX && Some(index) < oldest;
                 (!may_be_forgotten).then_some(false)
@@ -157,8 +158,8 @@ impl ExactlyOnce {
         self.origins.get(&origin).map_or(0, |origin| origin.fences)
     }
 
-    /// Remembers that `id` committed at `index`, unless something is known of it, and forgets what
-    /// `low_water` allows.
+    /// Remembers that `id` committed at `index`, unless it has an outcome, and forgets the
+    /// sequences below `low_water`.
     pub(crate) fn observe(&mut self, id: TransactionId, low_water: u64, index: Index) {
         self.settle(id, Fate::Committed(index), index);
         let origin = self.origins.entry(id.origin).or_default();
@@ -173,7 +174,7 @@ impl ExactlyOnce {
         }
     }
 
-    /// Remembers what an item at `index` says of a request, as `observe` and `fence` do.
+    /// Remembers the outcome that the item at `index` gives a request, as `observe` and `fence` do.
     pub(crate) fn settle_at(&mut self, settled: Settled, index: Index) {
         if !settled.committed {
             self.fence(settled.id, index);
@@ -181,7 +182,7 @@ impl ExactlyOnce {
         self.observe(settled.id, settled.low_water, index);
     }
 
-    /// Remembers that `id` never commits, unless something is known of it. `index` is the fence's.
+    /// Remembers that `id` never commits, unless it has an outcome. `index` is the fence's.
     pub(crate) fn fence(&mut self, id: TransactionId, index: Index) {
         self.settle(id, Fate::Fenced, index);
     }
@@ -199,7 +200,7 @@ impl ExactlyOnce {
         }
     }
 
-    /// How many rows the table has: origins and what is known of each.
+    /// The number of rows in the table: origins and their outcomes.
     pub(crate) fn len(&self) -> u64 {
         self.origins.values().map(|origin| 1 + origin.fates.len() as u64).sum()
     }
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_that_the_log_says_counts() {
+    fn the_first_outcome_in_the_log_counts() {
         let mut table = ExactlyOnce::default();
         table.observe(id(7, 1), 0, Index(10));
         table.fence(id(7, 1), Index(11));
@@ -260,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_committed_at_an_index_is_known_until_it_is_forgotten() {
+    fn the_commit_at_a_log_index_is_known_until_it_is_forgotten() {
         let mut table = ExactlyOnce::default();
         table.observe(id(7, 1), 1, Index(10));
         table.observe(id(8, 1), 1, Index(11));

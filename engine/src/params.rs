@@ -15,28 +15,30 @@ pub struct DatabaseParams {
     /// room for old versions that running transactions still read. All nodes of a cluster should
     /// give the same size, or none: the leader's decides.
     pub segment_size_bytes: u64,
-    /// The machine says how large the segment may become, not the program.
+    /// The machine's memory limits the segment, not `segment_size_bytes`.
     pub(crate) takes_half_of_memory: bool,
     /// Memory for the history that finds conflicts, in bytes; default 64 MiB, at least 64 KiB.
     ///
-    /// It holds which records the newest transactions wrote: some 50 to 100 bytes for each. One
-    /// that is written again and again counts a few times at most as long as there are few, some
-    /// 100 000; so a small database takes much less than this. A transaction that began before the
-    /// oldest of them ends with `SnapshotTooOld`. A database alone keeps the history of replicated
-    /// classes only while a read-write transaction is open that may need it.
+    /// It holds which records the newest transactions wrote: some 50 to 100 bytes for each. In a
+    /// database of up to some 100 000 records, a record that is written repeatedly counts a few
+    /// times at most, so a small database takes much less than this. A transaction that began
+    /// before the oldest remembered transaction ends with `SnapshotTooOld`. A standalone database
+    /// keeps the history of replicated classes only while a read-write transaction is open that may
+    /// need it.
     ///
-    /// Replicated and local classes have a history of this size each. On top may come a generation
-    /// that is not closed yet (a sixteenth, or what 64 transactions write), and for moments an
-    /// eighth while older ones are joined. All nodes of a cluster should give the same.
+    /// Replicated and local classes each have a history of this size. In addition there may be an
+    /// open history generation (a sixteenth, or the writes of 64 transactions), and briefly an
+    /// eighth while older generations are joined. All nodes of a cluster should use the same value.
     pub history_bytes: u64,
     /// How many connections may be open at once; default 10, at least 1.
     pub max_connections: u32,
-    /// How long a transaction may be open and still commit what it wrote, milliseconds; default
-    /// 60 000, 0 for no limit.
+    /// How long a transaction may be open and still commit its writes, in milliseconds; default 60
+    /// 000, 0 for no limit.
     ///
-    /// The memory of its snapshot is held for as long as it is open, and the longer it is, the
-    /// likelier it loses. A transaction that wrote nothing always ends well. One that is too old to
-    /// commit hears so at its next write, [`CommitError::Expired`](crate::CommitError::Expired).
+    /// An open transaction holds the memory of its snapshot, and a longer transaction is more
+    /// likely to conflict. A transaction that wrote nothing always commits. A transaction that is
+    /// too old to commit gets [`CommitError::Expired`](crate::CommitError::Expired) at its next
+    /// write.
     pub transaction_limit_ms: u64,
     /// How often `transact` runs its function at most before it gives up; default 100, at least 1.
     pub transact_attempts: u32,
@@ -79,8 +81,9 @@ impl DatabaseParams {
     /// Lets the database grow until it has half of the memory of the machine or container, or
     /// 32 GiB, instead of to a size that the program gives.
     ///
-    /// The databases of a process that do so have that half together, and each at least 128 MiB. In
-    /// a cluster they admit what the smallest node can hold. Python's `open` does this by default.
+    /// The databases of a process that use this share that half, and each gets at least 128 MiB. In
+    /// a cluster they admit as much data as the smallest node can hold. Python's `open` does this
+    /// by default.
     ///
     /// ```
     /// use quorate_engine::{Database, DatabaseParams};
@@ -126,7 +129,7 @@ impl DatabaseParams {
         self
     }
 
-    /// Checks every field; the error names the one that is wrong.
+    /// Checks every field; the error names the invalid field.
     pub(crate) fn validate(&self) -> Result<(), OpenError> {
         let wrong = |field, problem| Err(OpenError::InvalidParameter { field, problem });
         if !(SEGMENT_MIN_BYTES..=MOST_BYTES).contains(&self.segment_size_bytes) {
@@ -155,7 +158,7 @@ impl DatabaseParams {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bug {
-    /// The leader certifies against what is applied only, not against its uncommitted tail.
+    /// The leader certifies against the applied state only, not against its uncommitted tail.
     CertifyIgnoresTail,
     /// Reads of serializable transactions are not certified.
     CertifyIgnoresReads,
@@ -165,17 +168,17 @@ pub enum Bug {
     ExactlyOnceForgotten,
     /// Free places are taken oldest first on this node: ids differ from other nodes.
     FreeListOrder,
-    /// What is written is not certified: updates are lost.
+    /// Writes are not certified: updates are lost.
     WritesUnchecked,
-    /// Who adds to a record does not look for who wrote it.
+    /// An addition to a record is not checked against the record's writers.
     AddersUnchecked,
-    /// Who writes or reads a record does not look for who added to it: additions are lost.
+    /// Writes and reads of a record are not checked against additions to it: additions are lost.
     AddersForgotten,
-    /// A subscriber whose queue is full is not told that it missed something.
+    /// A subscriber with a full queue is not notified of the gap.
     LagsUntold,
     /// A load does not check its unique keys.
     LoadUnchecked,
-    /// A database alone forgets its history although a writer is open.
+    /// A standalone database forgets its history although a writer is open.
     HistoryDroppedEarly,
     /// A large record keeps a long value although the update gives another one.
     WrittenValueKept,

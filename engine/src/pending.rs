@@ -1,4 +1,4 @@
-//! Numbers given to records of commits under way: from the applier to the waiting transaction.
+//! Passes the numbers that new records got from the applier to the waiting transaction.
 
 use std::collections::HashMap;
 
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use crate::TransactionId;
 use crate::store::Given;
 
-/// The commits of this node that wait, with what the applier gave them.
+/// The waiting commits of this node, with the numbers that the applier assigned.
 ///
 /// Invariant: an id is here exactly from `expect` to `take`, so its size is bounded by the number
 /// of commits that connections wait for and of commit handles that live.
@@ -28,7 +28,7 @@ impl Pending {
         }
     }
 
-    /// What was given; nothing if the transaction came in an image.
+    /// The assigned numbers; None if the transaction arrived in an image.
     pub(crate) fn take(&self, id: TransactionId) -> Option<Vec<Given>> {
         self.waiting.lock().remove(&id).flatten()
     }

@@ -1,24 +1,25 @@
 //! How much memory a database may take.
 //!
-//! `segment_size_bytes` says it, or the program wants half of what the machine has, or the
-//! container. The other half is for the rest: a second copy of the data while a
-//! node takes over the state of another one, old versions, the history and the program.
+//! The limit is `segment_size_bytes` or, if the program asks for it, half of the memory of the
+//! machine or container. The other half is for the rest: a second copy of the data while a node
+//! installs another node's state, old versions, the history and the program.
 //!
-//! The databases of a process have that half together. In a cluster the leader decides for all, so
-//! it admits what the smallest node can hold.
+//! The databases of a process share that half. In a cluster the leader decides for all nodes, so it
+//! admits only as much data as the smallest node can hold.
 
 use crate::DatabaseParams;
 
-/// So much a segment may have whatever the machine has, and whatever other databases take.
+/// The size that a segment may always have, regardless of the machine and of other databases.
 pub(crate) const LEAST_BYTES: u64 = 128 << 20;
 
-/// The largest segment: half of what references into one can name, for old versions need room too.
+/// The largest segment: half of the range that references can address, as old versions need room
+/// too.
 pub(crate) const MOST_BYTES: u64 = 32 << 30;
 
-/// Memory that tables take however little is in them, bytes.
+/// The bytes that even empty tables take.
 const TABLES_BYTES: u64 = 4 << 20;
 
-/// See the module.
+/// The memory limits of one database.
 #[derive(Clone, Debug)]
 pub(crate) struct Room {
     segment_bytes: u64,
@@ -56,7 +57,7 @@ impl Room {
         self.segment_bytes
     }
 
-    /// From now on the other nodes' segments may become so large.
+    /// Sets the maximum sizes of the other nodes' segments.
     pub(crate) fn meet(&mut self, mut peers: Vec<u64>) {
         peers.sort_unstable();
         self.peers = peers;
@@ -64,8 +65,8 @@ impl Room {
 
     /// How large the segment may become if no node is to get more than it can hold.
     ///
-    /// One that came when there was more than that does not count: nothing could be written any
-    /// more, and that would not help it.
+    /// A node that is already too small for the data does not count: refusing all writes would not
+    /// help it.
     fn common_bytes(&self, used_bytes: u64) -> u64 {
         if self.shared_bytes.is_none() {
             return self.segment_bytes;
@@ -75,7 +76,7 @@ impl Room {
         peers.into_iter().find(holds_all).map_or(self.segment_bytes, |p| p.min(self.segment_bytes))
     }
 
-    /// How much replicated classes may use, which use so much: 65 % of the segment.
+    /// How much replicated classes may use: 65 % of the segment. `used_bytes` is their current use.
     pub(crate) fn allowed_bytes(&self, used_bytes: u64) -> u64 {
         replicated_part(self.common_bytes(used_bytes))
     }
@@ -86,23 +87,23 @@ impl Room {
     }
 
     /// How much everything may take, old versions included, while other databases of this process
-    /// take `others_bytes`, and replicated classes use so much.
+    /// take `others_bytes` and replicated classes use `used_bytes`.
     pub(crate) fn memory_bytes(&self, used_bytes: u64, others_bytes: u64) -> u64 {
         let left = self.shared_bytes.map(|all| all.saturating_sub(others_bytes).max(LEAST_BYTES));
         let segment_bytes = self.common_bytes(used_bytes);
         left.map_or(segment_bytes, |left| left.min(segment_bytes)).saturating_add(TABLES_BYTES)
     }
 
-    /// How many addresses are reserved for replicated classes, which costs nothing: much more than
-    /// the segment may hold by the logical formula. Versions that are still read come on top, and
-    /// only the leader of a cluster can refuse what takes room. And before a write set is applied
-    /// there must be room for the worst it can do, up to 1 KiB for each new entry of an index, most
-    /// of which it never takes.
+    /// The address space reserved for replicated classes. Reserving is free, so it is much more
+    /// than the segment may hold by the logical formula. It must also hold versions that are still
+    /// read, and in a cluster only the leader can refuse a write for lack of room. And a write set
+    /// is applied only with room for its worst case, up to 1 KiB for each new index entry, most of
+    /// which it never takes.
     pub(crate) fn reserved_bytes(&self) -> u64 {
         self.reserved(self.segment_bytes)
     }
 
-    /// How many addresses are reserved for local classes.
+    /// The address space reserved for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {
             Some(_) => self.reserved((self.segment_bytes / 4).max(LEAST_BYTES)),
@@ -123,7 +124,7 @@ fn reserved_for(segment_bytes: u64) -> u64 {
     segment_bytes.saturating_mul(16)
 }
 
-/// A program can have hundreds of databases, none of which says how much it needs.
+/// A program can have hundreds of databases without a given size, so each reserves less.
 fn reserved_for_share(segment_bytes: u64) -> u64 {
     const MANY_BYTES: u64 = 16 << 30;
     reserved_for(segment_bytes).min(MANY_BYTES.max(segment_bytes.saturating_mul(4)))
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_never_less_than_what_every_database_may_have() {
+    fn a_share_is_never_below_the_minimum_segment() {
         for (shared, segment) in [(0, 128), (100, 128), (1000, 1000), (1 << 20, 32 << 10)] {
             assert_eq!(share(shared * MIB).segment_bytes, segment * MIB);
         }
@@ -181,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn nodes_get_what_the_smallest_can_hold() {
+    fn the_smallest_node_limits_the_data() {
         let mut room = share(8 * GIB);
         room.meet(vec![16 * GIB, 2 * GIB, 4 * GIB]);
         assert_eq!(room.allowed_bytes(0), replicated_part(2 * GIB));
-        // With more than that the smallest has come later.
+        // The smallest node cannot hold this much, so it must have joined later, and is ignored.
         assert_eq!(room.allowed_bytes(2 * GIB), replicated_part(4 * GIB));
         assert_eq!(room.allowed_bytes(4 * GIB), replicated_part(8 * GIB));
         room.meet(vec![MIB]);

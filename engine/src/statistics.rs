@@ -8,47 +8,48 @@ use quorate_store::{Memory, Version};
 use crate::store::{Root, class_in};
 use crate::{CommitError, Index};
 
-/// What a database holds and did, at one moment.
+/// The contents and the activity of a database, at one moment.
 ///
 /// Bytes are counted by the *logical formula* that commits are admitted by: a record takes
 /// 64 bytes and its image, each of its index entries 48 bytes and the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Statistics {
-    /// The visible index.
+    /// The visible log index.
     pub visible_index: Index,
-    /// What replicated classes use, in bytes.
+    /// The bytes that replicated classes use.
     pub used_bytes: u64,
     /// How much they may use now, in bytes: 65 % of the segment.
     pub allowed_bytes: u64,
-    /// What local classes use, in bytes.
+    /// The bytes that local classes use.
     pub used_local_bytes: u64,
-    /// What they may use, in bytes: 10 % of the segment.
+    /// How much they may use, in bytes: 10 % of the segment.
     pub allowed_local_bytes: u64,
-    /// The oldest index that a transaction still reads at: what it sees takes memory until it ends.
+    /// The log index of the oldest open snapshot. Its data takes memory until its transaction ends.
     pub oldest_snapshot: Index,
     /// The memory that records and indexes take, old versions included, in bytes.
     pub memory_bytes: u64,
-    /// What of it is only there for transactions that still read older versions.
+    /// The part of that memory that is kept only for transactions on older versions.
     pub retired_bytes: u64,
-    /// The most that it took at one time since the database was opened: about what the system gave.
+    /// The peak of that memory since the database was opened: about the amount taken from the
+    /// system.
     pub touched_bytes: u64,
-    /// Transactions of this process that wrote and committed, since it opened the database; as
-    /// far as anybody waited for their outcome.
+    /// Transactions of this process that wrote and committed since it opened the database. A commit
+    /// counts only if a caller waited for its outcome.
     pub commits: u64,
     /// Commits of this process refused with a conflict or an old snapshot.
     pub conflicts: u64,
     /// Commits of this process that failed in another way.
     pub failures: u64,
-    /// Subscriptions and observers that live.
+    /// The number of live subscriptions and observers.
     pub subscribers: u64,
-    /// How often one of them missed something and was told so, since the database was opened.
+    /// How often a subscriber was notified of missed events since the database was opened.
     pub lags: u64,
     /// By class id.
     pub classes: Vec<ClassStatistics>,
 }
 
-/// What one class holds.
+/// The size of one class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClassStatistics {
@@ -56,7 +57,7 @@ pub struct ClassStatistics {
     pub name: String,
     /// How many records it has.
     pub records: u64,
-    /// Places of deleted records that the next ones take.
+    /// Places of deleted records, which later inserts reuse.
     pub free_places: u64,
     /// True if its records stay on this node.
     pub local: bool,
@@ -64,7 +65,7 @@ pub struct ClassStatistics {
     pub indexes: Vec<IndexStatistics>,
 }
 
-/// What one index holds.
+/// The size of one index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct IndexStatistics {
@@ -72,7 +73,7 @@ pub struct IndexStatistics {
     pub name: String,
     /// How many entries it has: one for each record.
     pub entries: u64,
-    /// How many nodes: 1 KiB each of an ordered index, half of that by hash.
+    /// How many nodes it has: 1 KiB each in an ordered index, half of that in a hash index.
     pub nodes: u64,
 }
 

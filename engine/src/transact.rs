@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::transaction::Persistence;
 use crate::{Access, CommitError, Committed, Connection, Error, Isolation, Transaction};
 
-/// Attempts that only give way to other threads before the first pause.
+/// The first attempts only yield to other threads, without a pause.
 const EAGER_ATTEMPTS: u32 = 4;
 /// The first pause; each next one is twice as long.
 const PAUSE_MIN: Duration = Duration::from_micros(50);

@@ -1,7 +1,7 @@
 //! Write sets that are decoded once, for certification and for applying.
 //!
-//! A leader, or a database alone on disk, certifies a write set and applies it a moment later. In
-//! between [`Certified`] keeps the decoded form. It is a cache and never decides anything: the
+//! A leader, or a standalone database on disk, certifies a write set and applies it a moment later.
+//! In between [`Certified`] keeps the decoded form. It is a cache and never decides anything: the
 //! decoded form is used only for the same bytes under the same dictionary. In every other case the
 //! bytes of the log are decoded again.
 
@@ -19,10 +19,10 @@ use crate::digest::KeyPoints;
 use crate::{Footprint, Index, Refusal, Reservations, Settled, Submission, Tail, WriteSet};
 
 /// The most that [`Certified`] keeps, in encoded bytes. The decoded form of very short records
-/// takes some times as much.
+/// takes several times as much.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
-/// About how many bytes a decoded write set takes, however short it is.
+/// The approximate fixed cost of a decoded write set, in bytes.
 const OVERHEAD_BYTES: usize = 1024;
 
 self_cell::self_cell!(
@@ -43,7 +43,7 @@ pub struct DecodedWriteSet {
 
 /// Write sets that were certified and wait to be applied, up to 16 MiB of them.
 ///
-/// Invariants: indexes ascend; `bytes` is the sum of the costs of all that are kept.
+/// Invariants: log indexes ascend; `bytes` is the sum of the costs of the kept write sets.
 #[derive(Debug, Default)]
 pub struct Certified {
     kept: VecDeque<(Index, DecodedWriteSet)>,
@@ -60,7 +60,7 @@ impl DecodedWriteSet {
         self.bytes.borrow_owner().len() + OVERHEAD_BYTES
     }
 
-    /// True if `applier` would decode `bytes` to the same now.
+    /// True if `applier` would now decode `bytes` to this write set.
     fn stands_for(&self, bytes: &[u8], applier: &Applier) -> bool {
         let own: &[u8] = self.bytes.borrow_owner();
         Arc::ptr_eq(&self.dictionary, applier.dictionary())
@@ -77,7 +77,7 @@ impl fmt::Debug for DecodedWriteSet {
 
 impl Certified {
     /// Keeps the write set that is to be applied at `index`, if there is room. Write sets that were
-    /// kept for this index or later ones never got into the log, and are dropped.
+    /// kept for this log index or later ones never got into the log, and are dropped.
     pub fn keep(&mut self, index: Index, write_set: DecodedWriteSet) {
         while self.kept.back().is_some_and(|(last, _)| *last >= index) {
             self.bytes -= self.kept.pop_back().map_or(0, |(_, dropped)| dropped.cost_bytes());
@@ -129,8 +129,8 @@ impl Applier {
         Ok((decoded.bytes.with_dependent(rest)?, decoded))
     }
 
-    /// [`Applier::certify_fairly`] of a submission whose write set is `decoded`. If that was made
-    /// of other bytes or under another dictionary, the submission is refused as a conflict.
+    /// [`Applier::certify_fairly`] for a submission with its `decoded` write set. If `decoded` was
+    /// made from other bytes or under another dictionary, the submission is refused as a conflict.
     pub fn certify_decoded(
         &self,
         tail: &Tail,

@@ -1,35 +1,35 @@
-//! The base: who last wrote each point and cut key, of everything applied above the floor.
+//! The base: the log index of the last write to each point and cut key, for all applied write sets
+//! above the floor.
 //!
-//! It is kept in *generations*. The newest one is open; it is closed at a multiple of
-//! [`BOUNDARY`] indexes, when it spans [`GENERATION_TRANSACTIONS`] or takes its share of the
-//! limit in bytes. Closing it drops the oldest ones for as long as all closed ones together are
-//! over the limit; the floor is where the oldest one kept starts.
+//! It is kept in *history generations*. The newest is open; it is closed at a multiple of
+//! [`BOUNDARY`] log indexes, when it spans [`GENERATION_TRANSACTIONS`] or takes its share of the
+//! limit in bytes. Closing it drops the oldest generations while all closed ones together exceed
+//! the limit. The floor is the start of the oldest generation kept.
 //!
 //! ```text
 //!   |     joined     | joined | closed | open ...|
 //!   ^ floor                            ^ closed at a multiple of 64     ^ last
 //! ```
 //!
-//! Older ones are *joined*, two of about one size to one, as a counter carries, up to a size that
-//! takes no long time. What was written again and again is then kept once or twice, so a database
-//! of some hundred thousand records has a small history, however long.
+//! Older generations are *joined*: two of similar size become one, as a binary counter carries, up
+//! to a size that is still quick to merge. A point that is written repeatedly is then kept once or
+//! twice, so a database of some hundred thousand records has a small history, however long its log.
 //!
-//! All of that is a function of the log and the limit: when a generation is closed, what is joined
-//! and what is dropped depends on indexes and on how much was written, never on time or on who
-//! asks. A node that loaded an image has the same generations and goes on closing, joining and
-//! dropping at the same places. So all nodes with one limit forget the same at the same place, and
-//! nothing but dropping moves the floor.
+//! All of that is a function of the log and the limit: closing, joining and dropping depend on log
+//! indexes and on the amount written, never on time or on queries. A node that loaded an image has
+//! the same generations, and closes, joins and drops at the same log indexes. So all nodes with the
+//! same limit forget the same writes at the same log index, and only dropping moves the floor.
 //!
-//! A fresh transaction looks at the newest one or two generations only. Therefore the newest closed
-//! one is not joined yet, and small.
+//! A recent transaction is checked against the newest one or two generations only. Therefore the
+//! newest closed generation is not joined yet, and stays small.
 //!
 //! Invariants:
-//! * each generation starts where the one before it ends, the open one ends at `last`;
-//! * starts are multiples of [`BOUNDARY`], except the first one's after a change of the dictionary
-//!   and after a log was read again;
-//! * everything written in `floor+1 ..= last` is in a generation;
-//! * the newest closed generation is kept whatever it takes: a snapshot that is not older than
-//!   [`BOUNDARY`] transactions can always be certified.
+//! * each generation starts where the previous one ends, and the open one ends at `last`;
+//! * starts are multiples of [`BOUNDARY`], except the first start after a schema change or a replay
+//!   of the log;
+//! * every write in `floor+1 ..= last` is in a generation;
+//! * the newest closed generation is kept regardless of its size, so a snapshot that is at most
+//!   [`BOUNDARY`] transactions old can always be certified.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,29 +40,29 @@ use super::points::Points;
 use super::runs::Runs;
 use crate::Index;
 
-/// Generations end at multiples of this index. Small, so that big write sets do not make one of
-/// them far greater than its share.
+/// History generations end at multiples of this log index. Small, so that big write sets do not
+/// make a generation far greater than its share.
 pub(crate) const BOUNDARY: u64 = 64;
-/// A generation that spans so many indexes is closed: sorting it then takes well below 1 ms.
+/// A generation that spans this many log indexes is closed: sorting it takes well below 1 ms.
 const GENERATION_TRANSACTIONS: u64 = 4096;
 /// A generation that takes this part of the limit is closed.
 const GENERATION_SHARE: u64 = 16;
-/// Joined ones take at most this part of the limit: so much is forgotten at once.
+/// A joined generation takes at most this part of the limit, as it is dropped as a whole.
 const JOINED_SHARE: u64 = 8;
-/// And at most so much, in bytes: joining them takes a few milliseconds, in which nobody commits.
+/// The size limit of a joined generation: joining blocks commits for a few milliseconds.
 const JOINED_MAX_BYTES: u64 = 8 << 20;
 
-/// The history of what is applied. See the module for the invariants.
+/// The history of the applied write sets. See the module for the invariants.
 #[derive(Clone, Debug)]
 pub(crate) struct Base {
     limit_bytes: u64,
     last: Index,
     /// Oldest first.
     closed: VecDeque<Arc<Generation>>,
-    /// What all of `closed` take.
+    /// The total size of `closed`.
     closed_bytes: u64,
     open: Open,
-    /// No adder is newer: most databases have none, and need not look for them.
+    /// No adder is newer than this. Most databases have no adders, and skip the search for them.
     last_adder: Index,
 }
 
@@ -89,7 +89,7 @@ impl Base {
         }
     }
 
-    /// Goes on from `history`, within the limit of this base.
+    /// A base that continues `history`, with the limit of this base.
     pub(crate) fn restored(&self, history: History) -> Base {
         let mut base = Base::new(self.limit_bytes);
         for generation in history.generations {
@@ -105,18 +105,18 @@ impl Base {
             ordered: Runs::from_sorted(newest.ordered.clone()),
             noted: newest.noted,
         };
-        base.last_adder = base.last; // not known better: they are looked for
+        base.last_adder = base.last; // unknown, so always search for adders
         base
     }
 
-    /// All that is kept, in the form images carry. Copies the open generation, shares the rest.
+    /// The kept history, in the form images carry. Copies the open generation, shares the rest.
     pub(crate) fn history(&self) -> History {
         let mut generations: Vec<_> = self.closed.iter().map(Arc::clone).collect();
         generations.push(Arc::new(self.open.clone().close(self.last)));
         History { generations }
     }
 
-    /// The newest index observed.
+    /// The newest log index observed.
     pub(crate) fn last(&self) -> Index {
         self.last
     }
@@ -142,7 +142,7 @@ impl Base {
         }
     }
 
-    /// Goes on to `index` without a write.
+    /// Advances to `index` without a write.
     pub(crate) fn advance(&mut self, index: Index) {
         assert_eq!(index, self.last.next(), "observed out of order, after {}", self.last);
         let span = self.last.0 - self.open.start.0;
@@ -156,7 +156,7 @@ impl Base {
         self.last = index;
     }
 
-    /// Closes the open generation at `last` and forgets what is over the limit.
+    /// Closes the open generation at `last` and drops the generations that exceed the limit.
     fn close(&mut self) {
         self.join();
         let start = self.last;
@@ -187,8 +187,7 @@ impl Base {
         }
     }
 
-    /// Forgets everything and goes on behind `index`: what began before cannot be certified any
-    /// more.
+    /// Forgets everything and continues after `index`. Older snapshots can no longer be certified.
     pub(crate) fn restart(&mut self, index: Index) {
         assert!(index >= self.last, "a restart at {index}, before {}", self.last);
         if !(self.closed.is_empty() && self.open.points.is_empty() && self.open.noted == 0) {
@@ -197,8 +196,8 @@ impl Base {
         (self.last, self.open.start, self.last_adder) = (index, index, Index(0));
     }
 
-    /// Drops the closed generations that no snapshot from `oldest` on looks at. Only for a database
-    /// alone: in a cluster the floor must depend on the log only.
+    /// Drops the closed generations that no snapshot from `oldest` on needs. Only for a standalone
+    /// database: in a cluster the floor must depend on the log only.
     pub(crate) fn forget_before(&mut self, oldest: Index) {
         while let Some(over) = self.closed.front().filter(|generation| generation.end <= oldest) {
             self.closed_bytes -= over.bytes();
@@ -212,7 +211,7 @@ impl Base {
             || self.after(snapshot).any(|generation| generation.written_after(point, snapshot))
     }
 
-    /// As it would be if nobody had looked for adders.
+    /// A copy that ignores adders.
     #[cfg(feature = "planted-bugs")]
     pub(crate) fn without_adders(&self) -> Base {
         Base { last_adder: Index(0), ..self.clone() }
@@ -303,8 +302,8 @@ mod tests {
         }
     }
 
-    /// Runs a log of writes of very different sizes; one base sees all of it, others start from
-    /// the history of the first on the way. All must be the same at each step, and right.
+    /// Runs a log of writes of very different sizes. One base sees the whole log; others start from
+    /// its history on the way. All must be equal and correct at each step.
     fn run(seed: u64, limit_bytes: u64, length: u64) -> (Base, u64) {
         let mut chance = Chance(seed);
         let mut base = Base::new(limit_bytes);
@@ -357,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn history_is_right_above_the_floor_and_the_same_for_who_joined() {
+    fn history_is_right_above_the_floor_and_the_same_on_a_node_that_joined() {
         let dropped: u64 = (1..=8).map(|seed| run(seed, 100 << 10, 6000).1).sum();
         assert!(dropped > 200, "the floor moved {dropped} times only");
     }
@@ -370,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_again_and_again_is_kept_once() {
+    fn a_point_written_repeatedly_is_kept_once() {
         let mut base = Base::new(1 << 20);
         let mut chance = Chance(1);
         let once = history::bytes(1000, 1000);

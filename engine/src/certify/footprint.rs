@@ -1,4 +1,4 @@
-//! What one transaction touched, as the certifier sees it: points, cut keys, ranges.
+//! The data that one transaction touched, as the certifier sees it: points, cut keys, ranges.
 //!
 //! Only values live here. Footprints are derived from write sets by `write_set`, read sets are
 //! gathered by transactions and travel beside the write set, never into the log.
@@ -14,7 +14,7 @@ use crate::{Index, TransactionId};
 /// though different keys may have equal ones.
 pub(crate) type KeyPrefix = [u8; 16];
 
-/// Cuts a key.
+/// Cuts a key to its prefix.
 pub(crate) fn key_prefix(key: &[u8]) -> KeyPrefix {
     let mut prefix = [0; 16];
     let length = key.len().min(16);
@@ -24,8 +24,8 @@ pub(crate) fn key_prefix(key: &[u8]) -> KeyPrefix {
 
 /// The greatest prefix a key within `high` can have; none if there is no such key.
 ///
-/// An excluded bound that is not cut excludes its own prefix as well: keys are prefix-free, so
-/// none below the bound is equal to it but for zeros.
+/// An excluded bound that is not cut excludes its own prefix as well: keys are prefix-free, so no
+/// smaller key equals the bound after padding with zeros.
 pub(crate) fn key_prefix_up_to(high: Bound<&[u8]>) -> Option<KeyPrefix> {
     match high {
         Bound::Unbounded => Some([0xFF; 16]),
@@ -37,10 +37,10 @@ pub(crate) fn key_prefix_up_to(high: Bound<&[u8]>) -> Option<KeyPrefix> {
     }
 }
 
-/// What one write set touches. See the table in the module `certify`.
+/// The points and keys that one write set touches. See the table in the module `certify`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footprint {
-    /// Whose footprint it is.
+    /// The id of the transaction.
     pub id: TransactionId,
     /// Sequences of its origin below this are settled.
     pub low_water: u64,
@@ -52,15 +52,15 @@ pub struct Footprint {
     pub ordered: Vec<(IndexId, [u8; 16])>,
     /// Checked, not written: targets of new references.
     pub dependencies: Vec<u64>,
-    /// Added to: records whose integers are changed without being read. Checked for who wrote
-    /// them, and remembered for those who write or read them.
+    /// Added to: records with integers that are changed without being read. Checked against earlier
+    /// writers, and remembered for later writers and readers.
     pub adders: Vec<u64>,
     /// How many bytes records and indexes grow by, by the logical formula.
     pub byte_delta: i64,
 }
 
 impl Footprint {
-    /// Of who writes nothing.
+    /// The footprint of a transaction that writes nothing.
     pub(crate) fn nothing(id: TransactionId, low_water: u64) -> Footprint {
         Footprint {
             id,
@@ -81,7 +81,7 @@ impl Footprint {
     }
 }
 
-/// The point that is written instead of a record's own by those who only add to it.
+/// The point that an adder writes in place of the record's own point.
 pub(crate) fn adder_point(record_point: u64) -> u64 {
     record_point ^ 0x9E37_79B9_7F4A_7C15
 }
@@ -94,7 +94,7 @@ pub(crate) struct RangeRead {
     pub(crate) high: KeyPrefix,
 }
 
-/// What a serializable transaction read; empty for snapshot isolation.
+/// The reads of a serializable transaction; empty for snapshot isolation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadSet {
     pub(crate) points: Vec<u64>,
@@ -121,7 +121,7 @@ impl ReadSet {
         }
     }
 
-    /// Adds a range; one that touches the range added last widens that, so that a cursor's steps
+    /// Adds a range. A range that touches the previous range widens it, so that a cursor's steps
     /// become one range.
     pub(crate) fn range(&mut self, index: IndexId, low: KeyPrefix, high: KeyPrefix) {
         if let Some(last) = self.ranges.last_mut()
@@ -136,7 +136,7 @@ impl ReadSet {
         self.ranges.push(RangeRead { index, low, high });
     }
 
-    /// Brings it into the one form with the fewest points and ranges.
+    /// Sorts and merges the reads into their canonical form, with the fewest points and ranges.
     pub(crate) fn normalise(&mut self) {
         self.points.sort_unstable();
         self.points.dedup();
@@ -159,8 +159,8 @@ impl ReadSet {
         }
     }
 
-    /// Reads what [`ReadSet::encode`] wrote. Total on any bytes; unknown indexes are harmless here,
-    /// nothing is ever written to them.
+    /// Decodes the output of [`ReadSet::encode`]. Never panics. Unknown indexes are harmless here,
+    /// as nothing is ever written to them.
     pub fn decode(from: &mut Reader<'_>) -> Result<ReadSet, Malformed> {
         let mut reads = ReadSet::default();
         let points = from.count(8)?;
@@ -183,7 +183,7 @@ impl ReadSet {
     }
 }
 
-/// Notes in `last` that `index` wrote.
+/// Records a write at `index` in `last`.
 pub(crate) fn raise(last: &mut Index, index: Index) {
     *last = (*last).max(index);
 }

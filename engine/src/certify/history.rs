@@ -1,8 +1,8 @@
-//! A piece of history that does not change any more: who last wrote each point and cut key in
-//! a range of indexes.
+//! A closed history generation: the log index of the last write to each point and cut key, for a
+//! range of log indexes.
 //!
-//! The base keeps its past as a row of these, images carry them, and a snapshot of the history
-//! is a row of counted references to them.
+//! The base keeps its past as a list of generations, and images carry them. A snapshot of the
+//! history is a list of counted references to them.
 
 use std::sync::Arc;
 
@@ -14,17 +14,17 @@ use crate::Index;
 /// A cut key of an index.
 pub(crate) type OrderedKey = (IndexId, KeyPrefix);
 
-/// What was written in `start+1 ..= end`.
+/// The writes in `start+1 ..= end`.
 ///
-/// Invariants: points and keys are in their order, each once; each was written inside the range.
+/// Invariants: points and keys are sorted and distinct; each was written inside the range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Generation {
     pub(crate) start: Index,
     pub(crate) end: Index,
     pub(crate) points: Vec<(u64, Index)>,
     pub(crate) ordered: Vec<(OrderedKey, Index)>,
-    /// How often a key was written in it, those again that were written before: when a generation
-    /// ends depends on that, so whoever goes on with one must know.
+    /// The number of key writes, repeats included. The end of a generation depends on it, so a node
+    /// that continues an open generation needs it.
     pub(crate) noted: u64,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Nothing that was written up to `index`.
+    /// An empty history that starts at `index`.
     pub(crate) fn none(index: Index) -> History {
         History { generations: vec![Arc::new(Generation::new(index, index))] }
     }
@@ -48,7 +48,7 @@ impl Generation {
         Generation { start, end, points: Vec::new(), ordered: Vec::new(), noted: 0 }
     }
 
-    /// This one and the one behind it, as one: each point and key once, with its newest index.
+    /// Merges this generation with the next: each point and key once, with its newest log index.
     pub(super) fn joined(&self, newer: &Generation) -> Generation {
         debug_assert_eq!(self.end, newer.start, "generations that do not follow each other");
         Generation {
@@ -60,7 +60,7 @@ impl Generation {
         }
     }
 
-    /// What it takes of the limit, in bytes.
+    /// The bytes that it counts against the limit.
     pub(crate) fn bytes(&self) -> u64 {
         bytes(self.points.len() as u64, self.ordered.len() as u64)
     }
@@ -80,11 +80,11 @@ impl Generation {
     }
 }
 
-/// Two lists in order, each with a key once, as one. Of a key in both it keeps what `newer` says.
+/// Merges two sorted lists of distinct keys. For a key in both, the entry of `newer` wins.
 pub(super) fn merged<K: Copy + Ord>(older: &[(K, Index)], newer: &[(K, Index)]) -> Vec<(K, Index)> {
     let mut all = Vec::with_capacity(older.len() + newer.len());
     let (mut next_older, mut next_newer) = (0, 0);
-    // Without a branch on which key is less: nobody could guess it.
+    // No branch on the comparison: the processor could not predict it.
     while let (Some(old), Some(new)) = (older.get(next_older), newer.get(next_newer)) {
         let is_new = new.0 <= old.0;
         next_older += usize::from(old.0 <= new.0);
@@ -97,7 +97,7 @@ pub(super) fn merged<K: Copy + Ord>(older: &[(K, Index)], newer: &[(K, Index)]) 
     all
 }
 
-/// What so many points and keys take of the limit, in bytes.
+/// The bytes that this many points and keys count against the limit.
 pub(super) fn bytes(points: u64, ordered: u64) -> u64 {
     const POINT_BYTES: u64 = size_of::<(u64, Index)>() as u64;
     const KEY_BYTES: u64 = size_of::<(OrderedKey, Index)>() as u64;

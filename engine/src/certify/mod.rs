@@ -1,8 +1,8 @@
-//! Certification: may a transaction, from what it read and wrote since its snapshot, enter the
-//! log at the next index?
+//! Certification: decides from a transaction's reads and writes whether it may enter the log at the
+//! next log index.
 //!
 //! The rule is *first committer wins*. A transaction that ran on snapshot s is refused if anything
-//! it depends on was written at an index after s:
+//! it depends on was written at a log index after s:
 //!
 //! ```text
 //!   log:   1 2 3 4 5 6 | 7 8 9 | <- next
@@ -11,8 +11,8 @@
 //!          looks at everything written in 3..=9
 //! ```
 //!
-//! What it depends on are *points* (64-bit hashes of a record, of a key of a unique index, of the
-//! membership of a class) and, if serializable, *ranges* of index keys, cut to 16 bytes. A
+//! A transaction depends on *points* (64-bit hashes of a record, of a key of a unique index, of the
+//! membership of a class) and, if serializable, on *ranges* of index keys, cut to 16 bytes. A
 //! collision of hashes or of cut keys costs an unneeded conflict and never hides one.
 //!
 //! | | is checked against | is remembered as written |
@@ -24,13 +24,14 @@
 //! | membership of classes inserted to or deleted from | no | yes |
 //! | points and ranges read, if serializable | yes, points for adders too | no |
 //!
-//! A record thus has two points: who updates or deletes it writes the one, who only adds to its
-//! integers the *adder* point. Adders look for writers, writers and readers for both, and adders
-//! not for each other, since in whatever order they are applied each finds what it needs.
+//! A record thus has two points. An update or delete writes the record's own point; an addition to
+//! its integers writes the *adder* point. Adders are checked against writers, and writers and
+//! readers against both. Adders are not checked against each other, since they can be applied in
+//! any order.
 //!
 //! Architecture invariant: this module is pure and must compile without `store`. A decision is a
-//! function of the log up to the last index of the tail and of the configured budget. So a new
-//! leader decides as the old one would have.
+//! function of the log up to the end of the tail and of the configured budget. So a new leader
+//! decides as the old one would have.
 
 mod base;
 mod footprint;
@@ -52,7 +53,7 @@ use thiserror::Error;
 
 use crate::{CommitError, Index, Isolation, Outcome};
 
-/// Why a transaction may not enter the log. Nothing of it is anywhere.
+/// Why a transaction may not enter the log. A refused submission leaves no trace.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
@@ -65,22 +66,22 @@ pub enum Refusal {
         /// The oldest snapshot that can be certified.
         floor: Index,
     },
-    /// Its snapshot is newer than anything in the log: its origin is of another world.
+    /// Its snapshot is newer than the end of the log: its origin has a different history.
     #[error("its snapshot {snapshot} is newer than the log, which ends at index {last}")]
     SnapshotTooNew {
         /// The snapshot it claims.
         snapshot: Index,
-        /// The newest index there is.
+        /// The newest log index.
         last: Index,
     },
     /// It needs more memory than is left.
     #[error("{used_bytes} of {allowed_bytes} bytes are used and {needed_bytes} more are needed")]
     SegmentFull {
-        /// What is used now, the tail included, in bytes.
+        /// The bytes in use, including the tail.
         used_bytes: u64,
-        /// What the transaction would add, in bytes.
+        /// The bytes that the transaction would add.
         needed_bytes: u64,
-        /// What may be used, in bytes.
+        /// The bytes that may be used.
         allowed_bytes: u64,
     },
     /// A transaction with its id is in the log already, or settled: this is a repeat, and the
@@ -114,7 +115,7 @@ pub(crate) struct Budget {
     pub(crate) allowed_bytes: u64,
 }
 
-/// What is decided about: one transaction.
+/// The transaction to be certified.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Request<'a> {
     pub(crate) snapshot: Index,
@@ -150,7 +151,7 @@ pub(crate) fn certify(
     check_budget(base, tail, footprint.byte_delta, budget)
 }
 
-/// The newest index in `tail` that makes `request` lose; none if nothing there does.
+/// The newest log index in `tail` that conflicts with `request`, if any.
 pub(crate) fn rival(tail: &Tail, request: Request<'_>) -> Option<Index> {
     let Request { snapshot, isolation, footprint, reads } = request;
     let touched = |point: &u64| tail.last_touched(*point);
@@ -166,8 +167,8 @@ pub(crate) fn rival(tail: &Tail, request: Request<'_>) -> Option<Index> {
     newest.filter(|index| *index > snapshot)
 }
 
-/// Decides about the reads alone: snapshot not forgotten, and if serializable, nothing read was
-/// written since.
+/// Certifies the reads alone: the snapshot is not below the floor and, if the transaction is
+/// serializable, nothing it read was written since.
 pub(crate) fn check_reads(
     base: &Base,
     tail: &Tail,

@@ -1,18 +1,17 @@
-//! Points by number: hash maps whose keys are hashes already.
+//! Hash maps keyed by points, which are hashes already.
 //!
-//! Points are made from what programs store, so whoever chooses that could choose many that fall
-//! together. Therefore they are mixed with a number that only this process knows. Nothing depends
-//! on the order that gives.
+//! Points are derived from stored data, so an attacker could choose data with colliding points.
+//! Therefore they are mixed with a secret of this process. Nothing depends on the resulting order.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
 use crate::Index;
 
-/// When each point was written last.
+/// The log index of the last write to each point.
 pub(super) type Points = HashMap<u64, Index, Mixed>;
 
-/// See the module.
+/// A hasher that mixes a point with the secret.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mixed(u64);
 
@@ -39,7 +38,7 @@ impl Hasher for Mixed {
         bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
     }
 
-    /// Both halves of a product: every bit of the number counts in every bit of the hash.
+    /// Folds both halves of a product, so that every input bit affects every bit of the hash.
     #[inline]
     fn write_u64(&mut self, number: u64) {
         let product = u128::from(self.0 ^ number) * 0x9E37_79B9_7F4A_7C15;

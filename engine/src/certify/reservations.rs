@@ -1,24 +1,24 @@
-//! Reservations: who has lost often gets its turn.
+//! Reservations: a transaction that has lost often gets its turn.
 //!
 //! The first committer wins, so a long transaction can lose for ever against short ones that write
-//! what it uses. `transact` therefore says how often it has lost. From the sixth loss on, what the
-//! loser used is reserved for it for a while: others that would write it are refused as if they had
-//! come too late. They run again; it commits first.
+//! its data. `transact` therefore reports how often it has lost. From the sixth loss on, the data
+//! that the loser used is reserved for it for a while: other transactions that write the data are
+//! refused with a conflict. They retry, and the loser commits first.
 //!
 //! ```text
 //!   loss 5 ---- period ---- loss 6 |------- at most 4 periods ------| reservation over
 //!   noted                   reserved, for the time it takes to run again, with room to spare
 //! ```
 //!
-//! How long is learned from the losses themselves: the time between two of them is what one run
-//! takes. It is never more than the limit given, so a loser that is never heard of again delays
-//! others only a little.
+//! The duration is learned from the losses: the time between two losses is the length of one run.
+//! It never exceeds the configured limit, so a loser that never returns delays others only a
+//! little.
 //!
 //! Invariants:
-//! * a reservation only ever refuses: what is admitted was certified all the same, so nothing here
-//!   can make a decision wrong, and two leaders need not agree about it;
-//! * no point or range is reserved for two: who would need what another has reserved gets nothing,
-//!   and what it had is free, so two losers never wait for each other;
+//! * a reservation only ever refuses: an admitted transaction is still certified, so nothing here
+//!   can make a decision wrong, and two leaders need not agree about reservations;
+//! * no point or range is reserved twice: a loser that needs part of another's reservation gets
+//!   nothing and gives up its own, so two losers never wait for each other;
 //! * at most [`CLAIMS_MAX`] losers are known, with at most [`USES_MAX`] points and ranges each.
 //!
 //! Pure: time comes from the caller, in ticks of any unit.
@@ -28,20 +28,20 @@ use std::collections::{BTreeMap, HashSet};
 use super::footprint::{Footprint, RangeRead, ReadSet, adder_point};
 use crate::{Isolation, Submission};
 
-/// Who lost so often is taken note of with its next loss, and gets its reservation with the one
-/// after that.
+/// After this many losses, a transaction's next loss is noted, and the loss after that gets it a
+/// reservation.
 pub(crate) const RESERVE_ATTEMPTS: u16 = 4;
-/// Losers that are known at once.
+/// The most losers that are tracked at once.
 const CLAIMS_MAX: usize = 16;
-/// What one may reserve: transactions that use more are too long to hold others up for.
+/// The most points and ranges in a reservation. A larger transaction would delay others too long.
 const USES_MAX: usize = 1 << 16;
-/// A reservation lasts for so many runs of the loser.
+/// A reservation lasts for this many runs of the loser.
 const PERIODS: u64 = 4;
 
 /// A run of `transact`: its origin and its number there.
 type Series = (u128, u64);
 
-/// What the losers of one leader have reserved. See the module.
+/// The reservations that one leader holds for transactions that have lost often.
 #[derive(Clone, Debug)]
 pub struct Reservations {
     limit: u64,
@@ -52,21 +52,21 @@ pub struct Reservations {
 #[derive(Clone, Debug)]
 struct Claim {
     lost_at: u64,
-    /// Nothing is reserved from then on.
+    /// The time at which the reservation ends.
     until: u64,
-    /// What others must not write.
+    /// The points that other transactions must not write.
     points: HashSet<u64>,
-    /// Where others must not write.
+    /// The ranges that other transactions must not write.
     ranges: Vec<RangeRead>,
 }
 
 impl Reservations {
-    /// No reservations; those to come last `limit` ticks at most.
+    /// Starts without reservations. Each later reservation lasts at most `limit` ticks.
     pub fn new(limit: u64) -> Reservations {
         Reservations { limit, claims: BTreeMap::new() }
     }
 
-    /// How many are in force at `now`.
+    /// How many reservations are in force at `now`.
     pub fn count(&self, now: u64) -> usize {
         self.claims.values().filter(|claim| claim.holds(now)).count()
     }
@@ -102,7 +102,7 @@ impl Reservations {
             return;
         };
         let period = now.saturating_sub(before.lost_at).max(1);
-        // One that is in force ends when it would have: nobody is held up by more and more losses.
+        // A reservation in force keeps its end, so that repeated losses cannot prolong it.
         let until = match before.holds(now) {
             true => before.until,
             false => now.saturating_add(period.saturating_mul(PERIODS).min(limit)),
@@ -124,7 +124,7 @@ fn series(submission: &Submission) -> Series {
     (submission.id.origin, submission.series)
 }
 
-/// How much it would take to keep others away.
+/// The number of points and ranges that a reservation for the transaction needs.
 fn uses(submission: &Submission, footprint: &Footprint) -> usize {
     let Footprint { points, dependencies, adders, .. } = footprint;
     let reads = submission.reads.points.len() + submission.reads.ranges.len();
@@ -140,7 +140,7 @@ impl Claim {
         now < self.until
     }
 
-    /// Reserves everything whose writing would make the transaction lose.
+    /// Reserves every point and range where a write would make the transaction lose.
     fn reserve(&mut self, footprint: &Footprint, reads: &ReadSet, isolation: Isolation) {
         let mut alone = footprint.points.clone();
         if isolation == Isolation::Serializable {
@@ -163,7 +163,7 @@ impl Claim {
             || self.ranges.iter().any(inside)
     }
 
-    /// True if both want to have the same for themselves.
+    /// True if the two claims share a point or part of a range.
     fn overlaps(&self, other: &Claim) -> bool {
         let meets =
             |a: &RangeRead, b: &RangeRead| a.index == b.index && a.low <= b.high && b.low <= a.high;
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_loser_used_is_its_own_for_a_few_of_its_runs() {
+    fn a_losers_points_are_reserved_for_a_few_of_its_runs() {
         let reservations = reserved();
         let other = submission(2, 0);
         for (now, admitted) in [(110, false), (149, false), (150, true), (1000, true)] {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_admitted_has_no_reservation_any_more() {
+    fn an_admitted_transaction_gives_up_its_reservation() {
         let mut reservations = reserved();
         reservations.admitted(&submission(1, 6));
         assert!(reservations.admit(&submission(2, 0), &writes(&[7]), 111));
@@ -261,7 +261,7 @@ mod tests {
         reservations.lost(&submission(2, 5), &writes(&[7, 9]), 113);
         let third = submission(3, 0);
         assert!(reservations.admit(&third, &writes(&[9]), 114), "half a reservation was made");
-        // Who needs what another has by now lets go of what it had.
+        // A loser that needs a point of another's reservation gives up its own.
         reservations.lost(&submission(4, 4), &writes(&[5]), 114);
         reservations.lost(&submission(4, 5), &writes(&[5]), 115);
         assert!(!reservations.admit(&third, &writes(&[5]), 115));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_reserved_for_those_that_read_them() {
+    fn ranges_are_reserved_for_a_loser_that_read_them() {
         let mut reservations = Reservations::new(1000);
         let mut reader = submission(1, 4);
         let key = |point: u64| key_prefix(&point.to_be_bytes());
@@ -291,7 +291,7 @@ mod tests {
             assert!(reservations.claims.len() <= CLAIMS_MAX);
         }
         reservations.lost(&submission(9999, 4), &writes(&[1]), 100_000);
-        assert_eq!(reservations.claims.len(), 1, "those that came no more are still known");
+        assert_eq!(reservations.claims.len(), 1, "losers that never returned are still known");
         let many: Vec<u64> = (0..=USES_MAX as u64).collect();
         reservations.lost(&submission(9999, 5), &writes(&many), 100_001);
         assert_eq!(reservations.count(100_001), 0, "too much was reserved");

@@ -1,10 +1,10 @@
 //! Keys that were written, in runs that are sorted late.
 //!
-//! Every write of a key is noted, and hardly any is ever asked about: only who read a range and
-//! wants to write does. So a note is appended, and sorted together with others once there are many:
-//! two runs of one length become one of twice that, as a counter carries. Each note is moved a
-//! dozen times that way, always through memory that lies in order, which is much quicker than
-//! finding its place in a tree each time. Notes that come in order are moved once.
+//! Every write of a key is noted, but the notes are rarely searched: only a transaction that read a
+//! range and also writes needs them. So a note is appended, and sorted together with others once
+//! there are many: two runs of similar length are merged, as a binary counter carries. Each note is
+//! moved about a dozen times, always through sequential memory, which is much quicker than an
+//! insert into a tree. Notes that arrive in order are moved once.
 //!
 //! Invariants: runs are sorted by key, each at least twice as long as the next; `newest` has fewer
 //! notes than the shortest run can have.
@@ -15,10 +15,10 @@ use crate::Index;
 
 type Note = (OrderedKey, Index);
 
-/// Notes that are looked through one by one, before they are sorted.
+/// The most unsorted notes; they are searched linearly.
 const NEWEST_MAX: usize = 64;
 
-/// See the module.
+/// The written keys of the open history generation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Runs {
     newest: Vec<Note>,
@@ -27,7 +27,7 @@ pub(super) struct Runs {
 }
 
 impl Runs {
-    /// From notes in order, each key once.
+    /// Starts from sorted notes with distinct keys.
     pub(super) fn from_sorted(notes: Vec<Note>) -> Runs {
         Runs { newest: Vec::new(), runs: vec![notes] }
     }
@@ -60,7 +60,7 @@ impl Runs {
         self.newest.iter().any(is_new) || self.runs.iter().any(in_run)
     }
 
-    /// All in order, each key once, with its newest index.
+    /// All keys, sorted and distinct, each with its newest log index.
     pub(super) fn into_sorted(mut self) -> Vec<Note> {
         let mut all = self.newest;
         all.sort_unstable();
@@ -78,8 +78,8 @@ fn is_behind(run: &[Note], last: &[Note]) -> bool {
     last.last().map(|(key, _)| key) < run.first().map(|(key, _)| key)
 }
 
-/// Two runs as one, the first the older one. Whoever fills an index in order has one run that
-/// grows, and no note is moved again.
+/// Merges two runs. Keys that are written in ascending order extend a single run, and no note is
+/// moved again.
 fn both(mut older: Vec<Note>, mut newer: Vec<Note>) -> Vec<Note> {
     if !is_behind(&newer, &older) {
         return merged(&older, &newer);
@@ -88,7 +88,7 @@ fn both(mut older: Vec<Note>, mut newer: Vec<Note>) -> Vec<Note> {
     older
 }
 
-/// Keeps of each key the newest note, which is the last one.
+/// Keeps only the newest note of each key in sorted `notes`.
 fn dedup(notes: &mut Vec<Note>) {
     notes.dedup_by(|next, kept| {
         let is_same = next.0 == kept.0;
@@ -109,7 +109,7 @@ mod tests {
     use crate::certify::key_prefix;
 
     #[test]
-    fn what_was_written_is_found_however_it_was_sorted() {
+    fn a_written_key_is_found_however_it_was_sorted() {
         let (mut runs, mut model) = (Runs::default(), BTreeMap::new());
         let mut number = 1_u64;
         for index in 1..5000 {

@@ -1,13 +1,13 @@
-//! The tail: the leader's transactions that have an index but are not applied yet.
+//! The tail: the leader's transactions that have a log index but are not applied yet.
 //!
-//! A leader certifies faster than its log commits, so what it admitted must count at once. The
-//! tail is nobody's but the leader's: rebuilt from its log when it begins to lead, thrown away
-//! when it steps down or its log is truncated.
+//! A leader certifies faster than its log commits, so an admitted transaction must count at once.
+//! Only the leader has a tail. It is rebuilt from the log when the node begins to lead, and dropped
+//! when the node steps down or its log is truncated.
 //!
 //! Invariants:
-//! * entries are in order of their indexes, which several may share, all below `next`;
-//! * a point or key is in the maps exactly if an entry wrote it, with the newest such index;
-//! * of each id that an entry names the first thing said is known, as in `outcome`.
+//! * entries are sorted by log index, which several may share, and all are below `next`;
+//! * a point or key is in the maps exactly if an entry wrote it, with the newest such log index;
+//! * the first outcome recorded for an id is final, as in `outcome`.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::BuildHasher;
@@ -28,26 +28,27 @@ pub struct Tail {
     byte_delta: i128,
     points: Points,
     ordered: BTreeMap<(IndexId, KeyPrefix), Index>,
-    /// With the index of the entry that settled it.
+    /// The outcome of each id, with the log index of the entry that settled it.
     known: HashMap<TransactionId, (Index, Fate)>,
-    /// The newest index that added to a record, or one after it.
+    /// The newest log index that added to a record, or a later one.
     last_adder: Index,
-    /// By origin: its highest low water here, and the newest index that brought one.
+    /// By origin: its highest low water mark here, and the log index of its newest entry with a
+    /// mark.
     low_waters: HashMap<u128, (u64, Index)>,
 }
 
-/// What stands at one index.
+/// The item at one log index.
 #[derive(Clone, Debug)]
 enum Entry {
     Transaction(Footprint),
-    /// Something of an origin that changes no records.
+    /// An item that has an id but changes no records.
     Note(TransactionId),
     Fence(TransactionId),
 }
 
 impl Tail {
-    /// An empty tail whose first transaction will get index `next`: the one after the last index
-    /// in the leader's log.
+    /// An empty tail. Its first transaction will get log index `next`, which follows the last entry
+    /// of the leader's log.
     ///
     /// # Panics
     ///
@@ -66,12 +67,12 @@ impl Tail {
         }
     }
 
-    /// The index the next transaction will get.
+    /// The log index that the next transaction will get.
     pub fn next(&self) -> Index {
         self.next
     }
 
-    /// The newest index in it, or the one before its start.
+    /// The newest log index in the tail, or the one before its start.
     pub fn last(&self) -> Index {
         Index(self.next.0 - 1)
     }
@@ -98,8 +99,8 @@ impl Tail {
         self.entries.push_back((index, Entry::Transaction(footprint.clone())));
     }
 
-    /// Passes over `index`, which a log item got that changes no records but is known by an id,
-    /// like a transaction's; with the low water of its origin.
+    /// Adds the log item at `index`, which changes no records but has an id like a transaction's.
+    /// `low_water` is the low water mark of its origin.
     ///
     /// # Panics
     ///
@@ -110,8 +111,7 @@ impl Tail {
         self.entries.push_back((index, Entry::Note(id)));
     }
 
-    /// Passes over `index`, which a fence got: unless it is known already, `id` can never commit
-    /// behind it.
+    /// Adds the fence at `index`: unless `id` has an outcome already, it can never commit.
     ///
     /// # Panics
     ///
@@ -124,11 +124,11 @@ impl Tail {
         self.entries.push_back((index, Entry::Fence(id)));
     }
 
-    /// What else the item at [`Tail::last`] says: that a request committed there, or never will.
+    /// Adds an outcome to the item at [`Tail::last`]: the request committed there, or never will.
     ///
     /// # Panics
     ///
-    /// If nothing was given an index yet.
+    /// If no item was given a log index yet.
     pub fn settles(&mut self, settled: Settled) {
         let index = self.last();
         if !settled.committed && self.outcome(settled.id) == Outcome::Unknown {
@@ -146,7 +146,7 @@ impl Tail {
         *newest = (newest.0.max(low_water), index);
     }
 
-    /// Passes over `index`, which a log item without data got.
+    /// Skips `index`, a log item without data.
     ///
     /// # Panics
     ///
@@ -181,9 +181,9 @@ impl Tail {
         self.byte_delta -= i128::from(footprint.byte_delta);
     }
 
-    /// What the tail alone knows about the transaction: committed here means that it has an index
-    /// in the leader's log, which is not settled yet. What is applied counts before it; see
-    /// [`Applier::known`](crate::Applier::known).
+    /// The outcome of a transaction according to the tail alone. Committed here means that it has
+    /// an entry in the leader's log, which is not settled yet. The applied state takes precedence;
+    /// see [`Applier::known`](crate::Applier::known).
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         if self.low_waters.get(&id.origin).is_some_and(|(low_water, _)| id.sequence < *low_water) {
             return Outcome::Forgotten;
@@ -201,23 +201,23 @@ impl Tail {
         self.last_written(point).is_some_and(|last| last > snapshot)
     }
 
-    /// The newest index that wrote `point`.
+    /// The newest log index that wrote `point`.
     pub(super) fn last_written(&self, point: u64) -> Option<Index> {
         self.points.get(&point).copied()
     }
 
-    /// The newest index that wrote the record of `point`, or added to it.
+    /// The newest log index that wrote the record of `point`, or added to it.
     pub(super) fn last_touched(&self, point: u64) -> Option<Index> {
         self.last_written(point).max(self.last_written(adder_point(point)))
     }
 
-    /// The newest index that wrote a key in `range`.
+    /// The newest log index that wrote a key in `range`.
     pub(super) fn last_in_range(&self, range: &RangeRead) -> Option<Index> {
         let bounds = (range.index, range.low)..=(range.index, range.high);
         self.ordered.range(bounds).map(|(_, last)| *last).max()
     }
 
-    /// As it would be if nobody had looked for adders.
+    /// A copy that ignores adders.
     #[cfg(feature = "planted-bugs")]
     pub(crate) fn without_adders(&self) -> Tail {
         Tail { last_adder: Index(0), ..self.clone() }
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_settled_is_forgotten_unless_written_again() {
+    fn settled_writes_are_forgotten_unless_written_again() {
         let mut tail = Tail::new(Index(10));
         tail.observe(Index(10), &footprint(1, 1, 7, 100));
         tail.observe(Index(11), &footprint(2, 1, 8, -30));

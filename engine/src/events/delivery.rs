@@ -1,9 +1,9 @@
 //! The delivery thread: it calls the observers of one database, one after another, and wakes the
 //! tasks that wait for events.
 //!
-//! It exists while there are observers or tasks that ask for events. Callbacks run under no lock
-//! but one of their own, which nobody else takes: so they may commit, subscribe, and end observers,
-//! themselves included.
+//! It exists while there are observers or tasks that poll for events. A callback runs under its own
+//! lock only, which no other code takes. So a callback may commit, subscribe, and end observers,
+//! its own included.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
@@ -20,7 +20,7 @@ use super::subscription::{Lagged, Source};
 use crate::transaction::panic_message;
 use crate::{Error, Index, clock};
 
-/// How many events one observer is given before it is the next one's turn.
+/// The most events that an observer gets in one turn.
 const TURN: usize = 64;
 
 type Callback = Box<dyn FnMut(Result<Event, Lagged>) + Send>;
@@ -29,27 +29,27 @@ type Callback = Box<dyn FnMut(Result<Event, Lagged>) + Send>;
 #[derive(Default)]
 pub(crate) struct Delivery {
     state: Mutex<State>,
-    /// There may be something to do for the thread.
+    /// Signalled when the thread may have work.
     work: Condvar,
-    /// Something was delivered or published.
+    /// Signalled after a delivery or a publication.
     progress: Condvar,
 }
 
 #[derive(Default)]
 struct State {
     recipients: Vec<Arc<Recipient>>,
-    /// Everything up to here is in the queues.
+    /// All events up to this log index are in the queues.
     published: Index,
     has_work: bool,
-    /// Tasks for which there is something.
+    /// Tasks with events waiting.
     to_wake: Vec<Waker>,
     /// How many subscriptions are polled by tasks.
     pollers: usize,
-    /// None while there is none.
+    /// None while the thread is not running.
     thread: Option<ThreadId>,
 }
 
-/// Keeps the thread there for a subscription that a task polls.
+/// Keeps the thread alive for a subscription that a task polls.
 pub(super) struct Poller(Arc<Delivery>);
 
 impl Drop for Poller {
@@ -59,7 +59,7 @@ impl Drop for Poller {
     }
 }
 
-/// Whom the thread calls.
+/// An observer, as the thread sees it.
 struct Recipient {
     source: Source,
     callback: Mutex<Callback>,
@@ -92,7 +92,7 @@ impl Delivery {
         Ok(observer)
     }
 
-    /// From now on tasks can be woken.
+    /// Keeps the thread running, so that it can wake tasks.
     pub(super) fn attend(self: &Arc<Delivery>) -> Result<Poller, Error> {
         let mut state = self.state.lock();
         self.have_thread(&mut state)?;
@@ -118,13 +118,13 @@ impl Delivery {
         let removed = position.map(|position| state.recipients.remove(position));
         self.work.notify_one();
         self.progress.notify_all();
-        // What a callback owns may be anything, this database included: not under the lock.
+        // Dropped outside the lock: a callback may own anything, including this database.
         drop(state);
         drop(removed);
     }
 
-    /// Everything up to `index` is in the queues; some of it in observed ones, if `is_observed`,
-    /// and some where these tasks wait.
+    /// Reports that all events up to `index` are in the queues. `is_observed` is true if an
+    /// observer's queue got some; `to_wake` are the tasks that got some.
     pub(super) fn published(&self, index: Index, is_observed: bool, mut to_wake: Vec<Waker>) {
         let mut state = self.state.lock();
         state.published = index;
@@ -136,7 +136,7 @@ impl Delivery {
         }
     }
 
-    /// There may be something for observers, and there is for these tasks.
+    /// Wakes the thread to look at the observers' queues and to wake these tasks.
     pub(super) fn wake(&self, mut to_wake: Vec<Waker>) {
         let mut state = self.state.lock();
         state.to_wake.append(&mut to_wake);
@@ -166,10 +166,10 @@ impl Delivery {
         }
     }
 
-    /// The thread.
+    /// The body of the thread.
     fn run(&self) {
-        // Callbacks are caught where they are called. What they own may panic too, when it is
-        // dropped: then the others still are delivered to.
+        // A callback's panic is caught at the call. A value that a callback owns may also panic
+        // when it is dropped; delivery to the other observers then continues.
         while catch_unwind(AssertUnwindSafe(|| self.deliver())).is_err() {
             self.wake(Vec::new());
         }
@@ -178,7 +178,7 @@ impl Delivery {
     fn deliver(&self) {
         while let Some((recipients, to_wake)) = self.next_round() {
             for waker in to_wake {
-                // One that panics must not leave the others asleep.
+                // A waker that panics must not leave the other tasks asleep.
                 let _ = catch_unwind(AssertUnwindSafe(|| waker.wake()));
             }
             for recipient in recipients {
@@ -191,8 +191,8 @@ impl Delivery {
         }
     }
 
-    /// Waits for something to do. None if there is nobody left to do it for: then the thread is as
-    /// good as gone.
+    /// Waits for work. Returns None when no observer or polling task is left; the thread must then
+    /// exit.
     fn next_round(&self) -> Option<(Vec<Arc<Recipient>>, Vec<Waker>)> {
         let mut state = self.state.lock();
         loop {
@@ -220,7 +220,7 @@ impl Delivery {
                 let _ = recipient.panic.set(panic_message(panic.as_ref()));
                 return Turn::Ended;
             }
-            let _state = self.state.lock(); // so that nobody is between looking and waiting
+            let _state = self.state.lock(); // so that no waiter misses the signal
             self.progress.notify_all();
         }
         Turn::More
@@ -230,7 +230,7 @@ impl Delivery {
 /// An observer: while it lives, its callback is called. See
 /// [`Database::observe`](crate::Database::observe).
 ///
-/// Dropping it ends that, and waits for nothing: a call that is under way goes on to its end.
+/// Dropping it ends the calls without waiting: a call in progress runs to its end.
 #[must_use = "dropping it ends the calls"]
 pub struct Observer {
     queue: Arc<Queue>,
@@ -239,7 +239,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Tells whether the callback is still called as far as it depends on itself.
+    /// Checks that the callback has not been stopped by its own panic.
     ///
     /// # Errors
     ///
@@ -274,7 +274,7 @@ impl std::fmt::Debug for Observer {
 )]
 #[non_exhaustive]
 pub struct ObserverPanicked {
-    /// What the panic said.
+    /// The panic's message.
     pub message: String,
 }
 
@@ -288,7 +288,7 @@ pub enum DeliveryError {
          wait again"
     )]
     TimedOut {
-        /// What was waited for.
+        /// The log index that the caller waited for.
         index: Index,
     },
     /// A callback cannot wait for itself.

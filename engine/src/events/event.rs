@@ -1,4 +1,4 @@
-//! One event: what one transaction did to one record, readable without the database.
+//! One event: one transaction's change to one record, readable without the database.
 
 use std::sync::Arc;
 
@@ -6,30 +6,30 @@ use quorate_schema::{ClassDef, Dictionary, FieldId};
 
 use crate::{Handle, Index, Record};
 
-/// What happened to a record.
+/// The kind of a change to a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EventKind {
-    /// It is new.
+    /// The record was inserted.
     Inserted,
-    /// It was written again, or added to.
+    /// The record was written again, or added to.
     Updated,
-    /// It is gone.
+    /// The record was deleted.
     Deleted,
 }
 
-/// What one transaction did to one record. A transaction has at most one event for each record.
+/// One transaction's change to one record. A transaction has at most one event for each record.
 ///
-/// Cheap to clone. It holds the record itself, before and after, and stays readable whatever
-/// becomes of the database.
+/// Cheap to clone. It holds the record itself, before and after, and stays readable after the
+/// database has changed or closed.
 #[derive(Clone)]
 pub struct Event {
     pub(super) change: Arc<Change>,
     pub(super) is_last: bool,
 }
 
-/// What all subscribers share of an event.
+/// The part of an event that all subscribers share.
 pub(super) struct Change {
-    /// What its images are of.
+    /// The dictionary of its images.
     pub(super) dictionary: Arc<Dictionary>,
     pub(super) index: Index,
     pub(super) local_index: Option<Index>,
@@ -40,7 +40,7 @@ pub(super) struct Change {
     pub(super) after: Option<Box<[u8]>>,
 }
 
-/// What an event takes beside its images, in bytes: itself, its place in a queue, the allocations.
+/// The bytes that an event takes beside its images: itself, its slot in a queue, the allocations.
 const EVENT_BYTES: usize = 160;
 
 impl Change {
@@ -49,7 +49,7 @@ impl Change {
         EVENT_BYTES + image(&self.before) + image(&self.after)
     }
 
-    /// True of an update that left another value in this field.
+    /// True for an update that changed the value of this field.
     pub(super) fn has_changed(&self, field: FieldId) -> bool {
         let layout = self.dictionary.layout(self.handle.class);
         let images = self.before.as_ref().zip(self.after.as_ref());
@@ -58,21 +58,22 @@ impl Change {
 }
 
 impl Event {
-    /// The index of its transaction, as [`Committed::index`](crate::Committed::index) has it: that
-    /// of a transaction on local classes is the one that was visible at its commit. It never goes
-    /// back from one event to the next.
+    /// The log index of its transaction, as in [`Committed::index`](crate::Committed::index). For a
+    /// transaction on local classes, that is the log index that was visible at its commit. It never
+    /// decreases from one event to the next.
     pub fn index(&self) -> Index {
         self.change.index
     }
 
-    /// Of a local class: the number of its transaction among all transactions of this node on local
+    /// For a local class: the number of its transaction among this node's transactions on local
     /// classes, from 1. None if the class is replicated.
     pub fn local_index(&self) -> Option<Index> {
         self.change.local_index
     }
 
-    /// Its place among all changes of its transaction, from 0, wanted here or not: first those of
-    /// records that were there, then the new ones. Equal on all nodes.
+    /// Its position among all changes of its transaction, from 0, counting changes that the
+    /// subscriber does not want. Changes to existing records come first, then inserts. Equal on all
+    /// nodes.
     pub fn position(&self) -> u32 {
         self.change.position
     }
@@ -82,7 +83,7 @@ impl Event {
         self.is_last
     }
 
-    /// What happened.
+    /// The kind of the change.
     pub fn kind(&self) -> EventKind {
         self.change.kind
     }
@@ -102,17 +103,17 @@ impl Event {
         self.change.before.as_deref().map(|image| self.read(image))
     }
 
-    /// The record as it is since; None if it was deleted.
+    /// The record after the change; None if it was deleted.
     pub fn after(&self) -> Option<Record<'_>> {
         self.change.after.as_deref().map(|image| self.read(image))
     }
 
-    /// The record as it is since, or was last if it was deleted.
+    /// The record after the change or, if it was deleted, before.
     pub fn record(&self) -> Record<'_> {
         self.after().or_else(|| self.before()).expect("every change has an image")
     }
 
-    /// Of an update the names of the fields that hold something else since; else none.
+    /// The names of the fields that an update changed. Empty for an insert or a delete.
     pub fn changed_fields(&self) -> impl Iterator<Item = &str> {
         let fields = (0..).map(FieldId).zip(&self.class().fields);
         let changed = |field| self.change.has_changed(field);

@@ -1,8 +1,8 @@
-//! The feed: the writer's side of events. It copies what somebody wants to hear of while a write
-//! set is applied, and hands it out once that is published.
+//! The feed: the writer's side of events. It copies the changes that subscribers want while a write
+//! set is applied, and hands them out once the write set is published.
 //!
-//! It is the writer's, and so used under its lock. Invariant: what is staged is applied and not
-//! published, and is of wanted changes only.
+//! The writer owns it, so it is used under the writer's lock. Invariant: staged changes are applied
+//! but not published, and each is wanted by its subscriber.
 
 use std::sync::Arc;
 
@@ -17,17 +17,17 @@ use crate::store::{ClassView, Given};
 use crate::write_set::WriteSet;
 use crate::{Error, Handle, Index};
 
-/// See the module.
+/// The subscribers of one database, with their staged events.
 pub(crate) struct Feed {
-    /// What is applied is of this one.
+    /// The dictionary of the write sets that are being applied.
     dictionary: Arc<Dictionary>,
     sinks: Vec<Sink>,
-    /// What any of them wants.
+    /// The union of all subscribers' interests.
     wanted: Wanted,
-    /// The most that any of their queues may hold, in bytes.
+    /// The largest byte limit of any subscriber's queue.
     most_bytes: usize,
     delivery: Arc<Delivery>,
-    /// How often one was told that it lagged.
+    /// How often a subscriber was notified of a lag.
     lags: u64,
 }
 
@@ -39,25 +39,25 @@ struct Sink {
     queue: Arc<Queue>,
     staged: Vec<Queued>,
     staged_bytes: usize,
-    /// More is staged than its queue may hold, or the order broke: missing from here on.
+    /// The first log index missed, after the staged events outgrew the queue or the order broke.
     lost: Option<Index>,
 }
 
-/// When a write set is applied.
+/// The position at which a write set is applied.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct At {
     /// As [`Event::index`](crate::Event::index).
     pub(crate) index: Index,
-    /// If it is on local classes.
+    /// Set for a write set on local classes.
     pub(crate) local_index: Option<Index>,
 }
 
 /// Records as they were before a write set.
 #[derive(Default)]
 pub(crate) struct Noted {
-    /// Those that change or go, still without what they become.
+    /// Updated and deleted records; the new values are filled in later.
     changes: Vec<Change>,
-    /// They are more than any queue may hold, and are not all here.
+    /// The changes exceed every queue's limit, so `changes` is incomplete.
     is_too_much: bool,
 }
 
@@ -67,7 +67,7 @@ impl Feed {
         Feed { dictionary, sinks, wanted, most_bytes: 0, delivery, lags: 0 }
     }
 
-    /// What is applied from now on is of a newer dictionary.
+    /// Switches to the dictionary of a schema change.
     pub(crate) fn renew(&mut self, dictionary: &Arc<Dictionary>) {
         self.dictionary = Arc::clone(dictionary);
         for sink in &mut self.sinks {
@@ -80,7 +80,7 @@ impl Feed {
         interest.look_up(&self.dictionary)
     }
 
-    /// Where observers are called from.
+    /// The thread that calls observers.
     pub(crate) fn delivery(&self) -> &Arc<Delivery> {
         &self.delivery
     }
@@ -111,8 +111,8 @@ impl Feed {
         self.most_bytes = self.sinks.iter().map(|sink| sink.queue.limits.bytes).max().unwrap_or(0);
     }
 
-    /// Keeps the records that `write_set` changes or deletes as they are before it is applied, as
-    /// far as anybody wants them. Nothing, at once, if there is no subscriber.
+    /// Before `write_set` is applied, copies the wanted records that it changes or deletes. Returns
+    /// at once if there is no subscriber.
     #[inline]
     pub(crate) fn note(&self, at: At, write_set: &WriteSet<'_>, region: &Region) -> Noted {
         if self.sinks.is_empty() {
@@ -128,7 +128,7 @@ impl Feed {
             if !self.wanted.may_have(class, kind) {
                 continue;
             }
-            // One that is not there is refused when it is applied.
+            // A missing record makes the write set fail when it is applied.
             let Some(old) = ClassView::new(reader, class).place(id) else { continue };
             let handle = Handle { class, id, creation: old.creation };
             let before = Some(old.image.into());
@@ -147,7 +147,7 @@ impl Feed {
         noted
     }
 
-    /// Stages what became of a write set that is applied, for which [`Feed::note`] was asked.
+    /// Stages the events of an applied write set. `noted` is the result of [`Feed::note`] for it.
     #[inline]
     pub(crate) fn stage(
         &mut self,
@@ -175,7 +175,7 @@ impl Feed {
         }
         let image = |handle: Handle| {
             let record = ClassView::new(reader, handle.class).record(handle);
-            Some(record.expect("what was written a moment ago is there").image.into())
+            Some(record.expect("the record was just written").image.into())
         };
         for mut change in noted.changes {
             if change.kind == EventKind::Updated {
@@ -215,7 +215,7 @@ impl Feed {
         }
     }
 
-    /// All who may want something of this write set miss it.
+    /// Marks a gap for every subscriber that may want part of this write set.
     fn pass_over(&mut self, index: Index, write_set: &WriteSet<'_>) {
         let inserts = write_set.inserts.iter().map(|insert| (insert.class, EventKind::Inserted));
         let changes = changed(write_set).map(|(class, _, kind)| (class, kind));
@@ -227,12 +227,12 @@ impl Feed {
         }
     }
 
-    /// What comes next does not follow from the changes told so far: everybody reads again.
+    /// Marks a gap for all subscribers: the next state does not follow from the events so far.
     pub(crate) fn break_off(&mut self, next: Index) {
         self.sinks.iter_mut().for_each(|sink| sink.lose(next));
     }
 
-    /// Hands out what is staged. Everything up to `published` can be read by now.
+    /// Moves the staged events to the queues. Everything up to `published` is visible by now.
     #[inline]
     pub(crate) fn release(&mut self, published: Index, is_lag_told: bool) {
         if !self.sinks.is_empty() {
@@ -259,7 +259,7 @@ impl Feed {
         self.delivery.published(published, is_observed, to_wake);
     }
 
-    /// Nothing will happen any more. Who subscribed can still take what waits.
+    /// Ends the feed. Subscribers can still take the events in their queues.
     pub(crate) fn close(&mut self) {
         let mut to_wake = Vec::new();
         for sink in self.sinks.drain(..) {
@@ -305,7 +305,7 @@ impl Sink {
     }
 }
 
-/// The records that were there and are written, in the order of events.
+/// The existing records that a write set changes, in the order of events.
 fn changed(
     write_set: &WriteSet<'_>,
 ) -> impl Iterator<Item = (quorate_schema::ClassId, u64, EventKind)> {

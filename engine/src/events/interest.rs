@@ -1,4 +1,4 @@
-//! What a subscriber wants to hear of: said by name, looked up once, asked for every change.
+//! The changes that a subscriber wants: given by name, looked up once, tested for every change.
 
 use quorate_schema::{Class, ClassDef, ClassId, Dictionary, FieldId};
 
@@ -7,11 +7,11 @@ use super::queue::Limits;
 use crate::Error;
 use crate::names::nearest;
 
-/// Which changes of which classes [`Database::subscribe`](crate::Database::subscribe) and
-/// [`Database::observe`](crate::Database::observe) give, and how many may wait.
+/// Selects the changes that [`Database::subscribe`](crate::Database::subscribe) and
+/// [`Database::observe`](crate::Database::observe) deliver, and limits how many may wait.
 ///
-/// A class named without more means all its changes. Each of the methods that name a kind of change
-/// adds it to the class named last.
+/// A class without a kind of change selects all its changes. Each method that names a kind of
+/// change adds it to the class named last.
 ///
 /// ```
 /// use quorate_engine::Interest;
@@ -66,13 +66,13 @@ impl Interest {
         self
     }
 
-    /// Every update, also one that wrote what was there already.
+    /// Every update, even if it changes no value.
     pub fn updates(mut self) -> Interest {
         self.last().updates = true;
         self
     }
 
-    /// Updates after which at least one of these fields is another than before.
+    /// Updates that change at least one of these fields.
     pub fn updates_of(mut self, fields: &[&str]) -> Interest {
         self.last().fields.extend(fields.iter().copied().map(str::to_owned));
         self
@@ -84,7 +84,7 @@ impl Interest {
         self
     }
 
-    /// This and that, in one order. Of limits that both have, the greater holds.
+    /// The changes of both interests, in one order. If both set a limit, the greater holds.
     pub fn and(mut self, other: Interest) -> Interest {
         self.classes.extend(other.classes);
         self.max_events = self.max_events.max(other.max_events);
@@ -100,16 +100,16 @@ impl Interest {
         self
     }
 
-    /// How much memory they may take, in bytes: the records before and after, and 160 bytes for
-    /// each event; default 16 MiB. What one node has applied and not yet published may take as much
-    /// again.
+    /// How much memory waiting events may take, in bytes: the records before and after, and 160
+    /// bytes for each event; default 16 MiB. Events that are applied but not yet published may take
+    /// as much again.
     pub fn max_bytes(mut self, bytes: usize) -> Interest {
         self.max_bytes = Some(bytes);
         self
     }
 
-    /// The first thing given is a [`Lagged`](crate::Lagged) from index 0: so what reads the state
-    /// after a gap also reads it at the beginning.
+    /// Delivers a [`Lagged`](crate::Lagged) from log index 0 first, so that the code that reads the
+    /// state after a gap also reads the initial state.
     pub fn snapshot_first(mut self) -> Interest {
         self.is_snapshot_first = true;
         self
@@ -157,7 +157,8 @@ impl Interest {
 }
 
 impl Interest {
-    /// What of it a newer dictionary still has: local classes can be gone, and their fields.
+    /// Looks the interest up after a schema change, and skips local classes and fields that are
+    /// gone.
     pub(super) fn look_up_again(&self, dictionary: &Dictionary) -> Wanted {
         let mut wanted = Wanted::default();
         for class in dictionary.classes() {
@@ -191,7 +192,7 @@ impl ClassInterest {
     }
 }
 
-/// An interest, looked up. Classes beyond the end of the list are of none.
+/// An interest, looked up. Classes beyond the end of the list are not wanted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wanted {
     /// By class id.
@@ -220,7 +221,7 @@ impl Wanted {
         wanted.fields.extend(&more.fields);
     }
 
-    /// Takes in what somebody else wants.
+    /// Adds another subscriber's interest.
     pub(super) fn unite(&mut self, other: &Wanted) {
         for (class, more) in (0..).map(ClassId).zip(&other.classes) {
             self.add(class, more);

@@ -1,23 +1,23 @@
-//! Events: what committed transactions did to records, told to those who asked.
+//! Events: the changes that committed transactions made to records, delivered to subscribers.
 //!
 //! ```text
-//!   Writer -- apply --> Feed: copies what somebody wants       under the writer's lock
-//!      |                  | staged, one lot for each subscriber
-//!      +-- publish -----> Queue, bounded --+--> Subscription: next(), by whatever thread
+//!   Writer -- apply --> Feed: copies the wanted changes        under the writer's lock
+//!      |                  | staged, one list for each subscriber
+//!      +-- publish -----> Queue, bounded --+--> Subscription: next(), by any thread
 //!                                          +--> Delivery: the thread that calls observers,
 //!                                               and wakes tasks that poll a subscription
 //! ```
 //!
-//! The writer never waits for anybody here. What does not fit into a queue empties it, and the
-//! subscriber is told [`Lagged`] in its place: it reads the state again and goes on from there.
-//! While nobody subscribes the writer looks at one field, and copies nothing.
+//! The writer never waits for a subscriber. A queue that overflows is emptied, and the subscriber
+//! gets [`Lagged`] in place of the events: it reads the state again and continues from there.
+//! Without subscribers the writer tests one field and copies nothing.
 //!
 //! Invariants:
 //! - a queue holds events of published transactions only, in the order in which they were applied;
-//! - a subscriber is given every event it wants, once, or a [`Lagged`] whose range covers it;
+//! - a subscriber gets every event it wants exactly once, or a [`Lagged`] that covers the event;
 //! - locks are taken in the order writer, delivery, queue; no callback runs under any of them.
 //!
-//! What an event means, and who else must hear of it, is not decided here.
+//! This module neither interprets events nor forwards them.
 
 mod delivery;
 mod event;
@@ -41,15 +41,15 @@ use queue::Queue;
 use subscription::Source;
 
 impl Database {
-    /// Gives every later change that `interest` names, in commit order, through a queue of its own.
+    /// Delivers every later change that `interest` selects, in commit order, through a new queue.
     ///
-    /// When a commit returns here, its events are in the queue; whoever takes one and begins a
-    /// transaction sees what it tells. Changes of other nodes come as they are applied here. The
-    /// subscription ends when it is dropped, and when the database is closed or gone: it does not
-    /// keep the database open.
+    /// When a commit returns on this node, its events are in the queue, and a transaction that
+    /// begins after an event was taken sees the change. Changes of other nodes arrive as they are
+    /// applied here. The subscription ends when it is dropped, and when the database is closed or
+    /// dropped: it does not keep the database open.
     ///
-    /// A copy of some records that is kept right for ever, and that one piece of code fills at the
-    /// beginning and after every gap:
+    /// This example keeps a copy of some records up to date. The same code fills the copy at the
+    /// start and after every gap:
     ///
     /// ```
     /// use std::collections::BTreeMap;
@@ -105,13 +105,14 @@ impl Database {
         Ok(Subscription::new(self.source(&interest, false)?))
     }
 
-    /// Calls `callback` with every later change that `interest` names, in commit order, until the
-    /// observer that is returned is dropped, or the database is closed or gone.
+    /// Calls `callback` with every later change that `interest` selects, in commit order, until the
+    /// returned observer is dropped, or the database is closed or dropped.
     ///
     /// All callbacks of a database run one after another on one thread, which exists while there
-    /// are observers. Commits do not wait for them; but one that is slow makes the others late, and
-    /// whoever is too late gets [`Lagged`]. A callback may use the database in any way, also begin
-    /// transactions and drop its own observer. One that owns a clone of the database keeps it open.
+    /// are observers. Commits do not wait for them, but a slow callback delays the other callbacks,
+    /// and an observer that falls too far behind gets [`Lagged`]. A callback may use the database
+    /// in any way, also begin transactions and drop its own observer. A callback that owns a clone
+    /// of the database keeps it open.
     ///
     /// ```
     /// # use quorate_engine::{Database, DatabaseParams, Interest, Isolation};
@@ -119,9 +120,9 @@ impl Database {
     /// # use std::time::Duration;
     /// # let ddl = "declare database air; class Airport { string icao; signed<4> elevation; };";
     /// # let db = Database::open("air", Dictionary::parse(ddl)?, DatabaseParams::default())?;
-    /// let (sender, heard) = std::sync::mpsc::channel();
+    /// let (sender, received) = std::sync::mpsc::channel();
     /// let observer = db.observe(Interest::class("Airport").inserts(), move |event| {
-    ///     let Ok(event) = event else { return }; // a gap: nothing to make good here
+    ///     let Ok(event) = event else { return }; // a gap: nothing to catch up on here
     ///     let _ = sender.send(event.record().value("icao"));
     /// })?;
     /// let icao = Value::Text("LOWW".into());
@@ -129,7 +130,7 @@ impl Database {
     ///     tx.insert_values("Airport", &[("icao", icao.clone())])
     /// })?;
     /// db.wait_delivered(db.visible_index(), Duration::from_secs(60))?;
-    /// assert_eq!(heard.try_recv()??, icao);
+    /// assert_eq!(received.try_recv()??, icao);
     /// observer.check()?; // it did not panic
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -146,18 +147,19 @@ impl Database {
         self.shared.delivery.add(source, Box::new(callback))
     }
 
-    /// Blocks until all observers were given everything up to `index`, and their callbacks have
-    /// returned; of local classes everything that was committed before the call. Returns at once if
-    /// there are none. Subscriptions are not waited for: they take when they want.
+    /// Blocks until all observers have received every event up to `index` and their callbacks have
+    /// returned. For local classes it waits for everything committed before the call. Returns at
+    /// once if there are no observers. It does not wait for subscriptions, which take events at
+    /// their own pace.
     ///
     /// # Errors
     ///
-    /// [`DeliveryError`]: not within `timeout`, or asked by a callback.
+    /// [`DeliveryError`] if `timeout` passes first, or if a callback calls this.
     pub fn wait_delivered(&self, index: Index, timeout: Duration) -> Result<(), DeliveryError> {
         self.shared.delivery.wait(index, timeout)
     }
 
-    /// A queue that gets everything from now on.
+    /// A queue that gets all wanted events from now on.
     fn source(&self, interest: &Interest, is_observed: bool) -> Result<Source, Error> {
         let mut named = interest.names().filter_map(|name| self.dictionary().class_by_name(name));
         named.try_for_each(|class| self.shared.chosen.expect(class))?;
@@ -168,7 +170,8 @@ impl Database {
             return Err(ConnectError::Closed.into());
         }
         writer.feed.add(interest.clone(), wanted, Arc::clone(&queue));
-        // What is applied was not noted for it: so it must be in the first snapshot it can read.
+        // Changes that are already applied were not staged for this queue, so they must be in the
+        // first snapshot that the subscriber can read.
         self.shared.publish(&mut writer);
         if interest.is_snapshot_first() {
             queue.lose(Index(0), self.visible_index());

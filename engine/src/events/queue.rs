@@ -1,7 +1,9 @@
-//! The queue of one subscriber: bounded, and what does not fit leaves a gap that is told.
+//! The bounded queue of one subscriber. An overflow leaves a gap, which the subscriber is notified
+//! of.
 //!
-//! Invariants: events are in the order they were put in; a gap stands before all events, and covers
-//! everything that was dropped since the last event taken; the sum of bytes is that of the events.
+//! Invariants: events keep the order in which they were pushed; a gap precedes all events, and
+//! covers everything that was dropped since the last event taken; `bytes` is the size of the
+//! events.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use super::event::{Change, Event};
 use crate::Index;
 
-/// How much may wait.
+/// The capacity of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) events: usize,
@@ -32,14 +34,14 @@ pub(super) struct Queued {
     pub(super) is_last: bool,
 }
 
-/// What is taken from a queue.
+/// An item taken from a queue.
 pub(super) enum Taken {
     Event(Event),
-    /// Events of the indexes from the first to the second are missing.
+    /// Events are missing from the first log index to the second.
     Gap(Index, Index),
 }
 
-/// See the module.
+/// One subscriber's waiting events.
 pub(super) struct Queue {
     pub(super) limits: Limits,
     /// True if the delivery thread takes from it.
@@ -53,11 +55,11 @@ struct Waiting {
     gap: Option<(Index, Index)>,
     events: VecDeque<Queued>,
     bytes: usize,
-    /// The index of what was taken and is still being used; only if it is observed.
+    /// The log index of the item that the observer's callback is handling.
     in_hand: Option<Index>,
-    /// Nothing comes any more.
+    /// No more events will be pushed.
     is_closed: bool,
-    /// Of a task that found nothing.
+    /// The waker of a task that found the queue empty.
     waker: Option<Waker>,
 }
 
@@ -67,8 +69,8 @@ impl Queue {
         Queue { limits, is_observed, waiting, ready }
     }
 
-    /// Puts all of `staged` in, which take `bytes`. False, and nothing done, if they do not fit.
-    /// One that is closed takes nothing, and misses nothing.
+    /// Appends all of `staged`, which take `bytes`. Returns false and does nothing if they do not
+    /// fit. A closed queue discards them without a gap.
     pub(super) fn push(&self, staged: &mut Vec<Queued>, bytes: usize) -> bool {
         let mut waiting = self.waiting.lock();
         if waiting.is_closed {
@@ -84,8 +86,8 @@ impl Queue {
         true
     }
 
-    /// Drops what waits: from now on everything from the index `first`, or from what waited, up to
-    /// `last` is missing. True if that is a new gap and not the growth of one.
+    /// Replaces the waiting events by a gap. It runs from `first`, or from the oldest waiting item
+    /// if that is earlier, to `last`. True if the gap is new, false if an existing gap grew.
     pub(super) fn lose(&self, first: Index, last: Index) -> bool {
         let mut waiting = self.waiting.lock();
         if waiting.is_closed {
@@ -100,17 +102,17 @@ impl Queue {
         before.is_none()
     }
 
-    /// Forgets everything that waits, and that something was missing.
+    /// Drops the waiting events and the gap.
     pub(super) fn clear(&self) {
         self.waiting.lock().clear();
     }
 
-    /// The next thing, if there is one.
+    /// The next item, if there is one.
     pub(super) fn take(&self) -> Option<Taken> {
         self.take_from(&mut self.waiting.lock())
     }
 
-    /// The next thing; None if nothing came until `deadline`, or comes any more.
+    /// Waits for the next item; None if `deadline` passes or the queue has ended.
     pub(super) fn wait(&self, deadline: Option<Instant>) -> Option<Taken> {
         let mut waiting = self.waiting.lock();
         loop {
@@ -124,7 +126,7 @@ impl Queue {
         }
     }
 
-    /// The next thing; None if nothing comes any more. Until there is something, `waker` is kept.
+    /// The next item; None if the queue has ended. While the queue is empty, it keeps `waker`.
     pub(super) fn poll(&self, waker: Waker) -> Poll<Option<Taken>> {
         let mut waiting = self.waiting.lock();
         let taken = self.take_from(&mut waiting);
@@ -133,11 +135,11 @@ impl Queue {
         }
         let old = waiting.waker.replace(waker);
         drop(waiting);
-        drop(old); // what it owns may be anything
+        drop(old); // outside the lock: a waker may own anything
         Poll::Pending
     }
 
-    /// Who is to be woken now; to be asked after every change.
+    /// The task to wake now, if any. Call it after every change.
     pub(super) fn to_wake(&self) -> Option<Waker> {
         let mut waiting = self.waiting.lock();
         let is_ready = waiting.is_closed || waiting.gap.is_some() || !waiting.events.is_empty();
@@ -155,12 +157,12 @@ impl Queue {
         Some(Taken::Event(Event { change, is_last }))
     }
 
-    /// What was taken last is done with.
+    /// Notes that the callback has finished with the last item taken.
     pub(super) fn put_down(&self) {
         self.waiting.lock().in_hand = None;
     }
 
-    /// True if nothing up to `index` waits or is being used.
+    /// True if no item up to `index` is waiting or being handled.
     pub(super) fn is_past(&self, index: Index) -> bool {
         let waiting = self.waiting.lock();
         let front = waiting.events.front().map(|event| event.change.index);
@@ -168,7 +170,7 @@ impl Queue {
         [waiting.in_hand, gap, front].into_iter().flatten().all(|left| left > index)
     }
 
-    /// Nothing will come any more; what waits can still be taken.
+    /// Accepts no more events; the waiting events can still be taken.
     pub(super) fn close(&self) {
         self.waiting.lock().is_closed = true;
         self.ready.notify_all();
@@ -189,7 +191,7 @@ impl Waiting {
     }
 }
 
-/// Waits for a condition; true if the deadline passed. None is never.
+/// Waits for a condition; true if the deadline passed. Without a deadline it waits indefinitely.
 pub(super) fn wait_until<T>(
     condition: &Condvar,
     guard: &mut MutexGuard<'_, T>,

@@ -1,5 +1,4 @@
-//! Subscriptions: a queue in the hands of whoever reads it, and how a reader that missed something
-//! gets back in step.
+//! Subscriptions: the reader's end of a queue, and the way to catch up after a gap.
 
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
@@ -14,15 +13,15 @@ use crate::database::Shared;
 use crate::transaction::Pinned;
 use crate::{Access, Index, Isolation, Transaction, clock};
 
-/// A queue and the database it is fed by. Dropping it ends the feeding.
+/// A queue and the database that feeds it. Dropping it unsubscribes.
 pub(super) struct Source {
     pub(super) queue: Arc<Queue>,
     pub(super) database: Weak<Shared>,
 }
 
 impl Source {
-    /// What a subscriber is told of what was taken. Nothing of a gap if the database is gone:
-    /// then nobody can read what was missed, and whatever follows is worth nothing.
+    /// Converts a queue item into the subscriber's result. A gap ends the subscription if the
+    /// database is gone: the missed changes cannot be read, so the later events are useless.
     pub(super) fn tell(&self, taken: Option<Taken>) -> Option<Result<Event, Lagged>> {
         match taken? {
             Taken::Event(event) => Some(Ok(event)),
@@ -47,14 +46,14 @@ impl Drop for Source {
     }
 }
 
-/// The changes that somebody asked for, one after another. See
+/// The changes that a subscriber asked for, in order. See
 /// [`Database::subscribe`](crate::Database::subscribe).
 ///
-/// As an iterator it blocks for the next one, and ends when the database is closed or gone and
-/// everything was taken.
+/// As an iterator it blocks for the next event, and ends when the database is closed or dropped and
+/// all events were taken.
 pub struct Subscription {
     source: Source,
-    /// Once a task polls it.
+    /// Set once a task polls the subscription.
     poller: Option<Poller>,
 }
 
@@ -73,9 +72,9 @@ impl Subscription {
         self.source.tell(self.source.queue.wait(clock::deadline(timeout)))
     }
 
-    /// The next event for a task, as a stream gives it: None once none will come. If nothing waits,
-    /// the task is woken when something does, by the thread that calls observers: one for all
-    /// subscriptions of a database.
+    /// Polls for the next event, like a stream: None once the subscription has ended. If no event
+    /// is waiting, the thread that calls observers wakes the task when one arrives. That one thread
+    /// serves all subscriptions of a database.
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Event, Lagged>>> {
         if self.poller.is_none() {
             let shared = self.source.database.upgrade();
@@ -83,7 +82,7 @@ impl Subscription {
         }
         let polled = self.source.queue.poll(context.waker().clone());
         if polled.is_pending() && self.poller.is_none() {
-            context.waker().wake_by_ref(); // the system gives no thread: then it asks again
+            context.waker().wake_by_ref(); // no delivery thread could start: poll again
         }
         polled.map(|taken| self.source.tell(taken))
     }
@@ -108,34 +107,35 @@ impl std::fmt::Debug for Subscription {
     }
 }
 
-/// A subscriber missed something: more happened than its queue may hold, or the database took over
-/// another node's state as a whole.
+/// A subscriber missed events: its queue overflowed, or the database's state was replaced as a
+/// whole, by another node's state or by a schema change.
 ///
-/// Everything before index `from` was given. [`Lagged::resynchronise`] reads the state again; who
-/// need not do that just goes on: what comes next is complete again, behind `to`.
+/// All events before log index `from` were delivered. [`Lagged::resynchronise`] reads the state
+/// again. A subscriber that does not need the state just continues: the events after `to` are
+/// complete.
 #[derive(Clone, Error)]
 #[error(
     "events of the indexes {from} to {to} are missing; read the state again in a transaction from \
      resynchronise(), the events after it go on from there"
 )]
 pub struct Lagged {
-    /// The first index of which something may be missing; 0 if nothing was given yet.
+    /// The first log index with events that may be missing; 0 if nothing was delivered yet.
     pub from: Index,
-    /// The last one.
+    /// The last log index with events that may be missing.
     pub to: Index,
     queue: Arc<Queue>,
     shared: Arc<Shared>,
 }
 
 impl Lagged {
-    /// A read-only transaction on the newest state, from which the subscription goes on: its next
-    /// event is the first one that this transaction does not see, so nothing is missing and nothing
-    /// comes twice. What waits in the queue is dropped.
+    /// A read-only transaction on the newest state, from which the subscription continues: its next
+    /// event is the first that this transaction does not see, so nothing is missing and nothing
+    /// comes twice. The events in the queue are dropped.
     ///
     /// It needs no connection, and holds its snapshot as long as it lives. Never blocks for long.
     pub fn resynchronise(&self) -> Transaction<'_> {
         let mut writer = self.shared.writer.lock();
-        // What is applied and not published would come as events later: all of it or nothing.
+        // Publish first, so that the snapshot contains all applied changes and none arrives later.
         self.shared.publish(&mut writer);
         self.queue.clear();
         let snapshot = Pinned::Held(self.shared.newest());
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
     use crate::{Database, DatabaseParams, Interest};
 
-    /// A task: how often it was woken.
+    /// A task that counts how often it was woken.
     #[derive(Default)]
     struct Task(Mutex<usize>, Condvar);
 
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_woken_for_what_it_wants_and_at_the_end() {
+    fn a_task_is_woken_for_its_events_and_at_the_end() {
         let db = database();
         let mut changes = db.subscribe(Interest::class("A")).unwrap();
         let task = Arc::new(Task::default());

@@ -1,4 +1,5 @@
-//! The engine's part in guests: databases that copy another one and take no part in its order.
+//! The engine's support for guests: databases that copy another database and take no part in
+//! ordering its commits.
 //!
 //! ```text
 //!   node:  Applier::apply --> Tap: an image, then write sets (`part`: of chosen classes only)
@@ -32,7 +33,7 @@ impl Chosen {
         self.0.get().is_none_or(|names| class.local || names.contains(&class.name))
     }
 
-    /// Refuses a class whose table is empty only because the guest did not ask for it.
+    /// Refuses a class that the guest did not choose, since its empty table would mislead.
     #[inline]
     pub(crate) fn expect(&self, class: &ClassDef) -> Result<(), Error> {
         if self.has(class) { Ok(()) } else { Err(Error::NotChosen { class: class.name.clone() }) }
@@ -44,8 +45,8 @@ impl Chosen {
 }
 
 impl Database {
-    /// The replicated classes of a guest that chose some. `None` if the database holds all classes
-    /// of its dictionary.
+    /// The replicated classes that a guest chose. `None` if the database holds all classes of its
+    /// dictionary.
     pub fn chosen_classes(&self) -> Option<&[String]> {
         self.shared.chosen.0.get().map(Vec::as_slice)
     }

@@ -1,8 +1,9 @@
 //! The part of a write set that concerns chosen classes.
 //!
-//! Places and autoids are given out class by class, so a part gives its records the numbers that
-//! the whole gave them. Only references to new records of other classes need help: they get the
-//! numbers that the node gave out. A part has no byte delta, since that depends on the old records.
+//! Places and autoids are assigned class by class, so a part gives its records the same numbers as
+//! the whole write set did. Only references to new records of other classes need patching: they get
+//! the numbers that the node assigned. A part has no byte delta, since that depends on the old
+//! records.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,8 +17,8 @@ use crate::write_set::{
     Change, Draft, DraftChange, Insert, Kind, RemovedKey, WriteSet, kept, stamp,
 };
 
-/// The part of an applied write set, whose inserts were `given` these numbers; `None` if it changes
-/// no chosen class. `chosen` goes by class id.
+/// The part of an applied write set; `None` if it changes no chosen class. `given` has the numbers
+/// that its inserts got, and `chosen` is indexed by class id.
 pub(super) fn of(
     dictionary: &Dictionary,
     write_set: &[u8],
@@ -66,9 +67,9 @@ pub(crate) fn byte_delta(dictionary: &Dictionary, tables: Reader<'_>, part: &Wri
     part.changes.iter().map(change).sum::<i64>() + part.inserts.iter().map(insert).sum::<i64>()
 }
 
-/// By the number of an insert in the whole write set.
+/// The numbers of each insert, indexed by its position in the whole write set.
 struct Numbers<'g> {
-    /// Its number in the part, if it is in there.
+    /// Its position in the part, if the part contains it.
     kept: Vec<Option<u64>>,
     given: &'g [Given],
 }

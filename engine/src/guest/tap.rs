@@ -1,7 +1,7 @@
-//! A tap: an image of the state, and behind it every write set that is applied, for one reader.
+//! A tap: an image of the state, followed by every applied write set, for one reader.
 //!
-//! The writer never waits for the reader. A tap whose queue is full ends, and so does one whose
-//! image holds memory that a commit needs. Without taps a commit pays for one test of a length.
+//! The writer never waits for the reader. A tap ends when its queue is full, or when its image
+//! holds memory that a commit needs. Without taps a commit pays for one test of a length.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -27,19 +27,19 @@ pub struct Tap {
     /// By class id; `None` for all classes.
     chosen: Option<Vec<bool>>,
     is_image_read: bool,
-    /// The reader has been told of everything up to here.
+    /// The reader has received everything up to this log index.
     told: Index,
 }
 
-/// The next thing that a [`Tap`] gives.
+/// The next item of a [`Tap`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Tapped {
     /// A piece of the image, for an [`ImageBuilder`](crate::ImageBuilder).
     Piece(Arc<[u8]>),
-    /// The write set at this index. Indexes that were left out changed no chosen class.
+    /// The write set at this log index. Log indexes that were left out changed no chosen class.
     Commit(Index, Arc<[u8]>),
-    /// No chosen class changed up to this index.
+    /// No chosen class changed up to this log index.
     Reached(Index),
     /// Nothing more is visible now.
     Idle,
@@ -53,7 +53,7 @@ pub enum Tapped {
 pub enum TapEnd {
     /// The reader was too slow for the limit of the queue, or for the database's memory.
     Behind,
-    /// The state was replaced as a whole: by an image, a newer dictionary or a new epoch.
+    /// The state was replaced as a whole: by an image, a schema change or a new epoch.
     Replaced,
 }
 
@@ -62,14 +62,15 @@ pub enum TapEnd {
 pub(crate) struct Taps(Vec<Weak<Pipe>>);
 
 struct Pipe {
-    /// Here and not with the reader, so that the writer can take its memory back.
+    /// Kept here and not in the [`Tap`], so that the writer can take its memory back.
     image: Mutex<Option<ImageStream>>,
     queue: Mutex<Queue>,
     limit_bytes: usize,
     wake: Box<dyn Fn() + Send + Sync>,
 }
 
-/// Invariant: `bytes` is the cost of `commits`, and within the limit unless there is only one.
+/// Invariant: `bytes` is the cost of `commits`, and within the limit unless there is only one
+/// commit.
 #[derive(Default)]
 struct Queue {
     commits: VecDeque<Arc<Commit>>,
@@ -98,9 +99,9 @@ impl Tap {
         &self.dictionary
     }
 
-    /// Leaves out the records of all classes but these, which are named as the data has them
-    /// ([`Dictionary::as_stored`]). Call it before anything is taken. The write sets are for
-    /// [`Applier::apply_part`](crate::Applier::apply_part) then.
+    /// Leaves out the records of all classes but these, given by their stored names
+    /// ([`Dictionary::as_stored`]). Call it before anything is taken. Pass the resulting write sets
+    /// to [`Applier::apply_part`](crate::Applier::apply_part).
     pub fn choose(&mut self, names: &[String]) {
         let stored = self.dictionary.as_stored();
         let chosen = stored.classes().iter().map(|class| names.contains(&class.name));
@@ -168,7 +169,7 @@ impl Tap {
 }
 
 impl Taps {
-    /// A tap that begins with `image`, which is of the working state.
+    /// Opens a tap that begins with `image`, an image of the working state.
     pub(crate) fn open(
         &mut self,
         (dictionary, image): (Arc<Dictionary>, ImageStream),
@@ -228,8 +229,9 @@ impl Taps {
         });
     }
 
-    /// Ends the taps that still hold an old version for their image; true if there was one. It
-    /// waits for a piece that is being written: else a commit would fail for lack of memory.
+    /// Ends the taps that still hold an old version for their image; true if there was such a tap.
+    /// Waits for a piece that is being written, since a commit would otherwise fail for lack of
+    /// memory.
     #[cold]
     pub(crate) fn release_images(&mut self) -> bool {
         let mut has_released = false;
@@ -258,7 +260,7 @@ impl Pipe {
             TapEnd::Replaced => queue.published = Index(u64::MAX),
         }
         drop(queue);
-        // A reader that holds the lock finds the end behind its piece, and drops the image then.
+        // A reader that holds the lock sees the end after its current piece, and drops the image.
         if let Some(mut image) = self.image.try_lock() {
             *image = None;
         }

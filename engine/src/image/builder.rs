@@ -1,8 +1,8 @@
-//! Taking an image in, piece by piece.
+//! Building the tables of an image, piece by piece.
 //!
-//! The builder follows the grammar in the module `image`: it knows what must come next and how
-//! much of it, and refuses everything else. Tables, indexes and sums grow with each piece, so the
-//! last one costs no more than any other.
+//! The builder follows the grammar in the module `image`: it knows the next section and its length,
+//! and refuses everything else. Tables, indexes and sums grow with each piece, so the last piece
+//! costs no more than any other.
 
 use std::sync::Arc;
 
@@ -20,10 +20,10 @@ use crate::store::{self, Root};
 use crate::writer::Built;
 use crate::{ImageError, Index, dictionary_digest};
 
-/// An image on its way in. It is built beside the database and changes nothing in it; when it is
+/// An image that is being received. It is built beside the database without changing it; when it is
 /// complete, [`Applier::install_built`](crate::Applier::install_built) switches to it.
 ///
-/// Dropping it before that frees all it holds, which takes time linear in that.
+/// Dropping it before that frees its data, in time linear in the data.
 #[derive(Debug)]
 pub struct ImageBuilder {
     dictionary: Arc<Dictionary>,
@@ -40,7 +40,7 @@ pub struct ImageBuilder {
     failed: Option<ImageError>,
 }
 
-/// What must come next.
+/// The section that must come next.
 #[derive(Debug)]
 enum Expected {
     Head,
@@ -71,7 +71,7 @@ enum Expected {
     Nothing,
 }
 
-/// Which list of a class goes on.
+/// The list of a class that is being read.
 #[derive(Clone, Copy, Debug)]
 enum Table {
     Free,
@@ -98,12 +98,12 @@ impl ImageBuilder {
         }
     }
 
-    /// One that is complete already.
-    /// What it takes of the memory allowed to replicated classes.
+    /// The bytes that it takes of the memory allowed to replicated classes.
     pub(crate) fn used_bytes(&self) -> u64 {
         self.root.used_bytes
     }
 
+    /// A builder that is complete already.
     pub(super) fn complete(dictionary: Arc<Dictionary>, built: Built) -> ImageBuilder {
         let Built { region, root, exactly_once, history } = built;
         ImageBuilder {
@@ -121,12 +121,12 @@ impl ImageBuilder {
         }
     }
 
-    /// Takes the next piece in. Pieces come in order, each once, all of one image.
+    /// Adds the next piece. Pieces must come in order, each once, and all from one image.
     ///
-    /// Takes time linear in the piece (times the logarithm of what is there), never in what came
-    /// before. Nothing is trusted: damaged bytes, pieces out of order or of another image, and
-    /// contents that no database can have are errors. After an error the builder is of no use any
-    /// more and answers every further piece with the same error; the database is as it was.
+    /// Takes time linear in the piece (times the logarithm of the data so far). Nothing is trusted:
+    /// damaged bytes, pieces out of order or of another image, and contents that no database can
+    /// have are errors. After an error the builder is unusable and returns the same error for every
+    /// further piece; the database is unchanged.
     pub fn push(&mut self, piece: &[u8]) -> Result<(), ImageError> {
         if let Some(error) = &self.failed {
             return Err(error.clone());
@@ -138,7 +138,7 @@ impl ImageBuilder {
         taken
     }
 
-    /// The index of the image, once its first piece was pushed.
+    /// The log index of the image, once its first piece was pushed.
     pub fn index(&self) -> Option<Index> {
         Some(self.root.index).filter(|_| !matches!(self.expected, Expected::Head))
     }
@@ -153,12 +153,12 @@ impl ImageBuilder {
         self.objects
     }
 
-    /// How many objects will have come in the end, as the first piece says; 0 before it.
+    /// The total number of objects, according to the first piece; 0 before it.
     pub fn objects_expected(&self) -> u64 {
         self.objects_in_head
     }
 
-    /// What was built.
+    /// The result, if the image is complete.
     pub(crate) fn finish(self) -> Result<Built, ImageError> {
         if let Some(error) = self.failed {
             return Err(error);
@@ -186,7 +186,7 @@ impl ImageBuilder {
         Ok(())
     }
 
-    /// Reads what is expected, or as much of it as the piece has.
+    /// Reads the expected section, or as much of it as the piece has.
     fn section(&mut self, from: &mut Reader<'_>) -> Result<(), ImageError> {
         self.expected = match std::mem::replace(&mut self.expected, Expected::Nothing) {
             Expected::Head => self.head(from)?,
@@ -249,7 +249,7 @@ impl ImageBuilder {
         Ok(self.table_after(at, Box::new(tables), Table::Free))
     }
 
-    /// The first list from `table` on of which something is missing.
+    /// The first incomplete list from `table` on.
     fn table_after(&mut self, at: usize, tables: Box<ClassBuilder>, table: Table) -> Expected {
         let indexes = self.dictionary.classes()[at].indexes.len();
         let region = self.region.as_ref().expect("the class was begun in it");
@@ -356,13 +356,13 @@ impl ImageBuilder {
         let before = self.history.generations.last();
         let goes_on = before.is_none_or(|before| before.end == start && start < end);
         let ends = if missing == 1 { end == self.root.index } else { end < self.root.index };
-        // Only the oldest may start elsewhere: where a dictionary began.
+        // Only the oldest generation may start off a boundary, as after a schema change.
         let is_placed = before.is_none() || start.0.is_multiple_of(BOUNDARY);
         if !goes_on || !ends || start > end || !is_placed {
             return Err(from.malformed("generations that do not follow each other").into());
         }
         if noted < ordered {
-            return Err(from.malformed("keys that nobody wrote").into());
+            return Err(from.malformed("more keys than writes of keys").into());
         }
         self.objects += 1;
         let generation = Box::new(Generation { noted, ..Generation::new(start, end) });
@@ -383,7 +383,7 @@ impl ImageBuilder {
         if missing == 1 { Expected::End } else { Expected::Generation { missing: missing - 1 } }
     }
 
-    /// Reads a run of points, and after all points of keys.
+    /// Reads a run of points or, once all points are read, a run of keys.
     fn rows(
         &mut self,
         mut generation: Box<Generation>,
@@ -446,7 +446,7 @@ fn origin_or_history(missing: u32) -> Expected {
     if missing > 0 { Expected::Origin { missing } } else { Expected::History }
 }
 
-/// The count of a run of a list of which `missing` items are still to come.
+/// Reads the length of the next run of a list that still lacks `missing` items.
 fn run(from: &mut Reader<'_>, missing: u64, objects: &mut u64) -> Result<u64, Malformed> {
     let count = u64::from(from.u32()?);
     if count == 0 || count > missing {

@@ -1,14 +1,14 @@
 //! Building the tables of one class from the pieces of an image.
 //!
-//! Places come first, so that each record can be checked against them; then records in order of
-//! their ids, which go into the indexes by hash at once; then, for each ordered index, the ids of
-//! all records in order of their keys. An ordered index whose
-//! entries ascend strictly, and that has as many as there are records, has each record once; and
-//! equal keys stand side by side, so looking at the entry before finds what is not unique.
+//! Free places come first, so that each record can be checked against them. Records follow in order
+//! of their ids, and go into the hash indexes at once. Then each ordered index lists the ids of all
+//! records in order of their keys. If its entries ascend strictly and are as many as the records,
+//! it has each record once. Equal keys are adjacent, so a comparison with the previous entry finds
+//! a duplicate.
 //!
-//! Keys are computed while a record is at hand and wait in a table by id until their turn: finding
-//! the record again would follow five pointers to memory that is in no cache, which took longer
-//! than everything else together.
+//! Keys are computed while a record is at hand, and wait in a table by id until their index is
+//! read. Finding the record again would follow five uncached pointers, which costs more than all
+//! the rest.
 //!
 //! A clustering index gets each entry with its record, so that the record is written once, in its
 //! place. The list of that index is checked like any other.
@@ -39,7 +39,7 @@ impl Sums {
     }
 }
 
-/// The tables of one class, on their way to completeness.
+/// The tables of one class while they are built.
 #[derive(Debug)]
 pub(super) struct ClassBuilder {
     class: ClassId,
@@ -47,7 +47,7 @@ pub(super) struct ClassBuilder {
     next_autoid: u64,
     free: u64,
     records: u64,
-    /// The free places that came: a bit for each, by the place divided by 64.
+    /// The free places read so far, as a bitmap keyed by the place divided by 64.
     free_places: BTreeMap<u64, u64>,
     /// The least id the next record may have.
     least: u64,
@@ -59,7 +59,7 @@ pub(super) struct ClassBuilder {
     clustering: Option<(usize, u64)>,
 }
 
-/// Keys by id, in chunks: growing never moves what is there.
+/// Keys by id, in chunks, so that growing never moves them.
 #[derive(Debug, Default)]
 struct WaitingKeys {
     chunks: Vec<Vec<Option<KeyBytes>>>,
@@ -84,8 +84,8 @@ impl WaitingKeys {
         }
     }
 
-    /// Brings the keys of these places into the processor's cache. It waits for all of them at
-    /// once, which it does not if more is to be done between one and the next.
+    /// Loads the keys of these places into the processor's cache. The loop does nothing else, so
+    /// that the loads overlap.
     fn touch(&self, ids: &[u64]) {
         let is_there = |id: &&u64| {
             let at = id.wrapping_sub(1) as usize;
@@ -95,7 +95,7 @@ impl WaitingKeys {
         std::hint::black_box(ids.iter().filter(is_there).count());
     }
 
-    /// The key of place `id`, once.
+    /// Removes and returns the key of place `id`.
     fn take(&mut self, id: u64) -> Option<KeyBytes> {
         let at = usize::try_from(id.checked_sub(1)?).ok()?;
         self.chunks.get_mut(at / CHUNK_KEYS)?.get_mut(at % CHUNK_KEYS)?.take()
@@ -111,7 +111,8 @@ impl ClassBuilder {
     ) -> Result<Self, Malformed> {
         let (next_id, next_autoid) = (from.u64()?, from.u64()?);
         let (free, records) = (from.u64()?, from.u64()?);
-        // Every place is either free or live: what is distinct and as many as that is all.
+        // Every place is free or live. If the places are distinct, this count proves that none is
+        // missing.
         if free.checked_add(records).and_then(|all| all.checked_add(1)) != Some(next_id) {
             return Err(from.malformed("places that are neither free nor taken"));
         }
@@ -195,14 +196,14 @@ impl ClassBuilder {
         if !in_order || self.is_free(id) || !(1..=upto.0).contains(&creation) {
             return Err(from.malformed("a record out of order"));
         }
-        // Places passed over are free: no more of them than came, whatever the id says.
+        // Skipped places are free, so they cannot outnumber the free places, even with a forged id.
         if id - 1 - self.view(region).records() > self.free {
             return Err(from.malformed("a record behind places that are not there"));
         }
         check_image(dictionary, class, image, self.next_autoid, from)?;
         let table = class.id.0 as usize;
         if let Some((position, _)) = self.clustering {
-            // A key that is there already is found again, and refused, when the ids come.
+            // A duplicate key is found again, and refused, when the ids of the index are read.
             let key = key_of(dictionary, &class.indexes[position], image);
             region.try_add_entry(table, position, &key.bytes, id);
         }
@@ -244,7 +245,7 @@ impl ClassBuilder {
         count: u64,
         from: &mut Reader<'_>,
     ) -> Result<(), Malformed> {
-        // All keys first: the processor waits for many of them at once.
+        // All keys are fetched first, so that the loads overlap.
         for entry in self.take_entries(position, count, from)? {
             if let Some(before) = &self.last {
                 if *before >= entry {
@@ -308,7 +309,7 @@ fn has_null(dictionary: &Dictionary, index: &IndexDef, view: ClassView<'_>, id: 
     key_of(dictionary, index, record.image).has_null
 }
 
-/// An image at rest awaits no patches, and its autoid was given out.
+/// Checks that a stored image awaits no patches, and that its autoid was assigned.
 fn check_image(
     dictionary: &Dictionary,
     class: &ClassDef,

@@ -1,12 +1,12 @@
-//! The same state under a newer dictionary.
+//! Schema change: converts a state to a new dictionary.
 //!
-//! Records are written anew in order of their places, then each index is built from its sorted
-//! keys, so that equal ones stand side by side. Numbers of classes and indexes may be others than
-//! before, and what certification remembers is told by them: so it begins anew here.
+//! Records are rewritten in order of their places. Then each index is built from its sorted keys,
+//! so that equal keys are adjacent. The numbers of classes and indexes may change, and the
+//! certifier's history depends on them, so the history starts again here.
 //!
 //! A clustering index gets each entry with its record, so that the record is written once.
 //!
-//! Everything is a function of the old state, the dictionaries and the index.
+//! The result is a function of the old state, the dictionaries and the log index.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ pub(crate) fn evolve(
     let region = region.map_err(|_| EvolveError::Memory)?;
     let mut tables = Tables { dictionary, region, sums: Sums::default(), is_full: false };
     for class in replicated(dictionary) {
-        // One that is new begins empty.
+        // A new class starts empty.
         if let Some(evolution) = ClassEvolution::new(&old.dictionary, dictionary, class) {
             tables.fill(class, &evolution, old.table(evolution.old_class().id))?;
         }
@@ -53,11 +53,11 @@ pub(crate) fn evolve(
     Ok(ImageBuilder::complete(Arc::clone(dictionary), built))
 }
 
-/// Tables for the local classes of a newer dictionary, and what they use by the logical formula;
-/// none if there is no memory for them.
+/// Tables for the local classes of a new dictionary, and their size by the logical formula; None if
+/// there is no memory for them.
 ///
-/// A class whose records do not fit begins empty: they would be gone with the process anyway, and
-/// what one node has must not decide for all.
+/// A class starts empty if its records do not fit. They would be lost with the process anyway, and
+/// one node's local data must not decide the schema change for all nodes.
 pub(crate) fn evolve_local(
     (old, reader): (&Dictionary, Reader<'_>),
     dictionary: &Dictionary,
@@ -81,7 +81,7 @@ pub(crate) fn evolve_local(
     }
 }
 
-/// The tables of the newer dictionary, and the sums over them.
+/// The tables of the new dictionary, and the sums over them.
 struct Tables<'d> {
     dictionary: &'d Dictionary,
     region: Region,
@@ -109,7 +109,7 @@ impl Tables<'_> {
             let unfit = |error| EvolveError::Record { class: class.name.clone(), id, error };
             let image = evolution.image(record.image).map_err(unfit)?;
             if let Some(position) = clustering {
-                // A key that is there already is found again, and refused, by `index`.
+                // A duplicate key is found again, and refused, by `index`.
                 let key = key_of(self.dictionary, &class.indexes[position], &image).bytes;
                 self.make_room(class, key.len())?;
                 self.region.try_add_entry(table, position, &key, id);
@@ -157,7 +157,7 @@ impl Tables<'_> {
 
     /// Makes sure that there is memory for one more object of a class.
     fn make_room(&mut self, class: &ClassDef, bytes: usize) -> Result<(), EvolveError> {
-        // Long keys are kept beside the nodes, and may divide two of them as well.
+        // Long keys are stored outside the tree nodes, and may be stored again as separators.
         let has_room = self.region.ensure(&[(class.id.0 as usize, 1)], 2 * bytes as u64);
         self.is_full |= !has_room;
         if has_room { Ok(()) } else { Err(EvolveError::Memory) }

@@ -1,4 +1,4 @@
-//! The image: all replicated state at one index, as a row of pieces.
+//! The image: all replicated state at one log index, as a sequence of pieces.
 //!
 //! ```text
 //! head                    magic, version, dictionary digest, index, number of objects
@@ -6,29 +6,29 @@
 //!                         free places, last freed last
 //!                         records in order of their ids
 //!                         per ordered index: the ids of all records in order of their keys
-//! exactly-once table:     per origin its low water and newest item, then fates by sequence
+//! exactly-once table:     per origin its low water and newest item, then outcomes by sequence
 //! history:                per generation its range, then points, then keys, each in order
 //! end                     bytes used, digest
 //! ```
 //!
-//! What stands in lists is written in *runs*: a count, then that many items. A list goes on in
-//! as many runs and pieces as it takes, so a piece is as small as is wanted, and nothing of the
-//! grammar needs to be said in it: the heads say how much of what follows.
+//! Lists are written in *runs*: a count, then that many items. A list spans as many runs and pieces
+//! as it needs, so a piece can be arbitrarily small. A piece needs no section markers, since the
+//! heads give the lengths of the lists that follow.
 //!
-//! [`ImageStream`] writes it from a version that is held, piece by piece, while commits go on;
-//! [`ImageBuilder`] takes the pieces and builds tables as they come, so that the last one is as
-//! cheap as any other. Keys of indexes are not in it, they are computed from the records; their
-//! order is, so that an index is built by appending, and to check that keys ascend is to check
-//! that the index is whole and its unique keys unique. Indexes by hash are not in it at all: they
-//! are built while the records come.
+//! [`ImageStream`] writes the image from a pinned version, piece by piece, while commits continue.
+//! [`ImageBuilder`] builds tables as the pieces arrive, so that the last piece is as cheap as any
+//! other. The image has no index keys, which are computed from the records. It does have their
+//! order, so an index is built by appending, and ascending keys prove that the index is complete
+//! and its unique keys are unique. Hash indexes are not in the image at all: they are built as the
+//! records arrive.
 //!
-//! A node that installs an image goes on exactly as the one that made it: same ids, same autoids,
-//! same certification decisions.
+//! A node that installs an image continues exactly like the node that made it: same ids, same
+//! autoids, same certification decisions.
 //!
-//! `evolution` builds the same tables from a state under an older dictionary.
+//! `evolution` builds the same tables in a schema change.
 //!
-//! Nothing here trusts a piece: whatever breaks an invariant of `store` is refused, and what is
-//! built stands beside the old data until it is whole.
+//! Nothing here trusts a piece: any content that breaks an invariant of `store` is refused, and the
+//! new tables stay beside the old data until they are complete.
 
 mod builder;
 mod class;
@@ -62,7 +62,7 @@ fn ordered(class: &ClassDef) -> impl Iterator<Item = usize> + '_ {
     (0..class.indexes.len()).filter(is_ordered)
 }
 
-/// Bytes that hold every id of a class with this `next_id`: few for classes that are small.
+/// The number of bytes that holds every id of a class with this `next_id`.
 fn id_bytes(next_id: u64) -> usize {
     (8 - next_id.leading_zeros() as usize / 8).max(1)
 }

@@ -4,8 +4,8 @@
 //! number (4) | running checksum of the bodies before (4) | body | crc32c of all before (4)
 //! ```
 //!
-//! Its own checksum tells damage, its number tells what was lost, repeated or swapped, and the
-//! running checksum tells a piece of another image that happens to have the right number.
+//! The piece's own checksum detects damage. Its number detects lost, repeated or swapped pieces.
+//! The running checksum detects a piece of another image that happens to have the right number.
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
@@ -14,7 +14,7 @@ use crate::ImageError;
 /// Bytes of a piece that are not its body.
 pub(super) const FRAME_BYTES: usize = 4 + 4 + 4;
 
-/// Where the next piece stands in the row of all.
+/// The position of the next piece in its image.
 ///
 /// Invariant: `running` is the crc32c of the bodies of all pieces before `number`.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ impl Row {
         to.finish()
     }
 
-    /// The body of `piece`, if that is the next one.
+    /// The body of `piece`, if it is the next piece.
     pub(super) fn body<'p>(&mut self, piece: &'p [u8]) -> Result<&'p [u8], ImageError> {
         let Some(body_bytes) = piece.len().checked_sub(FRAME_BYTES) else {
             return Err(Malformed { what: "a piece shorter than its frame", offset: 0 }.into());

@@ -1,7 +1,7 @@
-//! Writing an image, piece by piece, from a version that is held.
+//! Writing an image, piece by piece, from a pinned version.
 //!
 //! The stream holds a version, which never changes, and a *section*: the place in the grammar where
-//! the next piece goes on. Each section knows how to write as much of itself as fits and which
+//! the next piece starts. Each section knows how to write as much of itself as fits and which
 //! section comes next. Invariant: the pieces are a function of the version and of the limits given.
 
 use std::ops::Bound;
@@ -21,10 +21,10 @@ use crate::store::{self, ClassView, HeldSnapshot, KeyBytes, REPLICATED};
 use crate::writer::Held;
 use crate::{Index, dictionary_digest};
 
-/// An image on its way out: the state at one index, pinned. Commits go on beside it; what they
-/// replace stays in memory as long as the stream.
+/// An image that is being written: the pinned state at one log index. Commits continue meanwhile;
+/// the data that they replace stays in memory as long as the stream lives.
 ///
-/// Dropping it may free what only it still held.
+/// Dropping it may free the data that no other reader holds.
 pub struct ImageStream {
     pub(super) dictionary: Arc<Dictionary>,
     version: HeldSnapshot,
@@ -37,11 +37,11 @@ pub struct ImageStream {
     section: Section,
     /// By class id, if the image shows other classes as empty.
     chosen: Option<Vec<bool>>,
-    /// With chosen classes: the sums of what was written, since the version's are of all classes.
+    /// With chosen classes: the sums of the written data, as the version's sums cover all classes.
     sums: Sums,
 }
 
-/// Where the next piece goes on.
+/// The place where the next piece starts.
 #[derive(Debug)]
 enum Section {
     Head,
@@ -62,7 +62,7 @@ enum Section {
 
 /// A piece being written, and how much may still go into it.
 ///
-/// While it holds no object everything is taken, so that every piece gets on.
+/// A piece without objects accepts any size, so that every piece makes progress.
 struct Piece {
     to: Writer,
     max_bytes: usize,
@@ -74,12 +74,12 @@ struct Piece {
 }
 
 impl Piece {
-    /// True if what is no object itself may still be added.
+    /// True if `bytes` that are not an object still fit.
     fn takes(&self, bytes: usize) -> bool {
         !self.has_objects || self.to.len() + bytes <= self.max_bytes
     }
 
-    /// True if an object may still be added; then it must be.
+    /// True if an object still fits. It is then counted, and the caller must add it.
     fn takes_object(&mut self, bytes: usize, small_objects: usize) -> bool {
         if !self.takes(bytes) || (self.has_objects && self.room < small_objects) {
             return false;
@@ -89,7 +89,7 @@ impl Piece {
         true
     }
 
-    /// Writes a run of items; gives how many there was room for. Of no items nothing is written.
+    /// Writes a run of items and returns how many fitted. An empty run writes nothing.
     fn run<T>(
         &mut self,
         items: impl Iterator<Item = T>,
@@ -138,8 +138,8 @@ impl ImageStream {
         stream
     }
 
-    /// The same without what only those need who certify transactions that began before it. Where
-    /// such an image is installed they end with `SnapshotTooOld` if they write.
+    /// The same image without the certifier's history. Where it is installed, transactions that
+    /// began before it end with `SnapshotTooOld` if they write.
     #[must_use]
     pub fn without_history(mut self) -> ImageStream {
         self.history = History::none(self.index());
@@ -147,7 +147,7 @@ impl ImageStream {
         self
     }
 
-    /// Shows only these classes with their records, by class id. Nothing was read so far.
+    /// Includes only the records of these classes, by class id. Call it before the first piece.
     pub(crate) fn choose(&mut self, chosen: Vec<bool>) {
         assert!(matches!(self.section, Section::Head), "chosen in {:?}", self.section);
         self.chosen = Some(chosen);
@@ -173,17 +173,17 @@ impl ImageStream {
         classes.sum::<u64>() + self.exactly_once.len() + rows.sum::<u64>()
     }
 
-    /// What its records are of.
+    /// The dictionary of its records.
     pub fn dictionary(&self) -> &Dictionary {
         &self.dictionary
     }
 
-    /// The newest transaction in it.
+    /// The log index of its state.
     pub fn index(&self) -> Index {
         self.version.meta.index
     }
 
-    /// The [state hash](crate::Database::state_hash) at that index.
+    /// The [state hash](crate::Database::state_hash) at that log index.
     pub fn state_hash(&self) -> u128 {
         store::state_hash(&self.dictionary, &self.version.meta, self.version.reader(REPLICATED))
     }
@@ -194,9 +194,8 @@ impl ImageStream {
         self.objects
     }
 
-    /// About how many bytes all pieces have together: an estimate for people who wait, from the
-    /// counted bytes. It is over by at most the keys of the indexes, and does not count the frames
-    /// of pieces, 12 bytes each.
+    /// An estimate of the bytes of all pieces together, for progress reports. It is too high by at
+    /// most the keys of the indexes, and does not count the frames of pieces, 12 bytes each.
     pub fn total_bytes(&self) -> u64 {
         let mut bytes = self.version.meta.used_bytes;
         for class in replicated(&self.dictionary) {
@@ -214,15 +213,15 @@ impl ImageStream {
         bytes + 16 * self.exactly_once.len() + rows.sum::<u64>()
     }
 
-    /// How much work the pieces so far were, however large they are: two for each record, one for
-    /// each smaller object.
+    /// The work done for the pieces so far, regardless of their bytes: two units for each record,
+    /// one for each smaller object.
     pub fn work(&self) -> u64 {
         self.work
     }
 
-    /// The next piece, none after the last: at most `max_objects` records, or twice as many
-    /// of what is smaller (index entries, free places, rows of tables), and at most `max_bytes`
-    /// bytes; but always at least one object, however big.
+    /// The next piece; None after the last. A piece has at most `max_objects` records, or twice as
+    /// many smaller objects (index entries, free places, rows of tables), and at most `max_bytes`
+    /// bytes. It always has at least one object, however big.
     ///
     /// The same state and limits give the same pieces.
     pub fn next_piece(&mut self, max_objects: usize, max_bytes: usize) -> Option<Arc<[u8]>> {
@@ -386,7 +385,7 @@ impl ImageStream {
         };
         let mut written = None;
         let ids = std::iter::from_fn(|| {
-            // Each is asked for before it is known whether there is room for it.
+            // Each entry is fetched before it is known whether it fits.
             if written.is_some() {
                 is_there = entries.next();
             }
@@ -402,7 +401,7 @@ impl ImageStream {
         if !is_there {
             return Step::Done(self.index_after(class, Some(position)));
         }
-        // It is at the first that found no room.
+        // The iterator is at the first entry that did not fit.
         entries.prev();
         let id = entries.id().expect("some were written");
         let after = Some((KeyBytes::from(entries.key()), id));

@@ -1,4 +1,4 @@
-//! An image in one go, for those who have no use for pieces: all of them, each behind its length.
+//! An image as one buffer: all its pieces, each prefixed with its length.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// A consistent copy of all replicated data.
 #[derive(Clone, Debug)]
 pub struct Image {
-    /// The newest transaction in it.
+    /// The log index of its state.
     pub index: Index,
     /// Its bytes, for [`Applier::install`](crate::Applier::install).
     pub bytes: Arc<[u8]>,

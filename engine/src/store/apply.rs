@@ -1,14 +1,13 @@
 //! Apply: a write set changes the working state. Total, and takes no decision.
 //!
-//! The order of steps is fixed, because ids are given out in it and must be equal on all nodes:
-//! 1. changes, in order: deleted places go to the free list, all index keys given up leave;
+//! The order of steps is fixed, because it assigns ids, which must be equal on all nodes:
+//! 1. changes, in order: deleted places go to the free list, and old index keys are removed;
 //! 2. inserts, in order: each takes the place freed last, else a new one, and its autoid;
-//! 3. images and keys are patched with these numbers, records and index keys go in;
-//! 4. additions, in order, which no index can see.
+//! 3. images and keys are patched with these numbers, then records and index keys are stored;
+//! 4. additions, in order, which affect no index.
 //!
-//! What contradicts the state is refused as [`Malformed`]: no correct leader admits it. The region
-//! notes how each change is taken back, and a refusal takes all of them back; so it leaves nothing
-//! behind.
+//! A write set that contradicts the state is refused as [`Malformed`]: no correct leader admits it.
+//! The region logs how to undo each change, and a refusal undoes them all, so it leaves no trace.
 
 use std::borrow::Cow;
 
@@ -25,7 +24,7 @@ use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::write_set::{Addition, Change, Insert, WriteSet, kept, operated};
 
-/// The lasting numbers of one inserted record.
+/// The permanent numbers of one inserted record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Given {
     pub(crate) class: ClassId,
@@ -43,10 +42,10 @@ pub(crate) struct Mistakes {
     pub(crate) lags_untold: bool,
 }
 
-/// How many lookups go on at once.
+/// How many lookups are prefetched together.
 const SIDE_BY_SIDE: usize = 16;
 
-/// Fewer than that are quicker one after the other.
+/// Fewer inserts than this are faster without prefetching.
 const WORTH_IT: usize = 4;
 
 const KEY_HELD: &str = "a key that its unique index has already";
@@ -55,17 +54,17 @@ fn refused(what: &'static str) -> Malformed {
     Malformed { what, offset: 0 }
 }
 
-/// One application under way.
+/// The state while one write set is applied.
 pub(crate) struct Step<'r, 'd> {
     pub(crate) region: &'r mut Region,
     pub(crate) dictionary: &'d Dictionary,
-    /// The index of the transaction; of one on local classes the local index.
+    /// The log index of the transaction; for a transaction on local classes, the local index.
     pub(crate) creation: u64,
     pub(crate) mistakes: Mistakes,
-    /// What it adds to the digest of the state.
+    /// The amount that it adds to the digest of the state.
     pub(crate) digest: u128,
     pub(crate) byte_delta: i64,
-    /// With these, large records are left out of `digest`, and named in `touched` instead.
+    /// If set, large records are left out of `digest`, and listed in `touched` instead.
     pub(crate) large: Option<&'r LargeDigests>,
     pub(crate) touched: Touched,
     /// See [`WriteSet::is_own`].
@@ -80,8 +79,8 @@ struct Leaving {
     known: Option<RecordId>,
 }
 
-/// Asks for what the indexes will read when new records of many small write sets go in. Those with
-/// more do so themselves: see [`Step::insert_run`].
+/// Prefetches the index nodes that the inserts of many small write sets will read. Larger write
+/// sets prefetch for themselves: see [`Step::insert_run`].
 pub(crate) fn look_ahead(region: &Region, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
     let small = write_sets.iter().filter(|write_set| write_set.inserts.len() < WORTH_IT);
     let inserts: Vec<&Insert<'_>> = small.flat_map(|write_set| &*write_set.inserts).collect();
@@ -124,7 +123,7 @@ impl<'r, 'd> Step<'r, 'd> {
         }
     }
 
-    /// Applies `write_set`; on an error the region is as it was.
+    /// Applies `write_set`; on an error the region is unchanged.
     pub(crate) fn run(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
         if write_set.is_own {
             // It was made from this state, so nothing will have to be taken back.
@@ -141,7 +140,7 @@ impl<'r, 'd> Step<'r, 'd> {
         applied
     }
 
-    /// Tells whether [`Step::run`] would take `write_set`; the region is as it was afterwards.
+    /// Checks whether [`Step::run`] would accept `write_set`, and leaves the region unchanged.
     pub(crate) fn try_out(&mut self, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
         self.region.begin();
         let applied = self.apply(write_set);
@@ -177,7 +176,7 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(given)
     }
 
-    /// Step 1 of one change: its keys leave, and if it is a delete, its record.
+    /// Step 1 of one change: removes its old keys and, for a delete, its record.
     fn give_up(&mut self, change: &Change<'_>) -> Result<(), Malformed> {
         let (class, table) = (self.class(change.class), change.class.0 as usize);
         let view = self.view(change.class);
@@ -407,7 +406,7 @@ impl<'r, 'd> Step<'r, 'd> {
         let bytes = patched(&key.bytes, &key.patches, given, autoid);
         let (table, held) = (class.0 as usize, refused(KEY_HELD));
         if index.kind == IndexKind::Tree && ClassView::is_single(self.dictionary, index) {
-            // Its place is where another one would be, so it is looked for once.
+            // A duplicate would be at the same place, so one search both checks and inserts.
             if !self.region.try_add_entry(table, position, &bytes, id) {
                 return Err(held);
             }
@@ -472,8 +471,8 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 }
 
-/// The keys a change gives up are those of the old image, and an update gives up exactly those
-/// that its new image does not have; and an autoid stays.
+/// Checks that a change removes only keys of the old image, that an update removes exactly the keys
+/// that its new image lacks, and that an autoid stays the same.
 fn check_keys(
     dictionary: &Dictionary,
     class: &ClassDef,

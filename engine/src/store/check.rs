@@ -17,7 +17,7 @@ struct Sums {
     digest: u128,
 }
 
-/// Checks every invariant; takes time linear in the data, and blocks nobody.
+/// Checks every invariant; takes time linear in the data, and blocks no other thread.
 /// `root` is the version's, with the digests of all records in it.
 pub(crate) fn check(
     version: &Version<Root>,
@@ -141,7 +141,7 @@ fn check_order(
     }
 }
 
-/// How many entries there are if one goes from one to the next.
+/// Counts the entries by iterating over them.
 fn walk(view: ClassView<'_>, position: usize) -> u64 {
     let mut entries = view.ordered(position);
     let mut is_there = entries.first();

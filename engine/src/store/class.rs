@@ -106,7 +106,7 @@ impl<'s> ClassView<'s> {
         index.unique && index.parts.iter().all(|part| !dictionary.part_type(index, part).1)
     }
 
-    /// Asks for what finding or adding these keys will read.
+    /// Prefetches the memory that finding or adding these keys will read.
     pub(crate) fn prefetch_keys(&self, position: usize, keys: &[&[u8]]) {
         self.reader.prefetch_keys(self.table(), position, keys);
     }
@@ -158,7 +158,7 @@ impl<'s> ClassView<'s> {
         self.exactly(dictionary, index, key, self.reader.ids(self.table(), position, key))
     }
 
-    /// Those of [`ClassView::ids_of`] from `least` on; finding the first does not pass the others.
+    /// [`ClassView::ids_of`] from `least` on, without stepping over the smaller ids.
     pub(crate) fn ids_of_from<'a>(
         &self,
         dictionary: &'a Dictionary,
@@ -174,7 +174,7 @@ impl<'s> ClassView<'s> {
         self.exactly(dictionary, index, key, ids)
     }
 
-    /// Those of [`ClassView::ids_of`] up to `most`, the last one first.
+    /// [`ClassView::ids_of`] up to `most`, in descending order.
     pub(crate) fn ids_of_up_to<'a>(
         &self,
         dictionary: &'a Dictionary,

@@ -1,14 +1,14 @@
-//! The bytes of an index key, kept where they are compared if they are short.
+//! The bytes of an index key, stored inline if they are short.
 
 use std::cmp::Ordering;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// Longest key kept in place: with its length and the tag it fills 24 bytes.
+/// The longest inline key: with its length and the tag it fills 24 bytes.
 const INLINE_BYTES: usize = 22;
 
-/// Key bytes that are cheap to copy: short ones, which most keys are, stand in place, so that
-/// looking up an index does not follow a pointer for each comparison; longer ones are shared.
+/// Key bytes that are cheap to copy. Most keys are short and stored inline, so that a comparison
+/// follows no pointer; longer keys are shared.
 ///
 /// Invariant: a key is `Short` exactly if it has at most [`INLINE_BYTES`] bytes.
 #[derive(Clone, Debug)]
@@ -53,8 +53,8 @@ impl PartialOrd for KeyBytes {
     }
 }
 
-/// The order of the bytes. Short keys are filled up with zeros, so they are compared as numbers,
-/// without a loop; only if one is the other and zeros, their lengths decide.
+/// Byte order. Short keys are padded with zeros, so they are compared as numbers, without a loop.
+/// The lengths decide only between keys that are equal after padding.
 impl Ord for KeyBytes {
     #[inline]
     fn cmp(&self, other: &KeyBytes) -> Ordering {

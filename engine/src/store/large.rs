@@ -2,7 +2,8 @@
 //!
 //! A record's digest covers its whole image, and all releases must agree on it. So that an update
 //! of a small field does not hash a large record twice, the writer remembers the digest of each
-//! large record, and leaves those written last out of the sum until somebody needs it.
+//! large record, and leaves the most recently written records out of the sum until the hash is
+//! needed.
 //!
 //! Invariants: a record is in at most one of `known` and `unhashed`, and then it is live and large;
 //! the root's digest lacks exactly the digests of the records in `unhashed`.
@@ -18,25 +19,25 @@ use crate::digest::record_digest;
 /// Hashing a shorter image takes less than a microsecond.
 pub(super) const LARGE_BYTES: usize = 16 << 10;
 
-/// Bounds on the work that a question for the state hash finds: about two milliseconds.
+/// Bounds on the work left for a call that needs the state hash: about two milliseconds.
 const UNHASHED_MAX: usize = 512;
 const UNHASHED_MAX_BYTES: usize = 32 << 20;
 
 /// A replicated record, by its class and id.
 pub(crate) type RecordId = (ClassId, u64);
 
-/// See the module.
+/// The known and the deferred digests of the large replicated records.
 #[derive(Debug, Default)]
 pub(crate) struct LargeDigests {
     known: HashMap<RecordId, u128>,
-    /// With the lengths of their images; the one written last comes last.
+    /// The deferred records with the lengths of their images, oldest write first.
     unhashed: VecDeque<(RecordId, usize)>,
     unhashed_bytes: usize,
-    /// `unhashed` has other records than at the last [`LargeDigests::take_news`].
+    /// The records in `unhashed` have changed since the last [`LargeDigests::take_news`].
     has_news: bool,
 }
 
-/// The large records that one write set replaced or deleted, and those that it wrote.
+/// The large records that one write set removed or replaced, and the large records that it wrote.
 #[derive(Debug, Default)]
 pub(crate) struct Touched {
     pub(super) gone: Vec<RecordId>,
@@ -97,7 +98,7 @@ impl LargeDigests {
         *self = LargeDigests { has_news: true, ..LargeDigests::default() };
     }
 
-    /// The unhashed records, if they are others than at the last call.
+    /// The unhashed records, if they have changed since the last call.
     #[inline]
     pub(crate) fn take_news(&mut self) -> Option<Vec<RecordId>> {
         let records = || self.unhashed.iter().map(|(record, _)| *record).collect();

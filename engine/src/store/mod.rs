@@ -1,15 +1,15 @@
 //! The store: all records and indexes of one database, as immutable versions.
 //!
 //! `quorate-store` keeps tables by number; here they become classes. Applying a write set changes
-//! the working state of the one writer; publishing shows it as the next version. A snapshot is a
-//! version that somebody pinned: readers never wait, and what they see never changes.
+//! the working state of the one writer; publishing makes that state the next version. A snapshot is
+//! a pinned version: readers never wait, and their view never changes.
 //!
 //! ```text
 //!   version { root: index, sums; replicated tables; local tables }      table number = class id
 //! ```
 //!
-//! Replicated and local classes are kept apart, because an image replaces the one and keeps the
-//! other; a version always holds both as they were at one moment.
+//! Replicated and local classes are kept apart, because an image replaces the replicated classes
+//! and keeps the local classes. A version always holds both as they were at one moment.
 //!
 //! Invariants of every version, checked in full by `check`:
 //! * for every index, its entries are exactly (key of r, id of r) for the live records r;
@@ -19,7 +19,7 @@
 //! * places and creation indexes count from 1: `Handle::NOTHING` names no record;
 //! * the sums (bytes used, digest) are those of the live records and counters.
 //!
-//! This module takes no decision: what may be applied is decided by `certify`.
+//! This module takes no decision: `certify` decides which write sets are applied.
 
 mod apply;
 mod check;
@@ -45,31 +45,31 @@ pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;
 pub(crate) use large::{LargeDigests, RecordId, digest_of};
 
-/// Where the tables of replicated classes are.
+/// The region of the tables of replicated classes.
 pub(crate) const REPLICATED: usize = 0;
 
-/// What a version holds beside its tables.
+/// The data of a version beside its tables.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Root {
-    /// The newest transaction on replicated classes in it.
+    /// The log index of the newest transaction on replicated classes in it.
     pub(crate) index: Index,
     /// How many transactions on local classes are in it.
     pub(crate) local_index: Index,
-    /// What replicated classes use, in bytes by the logical formula.
+    /// The bytes that replicated classes use, by the logical formula.
     pub(crate) used_bytes: u64,
-    /// What local classes use.
+    /// The bytes that local classes use.
     pub(crate) used_local_bytes: u64,
     /// The sum of the digests of all replicated records and free lists, except the large records
     /// that are not hashed yet: see `large`.
     pub(crate) digest: u128,
-    /// What its tables are of.
+    /// The dictionary of its tables.
     pub(crate) dictionary: DictionaryId,
 }
 
-/// A version while somebody reads it.
+/// A version that a connection has pinned.
 pub(crate) type Snapshot<'s> = quorate_store::Snapshot<'s, Root>;
 
-/// A version that is held for itself.
+/// A version that is pinned without a connection.
 pub(crate) type HeldSnapshot = quorate_store::HeldSnapshot<Root>;
 
 /// The region that holds a class.
@@ -82,7 +82,7 @@ pub(crate) fn class_in<'s>(version: &'s Version<Root>, class: &ClassDef) -> Clas
     ClassView::new(version.reader(region_of(class)), class.id)
 }
 
-/// Empty tables for all classes of a dictionary, in so many addresses at most.
+/// Empty tables for all classes of a dictionary, in at most `reserved_bytes` of address space.
 pub(crate) fn empty_region(dictionary: &Dictionary, reserved_bytes: u64) -> io::Result<Region> {
     let shape = |index: &IndexDef| IndexShape {
         is_ordered: index.kind == IndexKind::Tree,
@@ -105,8 +105,8 @@ pub(crate) fn clustering_position(
     (0..class.indexes.len()).find(|position| reader.is_clustered_by(class.id.0 as usize, *position))
 }
 
-/// A number that nobody outside can know: which keys an index by hash finds hard to tell apart
-/// depends on it. Nothing else does, so nodes need not agree on it.
+/// A secret seed, which decides which keys collide in a hash index. Nothing else depends on it, so
+/// nodes need not agree on it.
 fn hash_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(0)

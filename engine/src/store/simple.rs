@@ -1,8 +1,8 @@
 //! The oracle of the store's tests: records, free places and counters, and nothing else.
 //!
-//! What the store keeps up to date piece by piece (indexes, digest, bytes used) is made here from
-//! the records whenever somebody asks. A write set makes a new state out of a copy of the old one,
-//! or none if it is refused, so there is nothing to take back.
+//! The store maintains indexes, digest and bytes used incrementally; the oracle computes them from
+//! the records on demand. A write set makes a new state from a copy of the old state, or none if it
+//! is refused, so there is nothing to undo.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub(super) struct Table {
     pub(super) used_autoids: u64,
 }
 
-/// See the module.
+/// The oracle's state.
 #[derive(Clone, Debug)]
 pub(super) struct Simple<'d> {
     dictionary: &'d Dictionary,

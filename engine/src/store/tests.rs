@@ -20,7 +20,7 @@ use crate::write_set::{
 };
 use crate::{Index, Isolation};
 
-/// Twice, so that tables have neighbours; the second one is clustered.
+/// The class is declared twice, so that tables have neighbours; the second is clustered.
 const CLASS: &str = "{
     unsigned<2> k;
     nullable string s;
@@ -51,7 +51,7 @@ struct Row {
     s: Option<String>,
     t: String,
     v: i8,
-    /// One of the records there are, new ones included.
+    /// Selects an existing or a new record.
     link: Option<u8>,
     c: i8,
     u: Option<u8>,
@@ -60,7 +60,7 @@ struct Row {
 #[derive(Clone, Debug)]
 enum Write {
     Insert(ClassId, Row),
-    /// Of a record, the fields whose bits are set.
+    /// Updates the fields of a record that the bit mask selects.
     Update(usize, Row, u8),
     Delete(usize),
     Add(usize, FieldId, Operator, i8),
@@ -68,14 +68,14 @@ enum Write {
 
 #[derive(Clone, Debug)]
 enum Act {
-    /// The second says what is wrong with it, mostly nothing.
+    /// The number selects a defect for the write set, usually none.
     Commit(Vec<Write>, u8),
     Publish,
     Hold,
     Release(usize),
 }
 
-/// Of all lengths, many with a long common beginning, and beyond what fits into a node.
+/// Texts of all lengths, many with a long common prefix, some too long for a node.
 fn text() -> impl Strategy<Value = String> {
     let beginning = prop_oneof![Just(0), Just(20), Just(119), Just(300)];
     (beginning, "[a-d]{0,9}").prop_map(|(length, end)| "y".repeat(length) + &end)
@@ -152,7 +152,7 @@ impl<'d> World<'d> {
         }
     }
 
-    /// Both apply the same write set, or both refuse it and are as they were.
+    /// The store and the oracle both apply the write set, or both refuse it and stay unchanged.
     fn commit(&mut self, writes: &[Write], wrong: u8) {
         let bytes = self.draft(writes).encode();
         let Ok(mut write_set) = WriteSet::decode(&bytes, self.dictionary) else {
@@ -195,8 +195,7 @@ impl<'d> World<'d> {
         compare(self.dictionary, simple, |class| class_in(version, &classes[class.0 as usize]));
     }
 
-    /// What a transaction with these writes commits. Of several writes of one record the first
-    /// counts.
+    /// The draft of a transaction with these writes. Only the first write of each record counts.
     fn draft(&self, writes: &[Write]) -> Draft<'static> {
         let mut draft = Draft {
             kind: Kind::Replicated,
@@ -316,7 +315,7 @@ impl Draft<'_> {
     }
 }
 
-/// Makes a write set that no transaction could have written, if it has what that takes.
+/// Damages a write set so that no transaction could have written it, if it has the needed parts.
 fn spoil(write_set: &mut WriteSet<'_>, wrong: u8) {
     match (wrong, write_set.changes.last_mut()) {
         (1, _) => write_set.byte_delta += 1,
@@ -340,7 +339,7 @@ fn spoil(write_set: &mut WriteSet<'_>, wrong: u8) {
     }
 }
 
-/// Everything that can be read, in all ways.
+/// Compares everything that can be read, in all ways.
 fn compare<'s>(
     dictionary: &Dictionary,
     simple: &Simple<'_>,
@@ -385,7 +384,7 @@ fn compare<'s>(
 }
 
 #[test]
-fn the_store_does_what_its_oracle_does() {
+fn the_store_matches_its_oracle() {
     let twin = CLASS.replace("tree<t desc, v>", "clustered tree<t desc, v>");
     let text = format!("declare database oracle; class Item {CLASS} class Twin {twin}");
     let dictionary = Dictionary::parse(&text).unwrap();

@@ -10,13 +10,14 @@ impl Transaction<'_> {
     /// one record at the same time, and all of them commit. The sum saturates at the least and
     /// greatest number of the field's type.
     ///
-    /// What is added to is the number the field has when the transaction commits; until then the
-    /// transaction sees `delta` added to the number of its snapshot. It conflicts with whoever
-    /// updated or deleted the record after its snapshot, and a transaction that updates or deletes
-    /// the record, or has read it under [`Isolation::Serializable`](crate::Isolation), conflicts
-    /// with it. So who reads a counter to decide what to add is protected as ever, and who does
-    /// not need to should not read it. Together with an update of the same record in the same
-    /// transaction it is part of the update.
+    /// `delta` is added to the value that the field has when the transaction commits; until then
+    /// the transaction sees `delta` added to the value in its snapshot. The addition conflicts with
+    /// a transaction that updated or deleted the record after the snapshot. In turn, a transaction
+    /// that updates or deletes the record, or has read it under
+    /// [`Isolation::Serializable`](crate::Isolation), conflicts with the addition. So a transaction
+    /// that reads a counter to decide on the amount is protected as usual, and other transactions
+    /// should avoid reading it. If the same transaction also updates the record, the addition is
+    /// part of the update.
     ///
     /// # Errors
     ///
@@ -54,8 +55,8 @@ impl Transaction<'_> {
             let (class, field) = named();
             return Err(Error::NotAddable { class, field, why });
         }
-        // That it works tells no more than certification holds anyway: the record is there. That
-        // it does not is something read.
+        // Success reveals only that the record exists, which certification checks anyway. A failure
+        // counts as a read.
         let Some((stored, kept)) = self.version(class, handle) else {
             self.note_record(handle);
             return Err(Error::Gone(handle));

@@ -16,7 +16,7 @@ use super::hashed::{Hashed, hash};
 use super::overlay::{EntryKey, RecordKey};
 use crate::store::KeyBytes;
 
-/// See the module.
+/// A transaction's own entries in one index.
 #[derive(Debug, Default)]
 pub(super) struct Added {
     sorted: Ascending<EntryKey, ()>,
@@ -78,7 +78,7 @@ impl Added {
         sorted.into_iter().chain(waiting).min()
     }
 
-    /// All entries.
+    /// All entries, sorted.
     pub(super) fn in_order(&mut self) -> &Ascending<EntryKey, ()> {
         if !self.waiting.is_empty() {
             self.places = HashMap::default(); // clearing would cost its capacity each time

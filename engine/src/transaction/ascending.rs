@@ -1,16 +1,16 @@
 //! An ordered map that is cheap to fill in order, as records are often loaded.
 //!
-//! The entries that came in order stand in one run; whatever would have to go in between is in a
-//! tree, together with all that stand behind it.
+//! The entries that came in order form one run. An insert or removal in the middle of the run moves
+//! the later entries to a tree.
 //!
-//! Invariant: all keys of `run` are below all keys of `rest`, so one after the other they are in
-//! order. An entry moves from the run to the tree at most once, and never back: so every call takes
-//! amortised logarithmic time in any order.
+//! Invariant: all keys of `run` are below all keys of `rest`, so `run` followed by `rest` is
+//! sorted. An entry moves from the run to the tree at most once, and never back: so every call
+//! takes amortised logarithmic time in any order.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// See the module.
+/// A sorted vector, followed by a tree.
 #[derive(Clone, Debug)]
 pub(super) struct Ascending<K, V> {
     run: Vec<(K, V)>,
@@ -41,7 +41,7 @@ impl<K, V> Ascending<K, V> {
         self.rest.is_empty().then_some(&self.run)
     }
 
-    /// All, in order.
+    /// All entries, in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.run.iter().map(|(key, value)| (key, value)).chain(&self.rest)
     }
@@ -82,14 +82,14 @@ impl<K: Ord, V> Ascending<K, V> {
         }
     }
 
-    /// Those in `low..`, in order.
+    /// The entries in `low..`, in order.
     pub(super) fn from<'m>(&'m self, low: &Bound<K>) -> impl Iterator<Item = (&'m K, &'m V)> {
         let is_before = |(key, _): &(K, V)| match low {
             Bound::Included(low) => key < low,
             Bound::Excluded(low) => key <= low,
             Bound::Unbounded => false,
         };
-        // Whoever fills it in order asks behind its end, before each entry.
+        // A caller that fills the map in order searches past its end before each insert.
         let place = match self.run.last() {
             Some(last) if is_before(last) => self.run.len(),
             _ => self.run.partition_point(is_before),
@@ -98,7 +98,7 @@ impl<K: Ord, V> Ascending<K, V> {
         run.chain(self.rest.range((low.as_ref(), Bound::Unbounded)))
     }
 
-    /// Those in `..high`, the last one first.
+    /// The entries in `..high`, in descending order.
     pub(super) fn up_to<'m>(&'m self, high: &Bound<K>) -> impl Iterator<Item = (&'m K, &'m V)> {
         let place = self.run.partition_point(|(key, _)| match high {
             Bound::Included(high) => key <= high,
@@ -122,7 +122,7 @@ mod tests {
 
     #[derive(Clone, Debug)]
     enum Step {
-        /// Behind the greatest one there ever was.
+        /// Inserts a key above the greatest key.
         Append,
         Insert(u8),
         Remove(u8),

@@ -1,8 +1,8 @@
 //! Several bodies one after another in one transaction, each of which may fail alone.
 //!
-//! Whoever runs procedures for others runs all that wait as one batch: each sees what those before
-//! it wrote, and what one that failed wrote is taken back. The batch is certified as one
-//! transaction, so the ones in it need not be certified against each other.
+//! A node runs all waiting procedure calls as one batch. Each body sees the writes of the earlier
+//! bodies, and the writes of a failed body are rolled back. The batch is certified as one
+//! transaction, so its bodies need not be certified against each other.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -14,20 +14,20 @@ use crate::database::Shared;
 use crate::write_set::{MAX_READS_BYTES, MAX_WRITE_SET_BYTES, stamp};
 use crate::{Access, CommitError, Index, Isolation, Refusal, Submission, TransactionId};
 
-/// A serializable transaction on replicated classes that runs bodies of others. See the module.
+/// A serializable transaction on replicated classes that runs the bodies of several requests.
 ///
-/// Invariant: its overlay holds exactly the writes of the bodies that returned `Ok`; its read set
-/// holds the reads of all, since what a failed one said depends on them too. So do the dependencies
-/// of the overlay.
+/// Invariant: its overlay holds exactly the writes of the bodies that returned `Ok`. Its read set
+/// and the overlay's dependencies cover all bodies, since the error of a failed body depends on its
+/// reads too.
 #[derive(Debug)]
 pub struct Batch<'a> {
     transaction: Transaction<'a>,
 }
 
-/// How a body that did not return `Ok` ended. Nothing of it is left.
+/// The failure of a body that did not return `Ok`. Its writes were rolled back.
 #[derive(Debug)]
 pub enum Failed<E> {
-    /// With its own error.
+    /// It returned this error.
     Error(E),
     /// It panicked, with this message.
     Panic(String),
@@ -43,12 +43,12 @@ impl<'a> Batch<'a> {
         Batch { transaction }
     }
 
-    /// Runs `body`. Unless it returns `Ok`, what it wrote is taken back, and the batch is as if it
-    /// had only read. The cost does not grow with the earlier writes of the batch.
+    /// Runs `body`. Unless it returns `Ok`, its writes are rolled back and only its reads remain.
+    /// The cost does not grow with the earlier writes of the batch.
     ///
     /// # Errors
     ///
-    /// [`Failed`]: its own error, or its panic, which ends here.
+    /// [`Failed`]: the body's error, or its panic, which is caught here.
     pub fn attempt<R, E>(
         &mut self,
         body: impl FnOnce(&Transaction<'_>) -> Result<R, E>,
@@ -65,7 +65,7 @@ impl<'a> Batch<'a> {
         &self.transaction
     }
 
-    /// The index at which it reads.
+    /// The log index of its snapshot.
     pub fn snapshot(&self) -> Index {
         self.transaction.snapshot()
     }
@@ -75,13 +75,13 @@ impl<'a> Batch<'a> {
         self.transaction.writes()
     }
 
-    /// Ends it: what is to be certified, by
+    /// Ends the batch and returns the submission for
     /// [`Applier::certify_batch`](crate::Applier::certify_batch). If nothing was written, the write
-    /// set is empty, which no other submission's is.
+    /// set is empty; no other submission has an empty write set.
     ///
     /// # Errors
     ///
-    /// As a commit before anybody else hears of it: too large, or a conflict here.
+    /// As for a commit before it is submitted: too large, or a conflict on this node.
     pub fn into_submission(
         self,
         id: TransactionId,
@@ -96,7 +96,7 @@ impl<'a> Batch<'a> {
         let snapshot = root.index;
         let mut state: State = std::mem::take(&mut *self.transaction.state.borrow_mut());
         if state.overlay.is_empty() {
-            // There will be no write set that names them.
+            // No write set will carry the dependencies, so they become reads.
             state.overlay.dependencies.iter().for_each(|point| state.reads.point(*point));
         }
         state.reads.normalise();
@@ -130,7 +130,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// What a panic that was caught said.
+/// The message of a caught panic.
 pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
     let text = text.or_else(|| panic.downcast_ref::<String>().cloned());

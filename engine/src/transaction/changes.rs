@@ -1,7 +1,8 @@
 //! The records of the snapshot that a transaction wrote, found by class and id.
 //!
-//! Most transactions write a few records, so the records stand in a list that is searched. A longer
-//! list gets a hash table. Invariant: `places` is empty, or has the position of every record.
+//! Most transactions write a few records, so the records are kept in a list that is searched
+//! linearly. A longer list gets a hash table. Invariant: `places` is empty, or has the position of
+//! every record.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -11,10 +12,10 @@ use quorate_schema::ClassId;
 use super::hashed::Hashed;
 use super::overlay::Changed;
 
-/// The longest list that is searched.
+/// The longest list that is searched linearly.
 const SEARCHED_MAX: usize = 8;
 
-/// See the module.
+/// The written records of the snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     /// In the order of their first writes.
@@ -77,7 +78,7 @@ impl Changes {
         Some(last)
     }
 
-    /// Shows all records in the order of class and id.
+    /// Visits all records in the order of class and id.
     #[inline]
     pub(super) fn in_order<'c>(&'c self, show: impl FnMut(&'c ((ClassId, u64), Changed))) {
         if self.list.is_sorted_by_key(|(record, _)| record) {

@@ -1,4 +1,4 @@
-//! Commit: the overlay becomes a write set, the write set an index.
+//! Commit: the overlay becomes a write set, and the write set gets a log index.
 
 use std::borrow::Cow;
 
@@ -23,20 +23,20 @@ use crate::{
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The number of the only node there is, if there is no cluster.
+/// The node number of a standalone database.
 const ALONE: u32 = 0;
 
 /// A transaction that committed.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Its place in the order of all; of a transaction that wrote nothing, the index it read at; of
-    /// one on local classes, the visible index at its commit.
+    /// Its log index. For a transaction that wrote nothing, the log index of its snapshot; for a
+    /// transaction on local classes, the visible log index at its commit.
     pub index: Index,
-    /// Its name, if it wrote replicated classes.
+    /// Its id, if it wrote replicated classes.
     pub id: Option<TransactionId>,
     /// With [`Acknowledge::AllLive`](crate::Acknowledge::AllLive), if it wrote replicated classes:
-    /// the nodes that had applied it, in order; those are all that were live. A database alone is
-    /// node 0.
+    /// the nodes that had applied it, in order, which are all nodes that were live. A standalone
+    /// database is node 0.
     pub applied_by: Option<Vec<u32>>,
     /// The provisional numbers of the inserted records, in the order they were given places.
     pub(super) numbers: Vec<u64>,
@@ -44,8 +44,8 @@ pub struct Committed {
 }
 
 impl Committed {
-    /// The lasting handle of a record: of one the transaction inserted, where the applier put it;
-    /// of any other, the handle itself.
+    /// The permanent handle of a record that the transaction inserted. A handle that is not
+    /// provisional is returned unchanged.
     ///
     /// None for a record that was deleted again, and in the rare case that this node learned of
     /// the commit from an image (state transfer) and not from the log: then look the record up.
@@ -74,29 +74,30 @@ impl Transaction<'_> {
     /// Commits. Blocks until the outcome is known and, if it committed, visible here.
     ///
     /// A transaction that wrote nothing always succeeds, at once. For the errors see
-    /// [`CommitError`]; after all but `InDoubt` nothing of the transaction is anywhere.
+    /// [`CommitError`]. After `InDoubt` the transaction may still commit, and after `NotEverywhere`
+    /// it has committed; after any other error it has no effect.
     pub fn commit(self) -> Result<Committed, CommitError> {
         self.commit_with(CommitOptions::default())
     }
 
-    /// As [`Transaction::commit`], with another idea of when it is done.
+    /// As [`Transaction::commit`], with another acknowledgement or time limit.
     pub fn commit_with(self, options: CommitOptions) -> Result<Committed, CommitError> {
         self.commit_async(options)?.wait()
     }
 
-    /// Submits the commit and does not wait for its outcome: the handle does. So one thread can
-    /// have many commits under way; their order is that of their indexes, not of their submission.
+    /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
+    /// many commits pending; they are ordered by their log indexes, not by their submission.
     ///
-    /// It blocks only while as many commits of this node as the cluster's parameters allow
-    /// (`conn_pool_factor` percent of `max_connections`) are under way. Alone in memory, and for
-    /// local classes, the commit is done when this returns.
+    /// It blocks only while this node has as many pending commits as the cluster's parameters allow
+    /// (`conn_pool_factor` percent of `max_connections`). In a standalone database in memory, and
+    /// for local classes, the commit is done when this returns.
     ///
     /// A transaction begun before the outcome is known reads without these writes, and conflicts
-    /// with them if it writes the same.
+    /// with them if it writes the same data.
     ///
     /// # Errors
     ///
-    /// What is known without others, as from [`Transaction::commit`]: nothing was submitted.
+    /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
     pub fn commit_async(self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
         let (state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
@@ -137,7 +138,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// Checks what a transaction on replicated classes read of local ones.
+    /// Certifies the reads of local classes for a transaction on replicated classes.
     fn check_local_reads(&self, state: &State) -> Result<(), CommitError> {
         if self.isolation != Isolation::Serializable || state.local_reads.is_empty() {
             return Ok(());
@@ -147,7 +148,7 @@ impl Transaction<'_> {
         checked.map_err(Refusal::into_commit_error)
     }
 
-    /// Commits where nobody else orders anything: no bytes are made that nobody would read.
+    /// Commits in a standalone database, without encoding the write set, as no log needs the bytes.
     fn commit_alone(
         self,
         state: &State,
@@ -176,11 +177,11 @@ impl Transaction<'_> {
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
         let shared = self.shared;
-        let path = shared.commit_path.as_ref().expect("without one, nobody else orders commits");
+        let path = shared.commit_path.as_ref().expect("a standalone database uses `commit_alone`");
         let mut write_set = draft.encode();
         let reads = state.reads.clone();
         self.check_local_reads(state)?;
-        // Whoever loses often must be heard of where reservations are made.
+        // A frequent loser must reach the leader, which makes the reservations.
         if self.persistence.attempts < RESERVE_ATTEMPTS {
             self.abort_early(draft, &reads)?;
         }
@@ -210,7 +211,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// Certifies against what is applied here already: who would lose anyway need not ask others.
+    /// Certifies against the state applied here, so that a certain loser is not sent to the leader.
     fn abort_early(&self, draft: &Draft<'_>, reads: &ReadSet) -> Result<(), CommitError> {
         let shared = self.shared;
         let write_set = draft.write_set(self.dictionary());
@@ -220,7 +221,7 @@ impl Transaction<'_> {
             writer.decide_at_once(self.snapshot(), self.isolation, &footprint, reads)
         });
         if decided.is_err() && writer.root().index.0 > shared.visible.load(Ordering::Acquire) {
-            // What it lost to may not show yet. Whoever orders commits waits for that.
+            // The winning commit may not be visible yet. The commit path waits for that.
             return Ok(());
         }
         decided.map_err(Refusal::into_commit_error)
@@ -237,7 +238,7 @@ impl Transaction<'_> {
         };
         let mut writer = shared.writer.lock();
         let applied = writer.commit_local(self.dictionary(), &submission, shared.key_points);
-        // If it lost to something that is applied and does not show yet, that is to show, too.
+        // Publish even after a conflict, so that a retry sees the winning commit.
         shared.publish(&mut writer);
         let given = applied.map_err(Refusal::into_commit_error)?;
         let index = writer.root().index;
@@ -372,7 +373,7 @@ fn draft_change<'o>(
     draft.byte_delta -= record_bytes(old);
     let indexes = &dictionary.classes()[class.0 as usize].indexes;
     let new_keys = changed.new.as_ref().map(|new| new.keys.as_deref());
-    // Of an update without new keys no index hears.
+    // An update that changes no key touches no index.
     let indexes = if new_keys == Some(None) { &[] } else { &indexes[..] };
     for (position, index) in indexes.iter().enumerate() {
         let old_key = key_of(dictionary, index, old);

@@ -1,12 +1,11 @@
 //! Cursors: walking an index in its order, through the transaction's own writes.
 //!
-//! A cursor is a place between or at entries; each step looks at the index and the overlay as they
-//! are then. So a step reflects all writes made before it, but for one thing: a record that was
-//! given already is passed over where the transaction has moved it ahead (`trail`).
+//! A cursor is a position between or at entries; each step looks at the current index and overlay.
+//! So a step reflects all earlier writes, with one exception: the cursor skips a record that it has
+//! already returned and that the transaction has moved ahead of it (`trail`).
 //!
-//! While the transaction has not written to the index there is nothing to look at but the snapshot.
-//! Then the cursor goes from one entry to the next one beside it, and asks for the records ahead
-//! before they are wanted.
+//! While the transaction has not written to the index, only the snapshot matters. The cursor then
+//! steps from one entry to its neighbour, and prefetches the records ahead.
 
 mod each;
 
@@ -22,23 +21,23 @@ use super::{Record, Transaction};
 use crate::store::KeyBytes;
 use crate::{Error, Handle, Lookup, keys};
 
-/// A place in an index, bounded to a range of keys.
+/// A position in an index, bounded to a range of keys.
 ///
 /// # Writes while it walks
 ///
-/// The transaction may write to the index, whatever the cursor is at. Each step shows the index
-/// with all writes made before it:
+/// The transaction may write to the index wherever the cursor is. Each step sees the index with all
+/// earlier writes:
 ///
-/// * a record that was inserted ahead of the cursor, or moved there by a new key, is met; one that
-///   was deleted, or moved behind the cursor, is not;
-/// * no record is given twice on the way: one that was given, and then got a key ahead of the
-///   cursor, is passed over there. So a loop may change the very field by which it walks, in either
-///   direction, and meets each record once.
+/// * the cursor meets a record that was inserted ahead of it, or moved there by a new key. It does
+///   not meet a record that was deleted, or moved behind it;
+/// * no record is returned twice in one pass: a returned record that gets a key ahead of the cursor
+///   is skipped there. So a loop may change the very field by which it walks, in either direction,
+///   and meets each record once.
 ///
-/// The way begins anew with `first`, `last` and `seek`, and where the cursor turns round.
+/// A new pass begins with `first`, `last` and `seek`, and when the cursor changes direction.
 ///
-/// A loop that inserts a record ahead of the cursor for each that it meets does not end, as it
-/// meets those, too. Then take the handles first:
+/// A loop that inserts a record ahead of the cursor for each record never ends, as it meets the new
+/// records too. In that case collect the handles first:
 ///
 /// ```
 /// # use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation};
@@ -67,7 +66,7 @@ pub struct Cursor<'t> {
     low: Vec<u8>,
     /// The first key after it.
     high: Option<Vec<u8>>,
-    /// Of an index by hash: the one key it is bounded to.
+    /// For a hash index: the one key that the cursor is bounded to.
     equal: Option<Vec<u8>>,
     at: At<'t>,
     trail: Trail,
@@ -85,7 +84,7 @@ enum At<'t> {
     End,
 }
 
-/// Where a cursor stands, and what it gave on its way there, for programs that cannot keep the
+/// A cursor's position and the records that it has returned, for programs that cannot keep the
 /// cursor itself: see [`Cursor::position`].
 #[derive(Clone, Debug)]
 pub struct Position {
@@ -103,9 +102,9 @@ enum Stand {
 impl Transaction<'_> {
     /// A cursor before the first record in the order of an index.
     ///
-    /// An index by hash has no order. A cursor on it meets all records of the class as
-    /// [`Transaction::scan`] does, or, after [`Cursor::prefix`] with a value for each part, those
-    /// with this key, in order of their places; it has no ranges and cannot seek.
+    /// A hash index has no order. A cursor on it meets all records of the class as
+    /// [`Transaction::scan`] does. After [`Cursor::prefix`] with a value for each part, it meets
+    /// the records with that key, in order of their places. It has no ranges and cannot seek.
     pub fn cursor(&self, class: &str, index: &str) -> Result<Cursor<'_>, Error> {
         let class = self.class(class)?;
         let index = self.index(class, index)?;
@@ -122,9 +121,10 @@ impl Transaction<'_> {
 }
 
 impl<'t> Cursor<'t> {
-    /// The same cursor, before the first key of a range, bounded to it. Bounds are leading parts
-    /// of a key; an included bound includes all keys that start with it, an excluded one excludes
-    /// them. The order is that of the index: of a descending part, greater values come first.
+    /// The same cursor, bounded to a range and placed before its first key. Bounds are leading
+    /// parts of a key; an included bound includes all keys that start with it, an excluded bound
+    /// excludes them. The range follows the index's order: in a descending part, greater values
+    /// come first.
     pub fn range(mut self, low: Bound<&[Value]>, high: Bound<&[Value]>) -> Result<Self, Error> {
         self.expect_ordered()?;
         self.low = match low {
@@ -144,8 +144,8 @@ impl<'t> Cursor<'t> {
         Ok(self)
     }
 
-    /// The same cursor, bounded to the keys whose leading parts are `values`. An index by hash
-    /// wants a value for each part, and answers [`Error::NotOrdered`] to fewer.
+    /// The same cursor, bounded to the keys that start with the parts `values`. A hash index needs
+    /// a value for each part, and returns [`Error::NotOrdered`] otherwise.
     pub fn prefix(mut self, values: &[Value]) -> Result<Self, Error> {
         if values.len() != self.index.parts.len() {
             self.expect_ordered()?;
@@ -157,8 +157,8 @@ impl<'t> Cursor<'t> {
         Ok(self)
     }
 
-    /// The same cursor, bounded to the keys whose leading parts are `leading` and whose next part
-    /// is text that starts with `prefix`.
+    /// The same cursor, bounded to the keys that start with the parts `leading`, followed by a text
+    /// part that starts with `prefix`.
     pub fn text_prefix(mut self, leading: &[Value], prefix: &str) -> Result<Self, Error> {
         self.expect_ordered()?;
         let dictionary = self.transaction.dictionary();
@@ -167,7 +167,7 @@ impl<'t> Cursor<'t> {
         Ok(self)
     }
 
-    /// Moves to the first record of the range and gives it, or ends.
+    /// Moves to the first record of the range and returns it; `None` if the range is empty.
     pub fn first(&mut self) -> Option<(Handle, Record<'t>)> {
         self.trail = Trail::new(Way::Forward, None, self.is_written());
         if let Some(mut entries) = self.snapshot_entries() {
@@ -178,7 +178,7 @@ impl<'t> Cursor<'t> {
         self.forward(from)
     }
 
-    /// Moves to the last record of the range and gives it, or to before the first.
+    /// Moves to the last record of the range and returns it; `None` if the range is empty.
     pub fn last(&mut self) -> Option<(Handle, Record<'t>)> {
         self.trail = Trail::new(Way::Back, None, self.is_written());
         if let Some(mut entries) = self.snapshot_entries() {
@@ -194,8 +194,8 @@ impl<'t> Cursor<'t> {
         self.backward(to)
     }
 
-    /// Moves to the next record and gives it. From before the first record that is the first; at
-    /// the last it ends, and stays at the end.
+    /// Moves to the next record and returns it. A new cursor moves to the first record. After the
+    /// last record it returns `None` and stays at the end.
     #[allow(clippy::should_implement_trait)] // `Rows` is the iterator; a cursor moves both ways
     #[inline]
     pub fn next(&mut self) -> Option<(Handle, Record<'t>)> {
@@ -210,10 +210,10 @@ impl<'t> Cursor<'t> {
         self.next_slowly().map(|found| *found)
     }
 
-    /// The next record, from wherever it is; of a cursor that `next` moved already, that is none.
+    /// The slow path of `next`. If `next` has already moved the cursor, the range has ended.
     ///
-    /// In a box, so that what `next` gives is never written to a place that others know: then its
-    /// callers have the record of a snapshot in registers.
+    /// The result is boxed, so that the address of `next`'s result never escapes: its callers then
+    /// keep a record of the snapshot in registers.
     #[inline(never)]
     fn next_slowly(&mut self) -> Option<Box<(Handle, Record<'t>)>> {
         if matches!(self.at, At::Snapshot(_)) && self.transaction.is_untouched() {
@@ -223,7 +223,7 @@ impl<'t> Cursor<'t> {
         self.step_forward().map(Box::new)
     }
 
-    /// [`Cursor::next`] without its short way.
+    /// [`Cursor::next`] without its fast path.
     fn step_forward(&mut self) -> Option<(Handle, Record<'t>)> {
         match self.leave(Way::Forward) {
             At::Start => self.first(),
@@ -239,8 +239,8 @@ impl<'t> Cursor<'t> {
         }
     }
 
-    /// Moves to the record before and gives it. From the end that is the last; at the first it
-    /// moves before it, and stays there.
+    /// Moves to the previous record and returns it. From the end it moves to the last record.
+    /// Before the first record it returns `None` and stays there.
     pub fn prev(&mut self) -> Option<(Handle, Record<'t>)> {
         match self.leave(Way::Back) {
             At::Start => None,
@@ -253,8 +253,8 @@ impl<'t> Cursor<'t> {
         }
     }
 
-    /// Moves to the first record in the range whose key is not before `values`, leading parts of
-    /// a key, and gives it, or ends.
+    /// Moves to the first record in the range with a key at or after `values`, the leading parts of
+    /// a key, and returns it; `None` if there is no such record.
     pub fn seek(&mut self, values: &[Value]) -> Result<Option<(Handle, Record<'t>)>, Error> {
         self.expect_ordered()?;
         let key = keys::with_buffer(|key| {
@@ -270,8 +270,8 @@ impl<'t> Cursor<'t> {
         Ok(self.forward(Bound::Included(from)))
     }
 
-    /// The record it is at, as it is now; nothing before the first, at the end, or if the record
-    /// has left its place by the transaction's own writes.
+    /// The current version of the record at the cursor. `None` before the first record, at the end,
+    /// or if the transaction's own writes have moved or deleted the record.
     pub fn current(&self) -> Option<(Handle, Record<'t>)> {
         let entry = match &self.at {
             At::Start | At::End => return None,
@@ -284,7 +284,7 @@ impl<'t> Cursor<'t> {
         (found == entry).then(|| self.transaction.at_record(self.class, entry.1))
     }
 
-    /// Where it stands, apart from its transaction.
+    /// The cursor's position, as a value that does not borrow the transaction.
     pub fn position(&self) -> Position {
         let stand = match &self.at {
             At::Start => Stand::Start,
@@ -297,8 +297,8 @@ impl<'t> Cursor<'t> {
         Position { stand, trail: self.trail.clone() }
     }
 
-    /// The same cursor where another one of this index and range stood, also if that record is
-    /// gone: the next step goes on from there, on the same way.
+    /// The same cursor at the position of another cursor on this index and range, even if that
+    /// record is gone: the next step continues the same pass from there.
     ///
     /// ```
     /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
@@ -337,8 +337,9 @@ impl<'t> Cursor<'t> {
         Place { class: self.class, index: self.index, position: self.position }
     }
 
-    /// The place it was at, which it leaves for the start, to go on this way. One in the snapshot
-    /// is that only as long as the transaction sees the index so.
+    /// Takes the cursor's position for a step in direction `way`, and leaves `At::Start` behind. A
+    /// position in the snapshot becomes a plain entry once the transaction has written to the
+    /// index.
     fn leave(&mut self, way: Way) -> At<'t> {
         let (at, is_written) = (std::mem::replace(&mut self.at, At::Start), self.is_written());
         let (mut entries, was_on) = match at {
@@ -370,7 +371,7 @@ impl<'t> Cursor<'t> {
         self.index.kind == IndexKind::Tree && !self.sees_snapshot()
     }
 
-    /// True if the record of an entry ahead was given on the way here.
+    /// True if this pass has already returned the record of an entry ahead.
     fn was_given(&self, entry: &EntryKey) -> bool {
         let transaction = self.transaction;
         let is_moved = entry.1.committed().is_none_or(|id| {
@@ -386,8 +387,7 @@ impl<'t> Cursor<'t> {
         is_moved && self.trail.has_given(entry.1, before)
     }
 
-    /// The entries of the snapshot, if the transaction sees no others and need not say what it
-    /// looked at.
+    /// The entries of the snapshot, if the transaction sees no others and need not note its reads.
     fn snapshot_entries(&self) -> Option<Box<Entries<'t>>> {
         let transaction = self.transaction;
         let is_plain = self.index.kind == IndexKind::Tree
@@ -455,15 +455,14 @@ impl<'t> Cursor<'t> {
         self.arrive(found, At::Start)
     }
 
-    /// Notes which keys were looked at. Who walks an index by hash looks at the whole class, or at
-    /// one key.
+    /// Notes which keys were read. A cursor on a hash index reads the whole class, or one key.
     fn note(&self, low: &[u8], high: Bound<&[u8]>) {
         match (self.index.kind, &self.equal) {
             (IndexKind::Tree, _) => {
                 self.transaction.note_range(self.class, self.index, low, high);
             }
             (IndexKind::Hash, Some(key)) => {
-                // A unique key is written as a point, one with a null part as a key of many.
+                // A unique key is written as a point, but a key with a null part as an ordered key.
                 let high = Bound::Included(&key[..]);
                 self.transaction.note_range(self.class, self.index, key, high);
                 self.transaction.note_key(self.class, self.index, key, false);

@@ -23,9 +23,9 @@ type Found<'t> = Option<(Handle, Record<'t>)>;
 type PutKey<'p> = &'p dyn Fn(usize, &mut Vec<u8>) -> Result<(), ValueError>;
 
 impl<'c> Transaction<'c> {
-    /// The first record with exactly this key in an index. For a unique index and no null among
-    /// `values` that is the only one. Of several it is the one in the first place, which need not
-    /// be the oldest: a new record gets the place of one that was deleted, if there is any.
+    /// The first record with exactly this key in an index. In a unique index, a key without a null
+    /// has only one record. Among several records, it returns the record with the lowest place,
+    /// which need not be the oldest: a new record reuses the place of a deleted record.
     ///
     /// Errors: unknown names; values of another number or type than the parts of the key.
     pub fn find_record(
@@ -95,10 +95,10 @@ impl<'c> Transaction<'c> {
 
     /// [`Transaction::find_record`] for many keys: the answers in the order of the keys.
     ///
-    /// In a unique index without nullable parts the lookups go on side by side, as long as the
-    /// transaction has written nothing: several times as fast as one after the other.
+    /// In a unique index without nullable parts the lookups overlap in memory, as long as the
+    /// transaction has not changed the index: several times as fast as one after the other.
     ///
-    /// Errors as [`Transaction::find_record`], of the first key that has one.
+    /// Errors as [`Transaction::find_record`], for the first key that fails.
     pub fn find_many<K: AsRef<[Value]>>(
         &self,
         class: &str,
@@ -112,7 +112,7 @@ impl<'c> Transaction<'c> {
 
     /// [`Transaction::find_many`] in an index that was found before.
     ///
-    /// Errors as [`Transaction::look_up`], of the first key that has one.
+    /// Errors as [`Transaction::look_up`], for the first key that fails.
     pub fn look_up_many<K: AsRef<[Value]>>(
         &self,
         lookup: &Lookup,
@@ -123,7 +123,7 @@ impl<'c> Transaction<'c> {
 
     /// [`Transaction::look_up_many`] of keys as [`Transaction::look_up_by`] takes them.
     ///
-    /// Errors as [`Transaction::look_up`], of the first key that has one.
+    /// Errors as [`Transaction::look_up`], for the first key that fails.
     pub fn look_up_many_by<K: KeyValues>(
         &self,
         lookup: &Lookup,

@@ -1,4 +1,4 @@
-//! A commit under way, apart from the transaction and connection it came from.
+//! A pending commit, independent of its transaction and connection.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,11 +11,10 @@ use crate::{Acknowledged, CommitError, CommitTicket, TransactionId};
 /// A commit that was submitted, from
 /// [`Transaction::commit_async`](crate::Transaction::commit_async).
 ///
-/// It may outlive its transaction and connection and move to another thread. Dropping it lets the
-/// commit go on: it will commit or not as if somebody waited, but nobody hears of it, and
-/// [`Statistics`](crate::Statistics) may not count it. The program may ask for its outcome by the
-/// id later.
-#[must_use = "the outcome of the commit is heard here only"]
+/// It may outlive its transaction and connection and move to another thread. Dropping it does not
+/// affect the commit, but the outcome is not reported, and [`Statistics`](crate::Statistics) may
+/// not count it. The program may ask for the outcome by the id later.
+#[must_use = "only this handle reports the outcome of the commit"]
 pub struct CommitHandle {
     progress: Progress,
 }
@@ -57,8 +56,8 @@ impl CommitHandle {
         }
     }
 
-    /// As [`CommitHandle::wait`], but None while that would block. Once there is an answer, it is
-    /// given again and again.
+    /// As [`CommitHandle::wait`], but None while that would block. Once there is an outcome, every
+    /// call returns it.
     pub fn try_wait(&mut self) -> Option<Result<Committed, CommitError>> {
         self.look(|ticket| ticket.try_wait())
     }
@@ -100,7 +99,7 @@ impl CommitHandle {
         }
     }
 
-    /// The transaction's name, by which a database can be asked what became of it. None if it wrote
+    /// The transaction's id, with which a database can be asked for its outcome. None if it wrote
     /// no replicated class, or failed.
     pub fn id(&self) -> Option<TransactionId> {
         match &self.progress {

@@ -55,8 +55,8 @@ impl Group {
 }
 
 impl<'c> Transaction<'c> {
-    /// Inserts a record of the named class from named values; fields not named get their default.
-    /// Gives a provisional handle.
+    /// Inserts a record of the named class from named values; other fields get their default.
+    /// Returns a provisional handle.
     ///
     /// Errors: [`Error::ReadOnlyTransaction`], [`Error::MixedTransaction`], unknown names, values
     /// that do not fit, [`Error::UniqueViolation`], [`Error::Gone`] for a reference to a record
@@ -82,8 +82,8 @@ impl<'c> Transaction<'c> {
     /// [`Transaction::insert_values`] for each, but faster, because the indexes look up the keys of
     /// many records at once.
     ///
-    /// Errors as [`Transaction::insert_values`], of the first row that has one: the rows before it
-    /// are inserted then, and none after it.
+    /// Errors as [`Transaction::insert_values`], for the first row that fails: the earlier rows are
+    /// inserted, the later rows are not.
     pub fn insert_many<R: AsRef<[Value]>>(
         &self,
         class: &str,
@@ -148,8 +148,8 @@ impl<'c> Transaction<'c> {
         Ok(handle(class, self.insert_group(class, encode)?.start))
     }
 
-    /// Inserts the records that `encode` adds to a group, also those before an error of its own.
-    /// Gives their provisional numbers.
+    /// Inserts the records that `encode` adds to a group, even if `encode` fails after adding some.
+    /// Returns their provisional numbers.
     fn insert_group(
         &self,
         class: &'c ClassDef,
@@ -180,7 +180,7 @@ impl<'c> Transaction<'c> {
         encoded.map(|()| numbers)
     }
 
-    /// Adds a record of these values, one for each field, to a group; after an error nothing.
+    /// Adds a record of these values, one for each field, to a group. An error adds nothing.
     #[inline]
     fn encode<'v>(
         &self,
@@ -225,7 +225,7 @@ impl<'c> Transaction<'c> {
         Ok(Links { targets: self.new_targets(class, &values)?, refers_to })
     }
 
-    /// See the module. If it is false, the load is unpacked.
+    /// True if the group may join the load; see the module. Otherwise it unpacks the load.
     fn may_load(&self, class: &ClassDef, new: &NewRecords) -> bool {
         let overlay = &mut *self.state.borrow_mut().overlay;
         if overlay.load.class != class.id {
@@ -305,7 +305,7 @@ impl<'c> Transaction<'c> {
     }
 
     /// The provisional number for the next insert. Transactions count from different numbers, so
-    /// that the provisional handle of one finds nothing in another.
+    /// that one transaction's provisional handle finds nothing in another.
     fn next_number(&self) -> u64 {
         let mut state = self.state.borrow_mut();
         let overlay = &mut state.overlay;
@@ -321,13 +321,14 @@ fn handle(class: &ClassDef, number: u64) -> Handle {
     Handle { class: class.id, id: number, creation: Reference::PROVISIONAL }
 }
 
-/// True if a unique index takes this key whatever else it holds.
+/// True if a unique index always accepts this key.
 #[inline]
 pub(super) fn is_always_free(key: &Key) -> bool {
     key.has_null || key.patches.iter().any(|patch| patch.what == PatchWhat::Autoid)
 }
 
-/// False if an index is not unique, or is a tree whose keys a unique hash index checks sooner.
+/// False if an index is not unique, or is a tree with the same key as a unique hash index, which is
+/// faster to check.
 fn needs_check(class: &ClassDef, index: &IndexDef) -> bool {
     let is_twin = |other: &IndexDef| {
         let paths = other.parts.iter().map(|part| &part.path);

@@ -3,7 +3,7 @@
 //! Most transactions never read the records that they insert. So these records become objects with
 //! index entries of their own only when the transaction looks at them (`Overlay::unpack_load`).
 //!
-//! A load only filters for unique keys: a key that it may have seen goes the ordinary way, which
+//! A load only filters unique keys: a possible duplicate takes the ordinary insert path, which
 //! decides. Invariant: the records have consecutive provisional numbers.
 
 use std::collections::HashSet;
@@ -43,7 +43,7 @@ impl NewRecords {
         &self.images[start..self.ends[row]]
     }
 
-    /// The keys of a record whose class has `indexes` indexes.
+    /// The keys of a record in a class with `indexes` indexes.
     #[inline]
     pub(super) fn keys(&self, row: usize, indexes: usize) -> &[Key] {
         &self.keys[row * indexes..][..indexes]
@@ -61,7 +61,7 @@ impl NewRecords {
     }
 }
 
-/// See the module.
+/// The newest inserts of a transaction, packed.
 #[derive(Debug)]
 pub(super) struct Load {
     pub(super) class: ClassId,
@@ -77,7 +77,7 @@ pub(super) struct Load {
 /// The keys of a load in one unique index.
 #[derive(Debug, Default)]
 struct Seen {
-    /// Empty as long as the keys ascend: then a greater one is new.
+    /// Empty as long as the keys ascend, since a greater key is then known to be new.
     hashes: HashSet<u64, BuildHasherDefault<Hashed>>,
 }
 
@@ -119,8 +119,8 @@ impl Load {
         (0..records.len()).map(row)
     }
 
-    /// Notes the keys of `new` in one unique index. False if one of them may be there twice; the
-    /// load must be unpacked then.
+    /// Notes the keys of `new` in one unique index. False if a key may be a duplicate; the load
+    /// must be unpacked then.
     pub(super) fn admits(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
         if self.seen.len() <= position {
             self.seen.resize_with(position + 1, Seen::default);
@@ -143,7 +143,7 @@ impl Load {
         are_new
     }
 
-    /// Moves all of `new` behind the records here. `number` is that of the first of them.
+    /// Appends all records of `new`. `number` is the provisional number of the first of them.
     pub(super) fn take(&mut self, class: &ClassDef, number: u64, new: &mut NewRecords) {
         if self.is_empty() {
             let first_index = class.indexes.first().map_or(0, |index| index.id.0);

@@ -1,4 +1,4 @@
-//! Transactions: reading a snapshot through one's own writes, and committing them.
+//! Transactions: reading a snapshot through the transaction's own writes, and committing them.
 //!
 //! ```text
 //!   reads  --> Overlay (own writes) over the snapshot (immutable)
@@ -6,8 +6,8 @@
 //!   commit --> Draft --> write set bytes --> commit path
 //! ```
 //!
-//! Nothing a transaction does before its commit touches anything shared. A serializable one notes
-//! what it reads; one on a snapshot only does not. The overlay is kept behind a `RefCell`, so that
+//! Before its commit a transaction changes nothing shared. A serializable transaction notes its
+//! reads; under snapshot isolation it does not. The overlay is kept behind a `RefCell`, so that
 //! cursors can stay open while the transaction writes; no borrow outlives a call.
 
 // The API docs list the methods of `Transaction` in the order of these modules, and rustfmt sorts
@@ -80,25 +80,25 @@ use overlay::Writes;
 /// [`Class`](quorate_schema::Class) (`insert`, `update`, `get`, `find`); cursors walk any index.
 pub struct Transaction<'c> {
     shared: &'c Arc<Shared>,
-    /// What the snapshot is of.
+    /// The dictionary of the snapshot.
     dictionary: &'c Dictionary,
     known: &'c Known,
     snapshot: Pinned<'c>,
-    /// Keeps the history that its commit is certified against; a read-only one needs none.
+    /// Keeps the history that its commit is certified against; None for a read-only transaction.
     open_writer: Option<OpenWriter<'c>>,
     access: Access,
     isolation: Isolation,
     persistence: Persistence,
-    /// None if it may take as long as it wants.
+    /// None if it has no time limit.
     age: Option<Age>,
     state: RefCell<State>,
 }
 
-/// What a transaction reads.
+/// The version that a transaction reads.
 pub(crate) enum Pinned<'c> {
-    /// Through the one place of a connection.
+    /// Pinned in the slot of a connection.
     Session(Snapshot<'c>),
-    /// For itself.
+    /// Pinned without a connection.
     Held(HeldSnapshot),
 }
 
@@ -114,23 +114,23 @@ impl Deref for Pinned<'_> {
     }
 }
 
-/// Which try this is, of a `transact` that lost before.
+/// The earlier losses of one run of `transact`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Persistence {
     /// How often it lost.
     pub(crate) attempts: u16,
-    /// Its number in this process; 0 if it never lost.
+    /// The run's number in this process; 0 if it never lost.
     pub(crate) series: u64,
 }
 
-/// What changes while a transaction runs.
+/// The mutable state of a transaction.
 #[derive(Debug, Default)]
 struct State {
     overlay: Writes,
-    /// Of replicated classes.
+    /// The reads of replicated classes.
     reads: ReadSet,
     local_reads: ReadSet,
-    /// The points of the local records that new references led to, of a serializable transaction.
+    /// For a serializable transaction: the points of the local records that new references led to.
     /// See [`State::read_targets`].
     local_targets: Vec<u64>,
 }
@@ -167,39 +167,39 @@ impl<'c> Transaction<'c> {
         }
     }
 
-    /// Tells whoever certifies how often this was tried before.
+    /// Sets the retry history that the commit reports to the certifier.
     pub(crate) fn persist(&mut self, persistence: Persistence) {
         self.persistence = persistence;
     }
 
-    /// The index it reads at.
+    /// The log index of its snapshot.
     pub fn snapshot(&self) -> Index {
         self.snapshot.meta.index
     }
 
-    /// What it may do.
+    /// Whether it may write.
     pub fn access(&self) -> Access {
         self.access
     }
 
-    /// Against what it is protected.
+    /// Its isolation level.
     pub fn isolation(&self) -> Isolation {
         self.isolation
     }
 
-    /// What the database held when it began.
+    /// The dictionary that the database had when the transaction began.
     #[inline]
     pub fn dictionary(&self) -> &'c Dictionary {
         self.dictionary
     }
 
-    /// From now on writes of local classes are refused with [`Error::MixedTransaction`], also the
-    /// first one.
+    /// From now on writes of local classes are refused with [`Error::MixedTransaction`], even as
+    /// the transaction's first write.
     pub fn write_replicated_only(&self) {
         self.state.borrow_mut().overlay.only = Some(Kind::Replicated);
     }
 
-    /// Ends it without a trace; as dropping it does.
+    /// Ends the transaction without a trace, as dropping it does.
     pub fn rollback(self) {}
 
     fn class(&self, name: &str) -> Result<&'c ClassDef, Error> {
@@ -217,16 +217,16 @@ impl<'c> Transaction<'c> {
         class.index(name).ok_or_else(|| unknown_index(class, name))
     }
 
-    /// True if what is read is certified, and so must be noted.
+    /// True if its reads are certified, and so must be noted.
     fn is_certified(&self) -> bool {
         self.isolation == Isolation::Serializable && self.access == Access::ReadWrite
     }
 }
 
 impl State {
-    /// If replicated classes are written in the end, the local records that referred to local ones
-    /// are gone again. That their targets were there is something read then: a write set on
-    /// replicated classes says nothing of local ones.
+    /// If the transaction ends up writing replicated classes, its local records with references to
+    /// local targets are gone again. The existence of those targets then counts as a read, since a
+    /// write set on replicated classes says nothing about local classes.
     fn read_targets(&mut self) {
         if self.overlay.kind == Some(Kind::Replicated) {
             self.local_targets.iter().for_each(|point| self.local_reads.point(*point));

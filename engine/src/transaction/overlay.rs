@@ -5,8 +5,8 @@
 //! * for each index, snapshot entries - `removed` + `added` are exactly the entries of the records
 //!   as the transaction sees them; `removed` holds only entries of the snapshot, and no entry is
 //!   both removed and added;
-//! * records and entries change only through the methods here, which tell the undo log;
-//! * the load counts as part of `inserted` and `added`. Its records are newer than all in
+//! * records and entries change only through the methods here, which write the undo log;
+//! * the load counts as part of `inserted` and `added`. Its records are newer than all records in
 //!   `inserted` and older than all marks, and no other own entry is in their indexes. The methods
 //!   here unpack it before they read or change either.
 
@@ -69,7 +69,7 @@ pub(super) struct Own {
     /// Slim if it has kept fields.
     pub(super) image: Arc<[u8]>,
     pub(super) kept: Option<Box<Kept>>,
-    /// None if they are those of the snapshot's record: no part of an index was written.
+    /// None if the keys equal those of the snapshot's record: no part of an index was written.
     pub(super) keys: Option<Keys>,
     /// The serial of the newest mark when this version replaced another; else 0.
     pub(super) serial: u64,
@@ -98,7 +98,7 @@ pub(super) struct Kept {
 /// A record of the snapshot that was written.
 #[derive(Debug)]
 pub(super) struct Changed {
-    /// As the snapshot has it.
+    /// The creation index in the snapshot.
     pub(super) creation: u64,
     /// None once deleted.
     pub(super) new: Option<Own>,
@@ -115,7 +115,7 @@ pub(super) enum Learned {
     RecordThere(ClassId, u64),
 }
 
-/// See the module.
+/// The writes of one transaction. See the module for the invariants.
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
     /// The kind of classes written so far.
@@ -127,8 +127,8 @@ pub(super) struct Overlay {
     pub(super) load: Load,
     pub(super) changed: Changes,
     pub(super) dependencies: Vec<u64>,
-    /// Which own records refer to which new ones, or did once: the number of the new one comes
-    /// first.
+    /// The own records that refer, or once referred, to a new record; sorted by the number of the
+    /// new record.
     referrers: BTreeSet<(u64, ClassId, RecordKey)>,
     added: BTreeMap<IndexId, Added>,
     removed: BTreeMap<IndexId, Removed>,
@@ -138,7 +138,7 @@ pub(super) struct Overlay {
     pub(super) buffer: Vec<u8>,
 }
 
-/// The overlay of a transaction, which most that only read never need.
+/// The overlay of a transaction, allocated lazily: a transaction that only reads rarely needs it.
 #[derive(Debug, Default)]
 pub(super) struct Writes(Option<Box<Overlay>>);
 
@@ -159,8 +159,9 @@ static NOTHING_WRITTEN: Overlay = Overlay {
 };
 
 thread_local! {
-    /// The emptied overlay of this thread's last transaction. Its buffers spare the next one its
-    /// allocations, and keep the allocator from returning large ones to the system at each commit.
+    /// The emptied overlay of this thread's last transaction. Its buffers save the next transaction
+    /// its allocations, and keep the allocator from returning large buffers to the system at each
+    /// commit.
     static SPARE: Cell<Option<Box<Overlay>>> = const { Cell::new(None) };
 }
 
@@ -172,7 +173,7 @@ impl Writes {
     }
 
     /// The first entry of the snapshot from `at` on, forward or back, that is in the transaction's
-    /// view. `beside` finds the one next to another, that way.
+    /// view. `beside` finds the neighbour of an entry in that direction.
     pub(super) fn pass_removed(
         &mut self,
         index: IndexId,
@@ -315,7 +316,7 @@ impl Overlay {
         }
     }
 
-    /// Makes ordinary new records of those in the load. No rollback reaches back before them.
+    /// Turns the load into ordinary new records. No rollback reaches back before them.
     pub(super) fn unpack_load(&mut self) {
         let Overlay { load, inserted, added, .. } = self;
         for (number, image, keys) in load.iter() {
@@ -375,8 +376,8 @@ impl Overlay {
         self.undo.note(|| Step::Inserted(number));
     }
 
-    /// Puts a new version in the place of a record. A version without keys has those of the version
-    /// before. `addition` is the operation that made it, unless an update did.
+    /// Replaces the version of a record. A version without keys inherits the previous version's
+    /// keys. `addition` is the operation that made it, unless an update did.
     #[inline]
     pub(super) fn replace(&mut self, record: RecordKey, mut new: Own, addition: Option<Operation>) {
         new.serial = self.undo.serial();
@@ -396,7 +397,7 @@ impl Overlay {
                 }
             },
         };
-        let own = own.expect("a record that is written anew is there");
+        let own = own.expect("a replaced record is in the overlay");
         let gave_keys = new.keys.is_none();
         if gave_keys {
             new.keys = own.keys.take();
@@ -438,7 +439,7 @@ impl Overlay {
         }
     }
 
-    /// The own records that refer to a new one, or did once.
+    /// The own records that refer, or once referred, to a new record.
     pub(super) fn referrers(&mut self, target: u64) -> impl Iterator<Item = (Handle, &Own)> {
         self.unpack_load();
         let from = (target, ClassId(0), RecordKey::MIN);
@@ -532,8 +533,8 @@ impl Overlay {
 }
 
 impl Changed {
-    /// Another write follows the additions: one more, which joins the last if it can, or a write of
-    /// the whole record, which ends them.
+    /// Records another write after the additions. A further addition is merged with the last if
+    /// possible; a write of the whole record ends the additions.
     fn follow_additions(
         &mut self,
         place: (ClassId, u64),
@@ -546,7 +547,7 @@ impl Changed {
             self.added = None;
             return;
         };
-        let kept = added.len() - 1; // the list begins with one
+        let kept = added.len() - 1; // the list is never empty
         undo.note(|| Step::Additions { place, kept, rest: added[kept..].to_vec() });
         match added[kept].then(&next) {
             Some(both) => added[kept] = both,

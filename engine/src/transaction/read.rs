@@ -1,4 +1,4 @@
-//! Reading: by handle, and all records of a class; and noting what was read.
+//! Reading by handle and by scan, and noting the reads for certification.
 
 use std::ops::Bound;
 
@@ -13,7 +13,7 @@ use crate::certify::{key_prefix, key_prefix_up_to};
 use crate::digest::{membership_point, record_point};
 use crate::{Error, Handle, Lookup, keys};
 
-/// How many lookups go on at once.
+/// How many lookups are overlapped.
 pub(super) const SIDE_BY_SIDE: usize = 16;
 
 impl<'c> Transaction<'c> {
@@ -25,8 +25,8 @@ impl<'c> Transaction<'c> {
         Ok(self.image(class, handle).map(|image| self.to_record(class, image)))
     }
 
-    /// Tells records that the transaction has inserted from those that it inserts later: handles of
-    /// these are provisional and have at least this `id`.
+    /// Separates earlier from later inserts of this transaction: the provisional handles of later
+    /// inserts have at least this `id`.
     pub fn next_id(&self) -> u64 {
         self.state.borrow().overlay.next_number
     }
@@ -60,9 +60,9 @@ impl<'c> Transaction<'c> {
         self.state.borrow().overlay.are_none()
     }
 
-    /// All records of a class, committed ones in order of their places, then own new ones. The scan
-    /// reads the transaction's writes made before each step: records that were deleted are left
-    /// out, and those that a loop inserts are met, too. Changing a record moves nothing here.
+    /// All records of a class: committed records in order of their places, then the transaction's
+    /// new records. Each step sees the transaction's earlier writes: deleted records are left out,
+    /// and records that a loop inserts are met too. Changing a record does not move it.
     pub fn scan(&self, class: &str) -> Result<Scan<'_>, Error> {
         let class = self.class(class)?;
         self.note_class(class);
@@ -120,7 +120,7 @@ impl<'c> Transaction<'c> {
         (handle, self.to_record(class, image))
     }
 
-    /// A record of the snapshot, of a transaction that wrote nothing and notes nothing.
+    /// A record of the snapshot, for a transaction that wrote nothing and notes no reads.
     #[inline]
     pub(super) fn in_snapshot<'t>(
         &'t self,
@@ -137,8 +137,8 @@ impl<'c> Transaction<'c> {
         Record::new(self.dictionary(), class, image)
     }
 
-    /// Notes that a record was read. Of one created after the snapshot, nothing was seen but that
-    /// it is not there yet: a matter of the class's membership.
+    /// Notes that a record was read. For a record created after the snapshot, the transaction saw
+    /// only its absence, which is a read of the class's membership.
     #[inline]
     pub(super) fn note_record(&self, handle: Handle) {
         if self.is_certified() && !handle.is_provisional() {
@@ -196,7 +196,7 @@ impl<'c> Transaction<'c> {
         let mut state = self.state.borrow_mut();
         let reads = state.reads_of(class);
         let low = key_prefix(low);
-        // In a range that ends before it starts no key could ever be.
+        // A range that ends before it starts can hold no key.
         if let Some(high) = key_prefix_up_to(high).filter(|high| low <= *high) {
             reads.range(index.id, low, high);
         }

@@ -8,12 +8,12 @@ use quorate_schema::{ClassDef, Dictionary, FieldId, RecordRef, Value};
 use crate::Error;
 use crate::accessor::unknown_field;
 
-/// One record as it was when it was read, whatever is written later.
+/// One record as it was when it was read. Later writes do not change it.
 ///
-/// What its transaction's snapshot holds is read where it stands, without a copy. So a record
-/// borrows the transaction: it cannot be returned from `transact`, and the transaction can write
-/// on beside it, but commit only when it is gone. What is to outlive it is taken out by
-/// [`Record::value`] or [`Record::to`].
+/// A record of the snapshot is read in place, without a copy. So a record borrows the transaction:
+/// it cannot be returned from `transact`, and the transaction can keep writing but cannot commit
+/// until the record is dropped. To keep data for longer, copy it with [`Record::value`] or
+/// [`Record::to`].
 #[derive(Clone)]
 pub struct Record<'t> {
     dictionary: &'t Dictionary,
@@ -52,7 +52,7 @@ impl<'t> Record<'t> {
         Record { dictionary, class, image }
     }
 
-    /// A record that stands in these bytes, which passed the layout's check.
+    /// A record in these bytes, which passed the layout's check.
     pub(crate) fn of_image(
         dictionary: &'t Dictionary,
         class: &'t ClassDef,

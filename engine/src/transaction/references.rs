@@ -23,8 +23,8 @@ impl Transaction<'_> {
         }
     }
 
-    /// Those of the values, by position, that have null for a reference in a list, with
-    /// [`Handle::NOTHING`] there instead: programs, and the defaults of arrays, may say it so.
+    /// The values that have a null reference in a list, by position, with [`Handle::NOTHING`] in
+    /// place of the null. Programs, and the defaults of arrays, may write null there.
     pub(super) fn without_nulls_in_lists<'v, V: Borrow<Value> + 'v>(
         &self,
         values: impl Iterator<Item = (&'v Type, &'v V)>,
@@ -80,8 +80,8 @@ impl Transaction<'_> {
         Ok(points)
     }
 
-    /// The points of the committed records that `value` refers to and `known` does not. Each target
-    /// must be there: a new reference to a record that is not is refused.
+    /// The points of the committed records that `value` refers to and `known` does not. A new
+    /// reference to a missing record is refused.
     pub(super) fn new_targets_of(
         &self,
         ty: &Type,
@@ -111,8 +111,8 @@ impl Transaction<'_> {
         Ok(points)
     }
 
-    /// The records that `value` refers to. An item of a list may refer to nothing, a field has null
-    /// for that.
+    /// The records that `value` refers to. A list item may be [`Handle::NOTHING`]; a field uses
+    /// null instead.
     fn references(
         &self,
         ty: &Type,

@@ -1,9 +1,9 @@
-//! Entries that a transaction took out of an index of its snapshot, and which of them stand side by
-//! side.
+//! The entries that a transaction removed from an index of its snapshot, with runs of adjacent
+//! removed entries.
 //!
-//! A search for the next entry that is left passes those that are not. A program that takes the
-//! first record of an index again and again would pass all it took before, each time. So those
-//! that were passed once are remembered as a *run*, and the next one passes them in one step.
+//! A search for the next remaining entry skips the removed entries. A program that repeatedly
+//! deletes the first record of an index would skip all earlier deletions each time. So entries that
+//! were skipped once are remembered as a *run*, which the next search skips in one step.
 //!
 //! Invariant: from the first to the last entry of a run the snapshot has only removed entries.
 
@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 use super::overlay::EntryKey;
 
-/// See the module.
+/// The removed entries of one index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removed {
     entries: BTreeSet<EntryKey>,
@@ -38,8 +38,8 @@ impl Removed {
         if first == last {
             return true;
         }
-        // The entries beside it stay one run each: else a program that undoes many changes would
-        // pass them one by one each time.
+        // The entries on each side stay a run: otherwise a program that undoes many changes would
+        // skip them one by one each time.
         self.runs.remove(&first);
         let before = self.entries.range(&first..entry).next_back().cloned();
         let behind = self.entries.range(entry..=&last).next().cloned();
@@ -49,7 +49,7 @@ impl Removed {
     }
 
     /// The first entry of the snapshot from `at` on, forward or back, that is not removed. `beside`
-    /// finds the one next to another, that way.
+    /// finds the neighbour of an entry in that direction.
     pub(super) fn pass(
         &mut self,
         mut at: Option<EntryKey>,
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_passed_once_stays_so_when_entries_beside_it_come_back() {
+    fn runs_survive_when_entries_in_them_are_restored() {
         const COUNT: u64 = 1000;
         let mut removed = Removed::default();
         (0..COUNT).for_each(|number| removed.insert(entry(number)));

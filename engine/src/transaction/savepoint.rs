@@ -62,8 +62,8 @@ impl Transaction<'_> {
     /// be used again; later savepoints are gone.
     ///
     /// A serializable transaction is still certified by everything that it read. Handles of records
-    /// inserted since find nothing. An open cursor keeps its place, and may give a record again
-    /// that the rollback moved ahead of it.
+    /// inserted since find nothing. An open cursor keeps its position, and may return a record
+    /// again that the rollback moved ahead of it.
     ///
     /// # Errors
     ///
@@ -94,7 +94,7 @@ impl Transaction<'_> {
         self.state.borrow().overlay.undo.depth_of(savepoint.serial).ok_or(Error::NoSavepoint)
     }
 
-    /// Sets a mark, and gives its depth and serial.
+    /// Sets a mark, and returns its depth and serial.
     fn mark(&self, is_attempt: bool) -> (usize, u64) {
         let overlay = &mut *self.state.borrow_mut().overlay;
         let serial = SERIALS.fetch_add(1, Ordering::Relaxed);

@@ -1,39 +1,40 @@
-//! What a cursor gave on its way through an ordered index, so that it gives no record twice.
+//! The records that a cursor returned in its pass through an ordered index, so that it returns no
+//! record twice.
 //!
-//! A program may change the very field by which it walks. The record then has a place ahead of the
+//! A program may change the very field by which it walks. The record then moves ahead of the
 //! cursor, where it would be met again, changed again, and so on for ever.
 //!
-//! As long as the transaction has not written to the index, the cursor gave exactly what lies
-//! between the beginning of its way and where it is: nothing need be remembered, and walks over
-//! data that only others wrote cost no more. From the first write on, each record that is given is
-//! remembered by its number, in sorted runs of which each is at least twice as long as the next.
-//! They are shared with the copies that programs make of a cursor or its position.
+//! As long as the transaction has not written to the index, the cursor has returned exactly the
+//! entries between the start of its pass and its position. Nothing need be remembered, so such a
+//! pass costs nothing extra. From the first write on, each returned record is remembered by its
+//! number, in sorted runs, each at least twice as long as the next. Copies of a cursor or its
+//! position share the runs.
 
 use std::sync::Arc;
 
 use super::overlay::{EntryKey, RecordKey};
 
-/// A cursor's steps: forward, or back.
+/// The direction of a cursor's steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Way {
     Forward,
     Back,
 }
 
-/// See the module.
+/// The state of one pass.
 #[derive(Clone, Debug)]
 pub(super) struct Trail {
     way: Way,
-    /// Where the way began; none at the end of the range from which it comes.
+    /// The start of the pass; None if it began at an end of the range.
     from: Option<EntryKey>,
-    /// None while the index is that of the snapshot.
+    /// None while the transaction has not written to the index.
     met: Option<Box<Met>>,
 }
 
-/// What was met since the transaction wrote to the index, and before.
+/// The records returned before and since the transaction's first write to the index.
 #[derive(Clone, Debug, Default)]
 struct Met {
-    /// Up to here the index was that of the snapshot; none if it never was on this way.
+    /// The cursor's position at that first write; None if the write came before the pass.
     until: Option<EntryKey>,
     given: Given,
 }
@@ -46,17 +47,17 @@ struct Given {
     runs: Vec<Arc<[u64]>>,
 }
 
-/// How many are looked through one by one, before they are sorted.
+/// The most unsorted numbers; they are searched linearly.
 const NEWEST_MAX: usize = 64;
 
 impl Trail {
-    /// Of a way that begins at `from`, or at the end of the range.
+    /// The trail of a pass that begins at `from`, or at an end of the range.
     pub(super) fn new(way: Way, from: Option<EntryKey>, is_written: bool) -> Trail {
         Trail { way, from, met: is_written.then(Box::default) }
     }
 
-    /// To be told before each step from `here`, where the cursor gave a record. Where it turns
-    /// round, its way begins anew.
+    /// Call before each step from `here`, where the cursor returned a record. A change of direction
+    /// begins a new pass.
     pub(super) fn go_on(&mut self, way: Way, here: &EntryKey, is_written: bool) {
         if self.way != way {
             *self = Trail::new(way, Some(here.clone()), false);
@@ -68,15 +69,15 @@ impl Trail {
         }
     }
 
-    /// Remembers that a record is given, if need be.
+    /// Remembers that a record is returned, if necessary.
     pub(super) fn give(&mut self, record: RecordKey) {
         if let Some(met) = &mut self.met {
             met.given.push(record);
         }
     }
 
-    /// True if a record was given on this way. `before` tells where the snapshot has it, if it was
-    /// in the range there.
+    /// True if this pass has returned a record. `before` gives the record's entry in the snapshot,
+    /// if that entry was in the range.
     pub(super) fn has_given(
         &self,
         record: RecordKey,
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_given_is_known_and_copies_go_their_own_ways() {
+    fn returned_records_are_remembered_and_copies_are_independent() {
         let mut given = Given::default();
         let record = |number: u64| match number % 3 {
             0 => RecordKey::Provisional(number * 7919 % 5000),

@@ -6,7 +6,7 @@ use super::{Record, Transaction};
 use crate::{Error, Handle};
 
 impl<'c> Transaction<'c> {
-    /// Inserts a record; gives a provisional handle. Errors as [`Transaction::insert_values`].
+    /// Inserts a record and returns a provisional handle. Errors as [`Transaction::insert_values`].
     ///
     /// An `autoid` field must be 0 or `None`. The class may have more fields than the type, if each
     /// of them has a default or may be null: the dictionary of a cluster can be newer than the
@@ -29,8 +29,8 @@ impl<'c> Transaction<'c> {
         self.insert_all(class, &all)
     }
 
-    /// Puts all fields of `record` into a record that exists; others stay. Errors as
-    /// [`Transaction::update_fields`], and [`Error::WrongClass`].
+    /// Writes all fields of `record` to an existing record; fields that the type lacks stay. Errors
+    /// as [`Transaction::update_fields`], and [`Error::WrongClass`].
     ///
     /// An `autoid` field must be as it was, or 0 or `None`.
     pub fn update<T: Class>(&self, handle: Handle, record: &T) -> Result<(), Error> {

@@ -21,7 +21,7 @@ pub(super) enum Step {
     Inserted(u64),
     /// A record of the snapshot was written for the first time.
     FirstWritten(ClassId, u64),
-    /// An own version made way for another, which may have taken its keys over.
+    /// An own version was replaced by another, which may have inherited its keys.
     Replaced { record: RecordKey, old: Own, gave_keys: bool },
     /// An own version was deleted.
     Deleted(RecordKey, Own),
@@ -42,7 +42,7 @@ pub(super) struct Mark {
     pub(super) kind: Option<Kind>,
 }
 
-/// See the module.
+/// The steps and marks of one transaction.
 #[derive(Debug, Default)]
 pub(super) struct UndoLog {
     pub(super) steps: Vec<Step>,

@@ -34,7 +34,7 @@ impl Transaction<'_> {
         Some((Image::Snapshot(image), kept::long_fields(self.dictionary(), class, image)))
     }
 
-    /// The version after `changes`, without keys, of one that [`Transaction::version`] gave.
+    /// Applies `changes` to a result of [`Transaction::version`]. The new version has no keys.
     #[inline]
     pub(super) fn updated<V: Borrow<Value>>(
         &self,

@@ -1,9 +1,8 @@
-//! The indexes as a transaction sees them: those of its snapshot, less the entries it took away,
-//! with its own.
+//! The indexes as a transaction sees them: the entries of its snapshot, minus the entries it
+//! removed, plus its own.
 //!
-//! An ordered index is walked by its entries, (key, record). An index by hash has no entries that
-//! could be walked; all of its records are met in the order of their places, and those with one key
-//! by looking that up.
+//! An ordered index is walked by its entries, (key, record). A hash index cannot be walked: a
+//! cursor meets all records in the order of their places, or looks up the records with one key.
 
 use std::ops::Bound;
 
@@ -15,7 +14,7 @@ use super::overlay::{EntryKey, Overlay, Own, RecordKey};
 use crate::keys;
 use crate::store::{ClassView, KeyBytes, class_in};
 
-/// An index of a class, with its place among those.
+/// An index of a class, with its position among the indexes of the class.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place<'c> {
     pub(super) class: &'c ClassDef,
@@ -61,7 +60,7 @@ impl<'c> Transaction<'c> {
         }
         let key = KeyBytes::from(key);
         let entry = |id: u64| (key.clone(), RecordKey::Committed(id));
-        // Removed entries may go on into other keys: then none is left of this one.
+        // A run of removed entries may extend into other keys: then no entry of this key is left.
         let committed = overlay.pass_removed(index.id, committed.map(entry), true, |last| {
             let last = last.1.committed().filter(|_| last.0 == key)?;
             first_from(last + 1).map(entry)
@@ -215,7 +214,7 @@ fn first<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
     }
 }
 
-/// The entry of the snapshot that these are at.
+/// The snapshot's entry at which `entries` stands.
 pub(super) fn entry_at(entries: &mut Entries<'_>) -> EntryKey {
     let id = entries.id().expect("it is at an entry");
     (KeyBytes::from(entries.key()), RecordKey::Committed(id))

@@ -1,8 +1,8 @@
 //! Updating and deleting, and the checks that all writes share. Writes go into the overlay only.
 //!
-//! Everything that can be refused is refused before the first change of the overlay. Unique keys
-//! are looked for in the snapshot and the own writes: what is found there is the violation the
-//! program hears of. The writes of concurrent transactions show at commit, as a conflict.
+//! All checks run before the first change of the overlay. Unique keys are looked up in the snapshot
+//! and the own writes, and a duplicate there is reported as a violation. A duplicate from a
+//! concurrent transaction shows at commit, as a conflict.
 
 use std::borrow::Borrow;
 use std::ops::Bound;
@@ -20,7 +20,7 @@ use crate::names::nearest;
 use crate::store::KeyBytes;
 use crate::{Access, Error, Handle, keys};
 
-/// A new version of one record, made and not yet put in its place.
+/// A new version of one record that is not in the overlay yet.
 struct Replacement<'c> {
     class: &'c ClassDef,
     record: RecordKey,
@@ -45,9 +45,9 @@ impl<'c> Transaction<'c> {
         self.update_changes(class, handle, &changes)
     }
 
-    /// Deletes a record. References to it stay and lead nowhere; those held by other records this
-    /// very transaction inserted or updated become null if the record was its own too, or in lists,
-    /// where null cannot stand, [`Handle::NOTHING`].
+    /// Deletes a record. References to it stay and dangle. The exception is a record that this
+    /// transaction inserted: the references to it become null or, in lists, which cannot hold null,
+    /// [`Handle::NOTHING`].
     ///
     /// Errors: [`Error::ReadOnlyTransaction`], [`Error::MixedTransaction`], [`Error::Gone`],
     /// [`CommitError::Expired`](crate::CommitError::Expired).
@@ -162,8 +162,8 @@ impl<'c> Transaction<'c> {
         overlay.replace(record, new, None);
     }
 
-    /// Takes a record out of an index. If the transaction itself gave it the key, it had found the
-    /// key free: without the write, that is something it read.
+    /// Removes a record from an index. If the transaction itself added the key, it had found the
+    /// key free; without the write, that counts as a read.
     fn take_out(
         &self,
         state: &mut State,
@@ -172,7 +172,7 @@ impl<'c> Transaction<'c> {
         record: RecordKey,
     ) {
         let was_given = state.overlay.remove(index.id, KeyBytes::from(&key.bytes[..]), record);
-        // A key that awaits numbers can be nobody else's.
+        // No other transaction can have a key that awaits numbers.
         let was_looked_up = index.unique && !key.has_null && key.patches.is_empty();
         if was_given && was_looked_up && self.is_certified() {
             let point = self.shared.key_points.point(index.id, &key.bytes);
@@ -185,8 +185,9 @@ impl<'c> Transaction<'c> {
         class.indexes.iter().map(key).collect()
     }
 
-    /// The own records that refer to `target`, without these references, for when it is deleted. It
-    /// is itself not among them; of a committed one there are none, references to it stay.
+    /// New versions of the own records that refer to `target`, with these references cleared for
+    /// its delete. `target` itself is left out. Empty for a committed target, since references to
+    /// it stay.
     fn without_references_to(&self, target: Handle) -> Result<Vec<Replacement<'c>>, Error> {
         if !target.is_provisional() {
             return Ok(Vec::new());
@@ -203,8 +204,8 @@ impl<'c> Transaction<'c> {
         holders.into_iter().map(|holder| self.without_references(holder, target)).collect()
     }
 
-    /// Neither of the two checks of an update is needed: no reference is new, and a key that
-    /// changes gets a null part, as lists are no parts of keys, so nothing stands in its way.
+    /// Neither check of an update is needed: no reference is new, and a changed key gets a null
+    /// part (lists are never parts of keys), so it cannot be a duplicate.
     fn without_references(&self, holder: Handle, target: Handle) -> Result<Replacement<'c>, Error> {
         let class = self.class_of(holder)?;
         let image = self.image(class, holder).ok_or(Error::Gone(holder))?;
@@ -270,8 +271,7 @@ impl<'c> Transaction<'c> {
         self.first_with(place, key, Bound::Excluded(first))
     }
 
-    /// Refuses to write what could not be committed any more, since the transaction is older than
-    /// it may be.
+    /// Refuses a write once the transaction is too old to commit.
     pub(super) fn expect_time(&self) -> Result<(), Error> {
         Ok(self.age.map_or(Ok(()), Age::check)?)
     }
@@ -290,7 +290,7 @@ impl<'c> Transaction<'c> {
         Ok(())
     }
 
-    /// The class of a handle; [`Error::Gone`] for one of another dictionary.
+    /// The class of a handle; [`Error::Gone`] for a handle from another dictionary.
     pub(super) fn class_of(&self, handle: Handle) -> Result<&'c ClassDef, Error> {
         let class = self.dictionary().class(handle.class).ok_or(Error::Gone(handle))?;
         self.shared.chosen.expect(class)?;

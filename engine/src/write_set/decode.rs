@@ -1,12 +1,13 @@
-//! Reading a write set from bytes that nobody vouches for.
+//! Decoding a write set from untrusted bytes.
 //!
-//! Accepted is exactly what some transaction could have encoded with this dictionary, as far as
-//! the bytes alone can tell; so `store` may rely on: classes and index positions exist and
-//! are of the kind asked for; images are canonical; each record is changed at most once; inserts
-//! alone await autoids, and references name inserts of this write set that exist, or the past.
+//! The decoder accepts exactly the bytes that some transaction could have encoded with this
+//! dictionary, as far as the bytes alone can show. So `store` may rely on this: classes and index
+//! positions exist and are of the expected kind; images are canonical; each record is changed at
+//! most once; only inserts await autoids; references name existing inserts of this write set, or
+//! earlier records.
 //!
-//! References to the past are taken as they are, `Handle::NOTHING` among them: whatever they
-//! name that is not there, they lead nowhere, as those do whose target was deleted.
+//! References to earlier records are not checked, `Handle::NOTHING` among them: a reference to a
+//! missing record dangles, like a reference to a deleted record.
 
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, Reference};
@@ -76,7 +77,7 @@ pub(super) fn peek_id(bytes: &[u8]) -> Result<TransactionId, Malformed> {
     header(&mut Reader::new(bytes), Kind::Replicated).map(|write_set| write_set.id)
 }
 
-/// The index at which it read, likewise.
+/// The snapshot in the header, without looking at the rest.
 pub(super) fn peek_snapshot(bytes: &[u8]) -> Result<Index, Malformed> {
     header(&mut Reader::new(bytes), Kind::Replicated).map(|write_set| write_set.snapshot)
 }
@@ -267,7 +268,7 @@ fn image<'a>(
     Ok(image)
 }
 
-/// References in images name inserts of this write set, or records of the past.
+/// Checks that references in images name inserts of this write set, or earlier records.
 fn check_numbers(from: &Reader<'_>, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
     let inserts = write_set.inserts.len() as u64;
     let of_changes = write_set.changes.iter().flat_map(|change| &change.patches);

@@ -12,7 +12,7 @@ use super::{
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
 
-/// A write set before it has an id: everything that is checked and refused comes before that.
+/// A write set before it has an id. All local checks run before the id is assigned.
 #[derive(Clone, Debug)]
 pub(crate) struct Draft<'o> {
     pub(crate) kind: Kind,
@@ -93,7 +93,7 @@ impl Draft<'_> {
             + self.additions.iter().map(addition).sum::<usize>()
     }
 
-    /// The bytes of the write set, valid but without a name: see [`stamp`].
+    /// The bytes of the write set, valid but with a placeholder id: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(self.encoded_bytes());
         let has_patches = self.changes.iter().any(|change| !change.kept.is_empty());
@@ -125,8 +125,8 @@ impl Draft<'_> {
         to.finish()
     }
 
-    /// The write set that [`WriteSet::decode`] reads from these bytes, without the bytes: for
-    /// whoever applies it on the spot, and has no log to put it into.
+    /// The write set that [`WriteSet::decode`] would read from its encoding, built without encoding
+    /// it. For a caller that uses it at once and needs no bytes for a log.
     pub(crate) fn write_set(&self, dictionary: &Dictionary) -> WriteSet<'_> {
         let write_set = WriteSet {
             id: TransactionId { origin: 0, sequence: 1 },
@@ -151,10 +151,10 @@ impl Draft<'_> {
     }
 }
 
-/// Where the id and the low water stand in a write set.
+/// The offset of the id and the low water mark in a write set.
 const STAMP_OFFSET: usize = 3;
 
-/// Names an encoded write set. The id is asked for last, after everything that can be refused.
+/// Writes the id into an encoded write set. The id is assigned last, after all local checks.
 pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
     let mut to = Writer::with_capacity(32);
     put_stamp(&mut to, id, low_water);

@@ -2,8 +2,8 @@
 //!
 //! A transaction, its write set and the log hold only a slim image of such a record (see
 //! [`Layout::fill`](quorate_schema::Layout::fill)). The applier copies the kept values once, from
-//! the old record into the new one. A kept field is never part of an index, so a slim image has the
-//! keys of the whole one.
+//! the old record into the new. A kept field is never part of an index, so a slim image has the
+//! same keys as the whole image.
 
 use std::borrow::Borrow;
 
@@ -71,7 +71,7 @@ pub(crate) fn bytes(
     kept.iter().filter_map(|field| layout.plain_bytes(*field, old)).map(<[u8]>::len).sum()
 }
 
-/// The whole image of a slim one that a transaction made from `old`.
+/// The whole image for a slim image that a transaction made from `old`.
 pub(crate) fn whole(
     (dictionary, class): (&Dictionary, &ClassDef),
     slim: &[u8],

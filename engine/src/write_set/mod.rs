@@ -9,18 +9,17 @@
 //!                 patch:  an update with a slim image, and the fields that it keeps
 //!                 delete: creation, all its index keys
 //! inserts       class and image, numbered from 0; images name each other by these numbers
-//! additions     in order of (class, id), none of them among the changes: creation, and what is
-//!               done to which integer field, whatever it holds by then
+//! additions     in order of (class, id), none of them among the changes: creation, and the
+//!               operations on integer fields, which apply to the values at that time
 //! ```
 //!
-//! Images are canonical, and whole except in a patch (see `kept`).
-//! Keys given up are carried, because the certifier needs them and
-//! must not look into the store; keys taken are derived from the images, so they cannot
-//! contradict them. Numbers that only the applier knows (record ids, creation indexes, autoids)
-//! stand in images and keys as patches.
+//! Images are canonical, and whole except in a patch (see `kept`). Removed keys are carried,
+//! because the certifier needs them and must not look into the store. New keys are derived from the
+//! images, so they cannot contradict them. Numbers that only the applier knows (record ids,
+//! creation indexes, autoids) are patches in images and keys.
 //!
-//! [`WriteSet::decode`] is total on hostile bytes and refuses whatever is wrong in itself. What
-//! contradicts the database is refused by `store::apply`.
+//! [`WriteSet::decode`] never panics on hostile bytes, and refuses a write set that is invalid in
+//! itself. `store::apply` refuses a write set that contradicts the database.
 
 mod decode;
 mod draft;
@@ -52,14 +51,14 @@ const VERSION: u8 = 2;
 /// The version of a write set with a patch, which the first release cannot read.
 const VERSION_WITH_PATCHES: u8 = 3;
 
-/// Whether classes that all nodes share are written, or those of this node alone.
+/// Whether a write set is on replicated or on local classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Replicated,
     Local,
 }
 
-/// A write set, read. It borrows the bytes.
+/// A decoded write set. It borrows the bytes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WriteSet<'a> {
     pub(crate) id: TransactionId,
@@ -73,7 +72,7 @@ pub struct WriteSet<'a> {
     pub(crate) additions: Vec<Addition>,
     /// How long its encoding is.
     pub(crate) encoded_bytes: u64,
-    /// It was made here from what is here, and needs no second look.
+    /// This process made it from the current state, so it needs no second check.
     pub(crate) is_own: bool,
 }
 
@@ -87,9 +86,9 @@ pub(crate) struct Change<'a> {
     /// The fields that are empty in the image, and stay as the record has them.
     pub(crate) kept: Vec<FieldId>,
     pub(crate) patches: Vec<Patch>,
-    /// In order of their positions; of a delete all.
+    /// In order of their positions; a delete removes all its keys.
     pub(crate) removed: Vec<Removed<'a>>,
-    /// The new keys for the positions in `removed`; of a delete none.
+    /// The new keys for the positions in `removed`; empty for a delete.
     pub(crate) added: Vec<Key>,
 }
 
@@ -112,7 +111,7 @@ pub(crate) struct Insert<'a> {
     pub(crate) added: Cow<'a, [Key]>,
 }
 
-/// New records, which whoever makes a write set may have already.
+/// New records: owned, or borrowed from the draft.
 #[derive(Clone, Debug)]
 pub(crate) enum Inserts<'a> {
     Own(Vec<Insert<'a>>),
@@ -136,7 +135,7 @@ impl PartialEq for Inserts<'_> {
     }
 }
 
-/// What is done to the integers of one committed record.
+/// The operations on the integers of one committed record.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Addition {
     pub(crate) class: ClassId,
@@ -149,8 +148,8 @@ pub(crate) struct Addition {
 impl<'a> WriteSet<'a> {
     /// Reads the write set of a transaction on replicated classes.
     ///
-    /// Total on any bytes: images, keys, order and numbers are checked, lengths before anything
-    /// is allocated.
+    /// Never panics: images, keys, order and numbers are checked, and lengths are checked before
+    /// anything is allocated.
     pub fn decode(bytes: &'a [u8], dictionary: &Dictionary) -> Result<WriteSet<'a>, Malformed> {
         decode::decode(bytes, dictionary, Kind::Replicated)
     }
@@ -162,20 +161,21 @@ impl<'a> WriteSet<'a> {
         decode::decode(bytes, dictionary, Kind::Local)
     }
 
-    /// Whose write set these bytes are, from their header alone: for whoever applies it anyway.
+    /// The id of an encoded write set, from its header alone. The rest is checked when it is
+    /// applied.
     pub fn peek_id(bytes: &[u8]) -> Result<TransactionId, Malformed> {
         decode::peek_id(bytes)
     }
 
-    /// Bytes of which [`WriteSet::peek_id`] reads `id`. They change nothing, so
-    /// [`WriteSet::decode`] refuses them: they stand for a write set that is not there any more.
+    /// Bytes from which [`WriteSet::peek_id`] reads `id`. They change nothing, so
+    /// [`WriteSet::decode`] refuses them: they are a placeholder for a write set that is gone.
     pub fn name_only(id: TransactionId) -> Vec<u8> {
         let mut bytes = Draft::nothing().encode();
         stamp(&mut bytes, id, 0);
         bytes
     }
 
-    /// Whose write set it is.
+    /// The id of its transaction.
     pub fn id(&self) -> TransactionId {
         self.id
     }
@@ -185,7 +185,7 @@ impl<'a> WriteSet<'a> {
         self.low_water
     }
 
-    /// The index at which the transaction read.
+    /// The log index of the transaction's snapshot.
     pub fn snapshot(&self) -> Index {
         self.snapshot
     }
@@ -200,12 +200,12 @@ impl<'a> WriteSet<'a> {
         self.changes.len() + self.inserts.len() + self.additions.len()
     }
 
-    /// What it touches, for the certifier of a cluster's node.
+    /// Its footprint, for the certifier of a cluster's node.
     pub fn footprint(&self, dictionary: &Dictionary) -> Footprint {
         self.footprint_in(dictionary, KeyPoints::Frozen)
     }
 
-    /// What it touches, for a certifier that makes points of keys like this.
+    /// Its footprint, for a certifier that derives points from keys as `points` says.
     pub(crate) fn footprint_in(&self, dictionary: &Dictionary, points: KeyPoints) -> Footprint {
         let mut footprint = Footprint {
             id: self.id,
@@ -257,14 +257,14 @@ fn add_key(
     if index.unique && !has_null {
         footprint.points.push(points.point(index.id, key));
         if index.kind == IndexKind::Hash {
-            return; // who looks for such a key reads that point, and no range
+            return; // a lookup of such a key reads the point, not a range
         }
     }
     footprint.ordered.push((index.id, key_prefix(key)));
 }
 
-/// A key that awaits patches is not known yet. No other transaction can have the same one, since
-/// its number is new, but a range may: such ranges read the membership of the class.
+/// A key that awaits patches is not known yet. No other transaction can have the same key, since
+/// its number is new, but a range may contain it: such ranges read the membership of the class.
 fn add_new_key(footprint: &mut Footprint, points: KeyPoints, index: &IndexDef, key: &Key) {
     if key.patches.is_empty() {
         add_key(footprint, points, index, &key.bytes, key.has_null);

@@ -1,15 +1,15 @@
-//! Operations on integers that read nothing: what they make of a field is found out where they are
-//! applied, so two transactions that add to the same record both commit.
+//! Operations on integers that read nothing. Their result is computed when they are applied, so two
+//! transactions that add to the same record both commit.
 //!
-//! An operation never fails there. Integers saturate; and that the record is there and its field
-//! not null is what certification guarantees: whoever deletes the record or sets the field to null
-//! after the snapshot is a writer, and adding conflicts with those.
+//! Applying an operation never fails. Integers saturate, and certification guarantees that the
+//! record exists and the field is not null: a transaction that deletes the record or sets the field
+//! to null after the snapshot is a writer, and an addition conflicts with writers.
 
 use std::collections::BTreeMap;
 
 use quorate_schema::{ClassDef, Dictionary, FieldId, RecordRef, Type, Value};
 
-/// What is done to a number.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operator {
     /// The operand is added.
@@ -32,12 +32,12 @@ pub(crate) struct Operation {
 const OPERAND_MAX: i128 = 1 << 64;
 
 impl Operation {
-    /// An operation; the operand is cut to what can make a difference.
+    /// An operation; the operand is clamped to the range that can make a difference.
     pub(crate) fn new(field: FieldId, operator: Operator, operand: i128) -> Operation {
         Operation { field, operator, operand: operand.clamp(-OPERAND_MAX, OPERAND_MAX) }
     }
 
-    /// The operation that does what this and then `next` do, if there is one for sure.
+    /// One operation with the effect of this one followed by `next`, if that holds for every value.
     pub(crate) fn then(&self, next: &Operation) -> Option<Operation> {
         if self.field != next.field || self.operator != next.operator {
             return None;

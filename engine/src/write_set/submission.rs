@@ -1,4 +1,4 @@
-//! What a commit hands over: the write set, with what certification needs and the log does not.
+//! A submission: the write set, with the data that certification needs and the log does not.
 
 use std::sync::Arc;
 
@@ -13,23 +13,23 @@ pub(crate) const MAX_READS_BYTES: usize = 32 << 20;
 
 /// A transaction on replicated classes that asks to be certified.
 ///
-/// Invariant: id, low water, snapshot and isolation are those in the header of the write set,
-/// unless that is empty: then it is of a batch that only read, and never travels.
+/// Invariant: id, low water, snapshot and isolation equal the header of the write set. The
+/// exception is the empty write set of a batch that only read, which is never sent.
 #[derive(Clone, Debug)]
 pub struct Submission {
-    /// Its name, for ever.
+    /// The transaction's permanent id.
     pub id: TransactionId,
     /// Sequences of its origin below this are settled and may be forgotten.
     pub low_water: u64,
-    /// The index at which it read.
+    /// The log index of its snapshot.
     pub snapshot: Index,
     /// The isolation it asks for.
     pub isolation: Isolation,
-    /// The bytes of its [`WriteSet`]: what the log stores.
+    /// The bytes of its [`WriteSet`], as the log stores them.
     pub write_set: Arc<[u8]>,
-    /// What it read, if serializable. It never enters the log.
+    /// Its reads, if it is serializable. They never enter the log.
     pub reads: ReadSet,
-    /// How often `transact` has run it before and lost; neither does this enter the log.
+    /// How often `transact` has run it before and lost. This does not enter the log either.
     pub attempts: u16,
     /// The run of `transact` it belongs to, by its number at the origin; 0 if it never lost.
     pub series: u64,
@@ -44,12 +44,13 @@ impl Submission {
         to.u64(self.series);
     }
 
-    /// The index at which it read, from its wire form alone: for who has another dictionary.
+    /// The log index of its snapshot, from its wire form alone, for a reader with another
+    /// dictionary.
     pub fn peek_snapshot(from: &mut Reader<'_>) -> Result<Index, Malformed> {
         super::decode::peek_snapshot(from.bytes()?)
     }
 
-    /// Reads what [`Submission::encode`] wrote. Total on any bytes: the write set is checked as by
+    /// Decodes the output of [`Submission::encode`]. Never panics: the write set is checked as by
     /// [`WriteSet::decode`].
     pub fn decode(from: &mut Reader<'_>, dictionary: &Dictionary) -> Result<Self, Malformed> {
         let start = from.offset();
@@ -59,7 +60,7 @@ impl Submission {
         Self::decode_behind(&view, write_set.into(), from)
     }
 
-    /// Reads the part behind the write set; `view` is that write set, decoded.
+    /// Reads the part after the write set; `view` is that write set, decoded.
     pub(crate) fn decode_behind(
         view: &WriteSet<'_>,
         write_set: Arc<[u8]>,

@@ -1,4 +1,4 @@
-//! The writer's work for images: holding its state for one, and replacing its state by one.
+//! The writer's work for images: pinning its state for an image, and installing an image.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(crate) struct Held {
     pub(crate) history: History,
 }
 
-/// What an image was built to.
+/// The state that was built from an image.
 pub(crate) struct Built {
     pub(crate) region: Region,
     pub(crate) root: Root,
@@ -29,7 +29,7 @@ pub(crate) struct Built {
 }
 
 impl Writer {
-    /// The newest state with its history, held as it is.
+    /// Pins the newest state, with its history.
     pub(crate) fn hold(&mut self) -> Held {
         self.hash_large_records();
         Held {
@@ -39,8 +39,8 @@ impl Writer {
         }
     }
 
-    /// Goes on from what was built, with the local classes of now. What is older than the state
-    /// here is refused; then nothing changed.
+    /// Switches to the built state, and keeps the local classes. Refuses a state that is older than
+    /// the current state; then nothing changes.
     pub(crate) fn install(&mut self, built: Built) -> Result<(), ImageError> {
         let Built { region, root, exactly_once, history } = built;
         if root.index < self.root.index {
@@ -54,13 +54,13 @@ impl Writer {
         self.exactly_once = exactly_once;
         self.large.clear();
         self.base = self.base.restored(history);
-        assert_eq!(self.base.last(), root.index, "an image whose history ends elsewhere");
+        assert_eq!(self.base.last(), root.index, "the image's history ends elsewhere");
         drop(self.store.replace(REPLICATED, region));
         Ok(())
     }
 
-    /// [`Writer::install`] of what was built for another dictionary, which counts from now on.
-    /// `before` is the one that counted; local classes are taken over from it as far as they can.
+    /// [`Writer::install`] for a state with another dictionary, which applies from now on. `before`
+    /// is the previous dictionary; local classes are converted from it where they fit.
     pub(crate) fn renew(
         &mut self,
         built: Built,

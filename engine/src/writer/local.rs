@@ -24,8 +24,8 @@ pub(crate) struct LocalSubmission {
 }
 
 impl Writer {
-    /// Checks what a transaction on replicated classes read of local ones: at the time it asks,
-    /// since no other node could check it later. `read` is the root of its snapshot.
+    /// Certifies the reads of local classes for a transaction on replicated classes. It runs at
+    /// submission, since no other node could check them later. `read` is the root of the snapshot.
     pub(crate) fn check_local_reads(&self, read: &Root, reads: &ReadSet) -> Result<(), Refusal> {
         self.expect_dictionary(read)?;
         certify::check_reads(
@@ -74,7 +74,7 @@ impl Writer {
         write_set: &WriteSet<'_>,
     ) -> Result<Vec<Given>, Refusal> {
         self.make_room_in(LOCAL, write_set)?;
-        let fits = "what was certified under this lock fits the state";
+        let fits = "a write set that was certified under this lock fits the state";
         let at = At { index: self.root.index, local_index: Some(local_index) };
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
         let region = self.store.region_mut(LOCAL);
@@ -89,8 +89,8 @@ impl Writer {
         Ok(given)
     }
 
-    /// What a transaction on local classes read of replicated ones, and the replicated targets of
-    /// its references.
+    /// Certifies the reads of replicated classes for a transaction on local classes, and the
+    /// replicated targets of its references.
     fn check_replicated_reads(
         &self,
         submission: &LocalSubmission,

@@ -1,8 +1,8 @@
 //! The writer: the one place where data changes.
 //!
-//! It holds the *working* state, which may be ahead of the published one, and the certifier's base
-//! that belongs to it. Whoever changes data does it here, under one lock: the applier with
-//! replicated write sets in log order, clients with write sets of local classes.
+//! It holds the *working* state, which may be ahead of the published state, and the certifier's
+//! base that belongs to it. All changes happen here, under one lock: the applier brings replicated
+//! write sets in log order, and clients bring write sets of local classes.
 //!
 //! Invariants: `base.last() == root.index` and `local_base.last() == root.local_index`; so a
 //! decision made under the lock holds for exactly the state it is applied to.
@@ -33,10 +33,10 @@ use crate::{
 pub(crate) use images::{Built, Held};
 pub(crate) use local::LocalSubmission;
 
-/// Where the tables of local classes are.
+/// The region of the tables of local classes.
 const LOCAL: usize = 1;
 
-/// See the module.
+/// The working state of a database. See the module for the invariants.
 pub(crate) struct Writer {
     store: quorate_store::Writer<Root>,
     root: Root,
@@ -47,20 +47,20 @@ pub(crate) struct Writer {
     params: DatabaseParams,
     pub(crate) room: Room,
     pub(crate) large: LargeDigests,
-    /// Where the newest dictionary took over.
+    /// The log index of the newest schema change.
     renewed: Index,
-    /// The tail of who has none: what is certified is applied at once.
+    /// An empty tail, for write sets that are applied as soon as they are certified.
     no_tail: Tail,
-    /// True while the tables change, and after a panic in there: then they must never be shown.
+    /// True while the tables change, and after a panic in there: then they must never be published.
     is_applying: bool,
-    /// Who hears of changes.
+    /// The subscribers.
     pub(crate) feed: Feed,
     /// The guests that copy the state.
     pub(crate) taps: Taps,
 }
 
 impl Writer {
-    /// That of an empty database. Fails if the system gives no addresses.
+    /// The writer of an empty database. Fails if the system refuses the address space.
     pub(crate) fn new(
         dictionary: &Arc<Dictionary>,
         params: DatabaseParams,
@@ -91,7 +91,7 @@ impl Writer {
         })
     }
 
-    /// Where readers come from.
+    /// The published versions, which readers pin.
     pub(crate) fn versions(&self) -> &Arc<Versions<Root>> {
         self.store.versions()
     }
@@ -106,7 +106,7 @@ impl Writer {
         self.base.floor()
     }
 
-    /// What became of which transaction, in the newest state.
+    /// The outcomes of transactions, in the newest state.
     pub(crate) fn exactly_once(&self) -> &ExactlyOnce {
         &self.exactly_once
     }
@@ -122,7 +122,7 @@ impl Writer {
         self.root.digest = self.root.digest.wrapping_add(digest);
     }
 
-    /// Shows the newest state to those who begin to read; gives its index.
+    /// Publishes the newest state to new readers, and returns its log index.
     pub(crate) fn publish(&mut self) -> Index {
         assert!(!self.is_applying, "a write set was applied in part");
         self.store.publish(self.root);
@@ -130,20 +130,20 @@ impl Writer {
         self.root.index
     }
 
-    /// Tells subscribers what they can read by now: everything up to `published`.
+    /// Releases the events up to `published` to the subscribers.
     #[inline]
     pub(crate) fn tell(&mut self, published: Index) {
         let is_lag_told = !self.mistakes().lags_untold;
         self.feed.release(published, is_lag_told);
     }
 
-    /// The memory that records and indexes take, old versions included. Frees what it can.
+    /// The memory that records and indexes take, old versions included. Frees unread versions.
     pub(crate) fn memory(&mut self) -> Memory {
         self.store.reclaim();
         self.store.memory()
     }
 
-    /// The index of the oldest version that somebody reads.
+    /// The log index of the oldest pinned version.
     pub(crate) fn oldest_snapshot(&self) -> Index {
         self.store.oldest().index
     }
@@ -162,8 +162,8 @@ impl Writer {
         self.decide(tail, *snapshot, *isolation, footprint, reads)
     }
 
-    /// What is applied says what became of `id`, else the tail does. In this order: a fence in the
-    /// tail may stand behind the commit that is applied.
+    /// The outcome of `id` in the applied state or, failing that, in the tail. The order matters: a
+    /// fence in the tail may follow a commit that is applied.
     pub(crate) fn known(&self, tail: &Tail, id: TransactionId) -> Outcome {
         match self.exactly_once.outcome(id) {
             Outcome::Unknown => tail.outcome(id),
@@ -171,8 +171,8 @@ impl Writer {
         }
     }
 
-    /// Up to where a transaction that conflicts must read, so as not to lose against the same
-    /// again; none if nothing applied or in `tail` makes it lose.
+    /// The log index that a retry's snapshot must reach, so as not to lose against the same commit
+    /// again. None if no write set that is applied or in `tail` conflicts with the transaction.
     pub(crate) fn rival(&self, tail: &Tail, request: Request<'_>) -> Option<Index> {
         certify::rival(tail, request).or_else(|| {
             let loses_here = self.certify_against(&self.no_tail, request) == Err(Refusal::Conflict);
@@ -180,7 +180,7 @@ impl Writer {
         })
     }
 
-    /// Certification of what is applied at once, if it may be.
+    /// Certifies a write set that is applied at once if it is admitted.
     pub(crate) fn decide_at_once(
         &mut self,
         snapshot: Index,
@@ -206,7 +206,8 @@ impl Writer {
         self.expect_memory(footprint.byte_delta)
     }
 
-    /// [`Writer::decide_at_once`] of a transaction that read the newest state, and so has no rival.
+    /// [`Writer::decide_at_once`] for a transaction that read the newest state, and so has no
+    /// rival.
     pub(crate) fn expect_room(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         certify::check_budget(&self.base, &self.no_tail, byte_delta, self.budget())?;
         self.expect_memory(byte_delta)
@@ -229,20 +230,22 @@ impl Writer {
         self.room.allowed_bytes(self.root.used_bytes)
     }
 
-    /// Old versions that are still read take memory too, and so do other databases of the process:
-    /// with too much of them nothing may grow.
+    /// Refuses a write if memory is short. Old versions that are still read take memory too, and so
+    /// do other databases of the process.
     fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
         let others_bytes = quorate_store::opened_bytes().saturating_sub(self.store.opened_bytes());
         let memory_bytes = self.room.memory_bytes(self.root.used_bytes, others_bytes);
         let mut allowed_bytes = memory_bytes;
         if byte_delta == 0 {
-            // It changes what is there, and only the old versions grow: they may double it.
+            // The write only changes existing data, so only old versions grow: allow them to double
+            // it.
             allowed_bytes = allowed_bytes.saturating_mul(2);
         }
         if byte_delta < 0 || self.store.memory().used_bytes <= allowed_bytes {
             return Ok(());
         }
-        // Some of them may not be read any more, and nobody frees them while all are refused.
+        // Some old versions may have no readers, and nothing else frees them while commits are
+        // refused.
         let used_bytes = self.memory().used_bytes;
         if used_bytes <= allowed_bytes {
             return Ok(());
@@ -254,7 +257,7 @@ impl Writer {
         Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes: memory_bytes })
     }
 
-    /// Refuses who read under another dictionary than the newest state has: numbers of classes and
+    /// Refuses a transaction that read under an older dictionary: the numbers of classes and
     /// indexes, and the bytes of records, may mean something else by now.
     pub(crate) fn expect_dictionary(&self, read: &Root) -> Result<(), Refusal> {
         if read.dictionary == self.root.dictionary {
@@ -277,7 +280,7 @@ impl Writer {
         Ok(given)
     }
 
-    /// As [`Writer::apply`], behind the newest one, but remembers nothing for certification:
+    /// As [`Writer::apply`] at the next log index, but remembers nothing for certification:
     /// [`Writer::forget_history`] must follow before anything else is done.
     pub(crate) fn replay(
         &mut self,
@@ -293,20 +296,20 @@ impl Writer {
         self.drop_history();
     }
 
-    /// As [`Writer::forget_history`], while taps go on.
+    /// As [`Writer::forget_history`], but taps continue.
     pub(crate) fn drop_history(&mut self) {
         self.base.restart(self.root.index);
     }
 
-    /// Remembers the newest write set in a database that orders its commits itself. There every
-    /// transaction pins its snapshot until it is certified, so none is older than the oldest
-    /// version.
+    /// Adds the newest write set to the history of a database that orders its own commits. There
+    /// every transaction pins its snapshot until it is certified, so no snapshot is older than the
+    /// oldest version.
     pub(crate) fn observe_alone(&mut self, footprint: &Footprint) {
         self.base.observe(self.root.index, footprint);
         self.base.forget_before(self.store.oldest().index);
     }
 
-    /// Asks for the memory that applying all of these will read.
+    /// Prefetches the memory that applying these write sets will read.
     pub(crate) fn look_ahead(&self, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
         store::look_ahead(self.store.region(REPLICATED), dictionary, write_sets);
     }
@@ -319,7 +322,7 @@ impl Writer {
         write_set: &WriteSet<'_>,
     ) -> Result<Vec<Given>, Malformed> {
         assert_eq!(index, self.root.index.next(), "applied out of order");
-        // What a node alone names itself, nobody can name again: see `alone`.
+        // A standalone database never gets an id twice: see `alone`.
         let is_alone = write_set.is_own;
         if !is_alone && self.exactly_once.outcome(write_set.id) != Outcome::Unknown {
             return Err(refused("a transaction that was applied before"));
@@ -372,7 +375,7 @@ impl Writer {
     }
 
     fn make_room_in(&mut self, region: usize, write_set: &WriteSet<'_>) -> Result<(), Refusal> {
-        // An addition and a patch write all of the record anew.
+        // An addition and a patch rewrite the whole record.
         let reader = self.store.region(region).reader();
         let old_bytes = |(ClassId(class), id): (ClassId, u64)| {
             reader.record(class as usize, id).map_or(0, |old| old.image.len() as u64)
@@ -381,7 +384,7 @@ impl Writer {
         let rewritten = write_set.additions.iter().map(|addition| (addition.class, addition.id));
         let rewritten = rewritten.chain(patches.map(|change| (change.class, change.id)));
         let mut bytes = write_set.encoded_bytes + rewritten.map(old_bytes).sum::<u64>();
-        // Long keys are kept beside the nodes, and may divide two of them as well.
+        // Long keys are stored outside the tree nodes, and may be stored again as separators.
         let key_bytes =
             |keys: &[Key]| keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();
         let mut changes: SmallVec<[(usize, u64); 4]> = SmallVec::new();
@@ -411,7 +414,7 @@ impl Writer {
         if self.taps.release_images() {
             return self.make_room_in(region, write_set);
         }
-        // It was admitted, so there would be room: the system gives none.
+        // The write set was admitted, so the segment has room: the system refused the memory.
         let (used_bytes, allowed_bytes) = match region {
             REPLICATED => (self.root.used_bytes, self.allowed_bytes()),
             _ => (self.root.used_local_bytes, self.room.allowed_local_bytes()),
@@ -425,7 +428,7 @@ impl Writer {
         self.root.index = index;
     }
 
-    /// Goes on behind the next index from `least` at which a generation may end.
+    /// Moves the log index to the first boundary of history generations from `least` on.
     pub(crate) fn jump(&mut self, least: Index) -> Index {
         let index = Index(least.0.next_multiple_of(certify::BOUNDARY));
         self.feed.break_off(self.root.index.next());
@@ -442,7 +445,7 @@ impl Writer {
         }
     }
 
-    /// What else the item at `index`, which is applied, says.
+    /// Records the outcomes that the applied item at `index` settles.
     pub(crate) fn settle(&mut self, index: Index, settled: &[Settled]) {
         if !self.mistakes().outcomes_forgotten {
             settled.iter().for_each(|settled| self.exactly_once.settle_at(*settled, index));

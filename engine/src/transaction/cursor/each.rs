@@ -1,4 +1,4 @@
-//! Showing the records of a cursor to a closure, leaf by leaf.
+//! Passing the records of a cursor to a closure, leaf by leaf.
 //!
 //! The result must never differ from that of calling `next` again and again. Leaves are walked only
 //! while the transaction has written nothing; from the closure's first write on, each step is an
@@ -14,10 +14,10 @@ use crate::transaction::Record;
 use crate::{Error, Handle};
 
 impl<'t> Cursor<'t> {
-    /// Shows the records that [`Cursor::next`] would give to `see`, until `see` breaks or the range
-    /// ends. This is the quickest way through many records.
+    /// Passes the records that [`Cursor::next`] would return to `see`, until `see` breaks or the
+    /// range ends. This is the quickest way through many records.
     ///
-    /// After a break the cursor is at the record shown last. `see` may write to the transaction:
+    /// After a break the cursor is at the last record passed. `see` may write to the transaction:
     /// see [`Cursor`].
     ///
     /// ```
@@ -57,7 +57,7 @@ impl<'t> Cursor<'t> {
         Ok(self.each_with(first, see))
     }
 
-    /// Shows the record that the cursor has just arrived at, then the records behind it.
+    /// Passes `see` the record that the cursor has just reached, then the following records.
     #[inline]
     fn each_with<B>(
         &mut self,
