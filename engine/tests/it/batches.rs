@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use quorate_doubles::Capture;
 use quorate_engine::{
-    Access, Acknowledged, Applier, BeginError, CommitError, CommitOptions, CommitPath,
-    CommitTicket, Database, DatabaseParams, Error, Failed, Handle, Index, Isolation, Outcome,
-    Refusal, Reservations, Settled, Submission, Tail, Transaction, TransactionId, WriteSet,
+    Access, Applier, Database, DatabaseParams, Error, Failed, Handle, Index, Isolation, Outcome,
+    Refusal, Reservations, Settled, Tail, Transaction, TransactionId, WriteSet,
 };
 use quorate_schema::{Dictionary, Value};
 
@@ -13,35 +13,14 @@ const DDL: &str = "declare database batches;
 class Counter { string name; signed<8> amount; unique tree<name> by_name; };
 local class Note { string text; list; };";
 
-/// Nobody commits by transactions here: the tests are the applier's.
-struct NoPath;
-
-impl CommitPath for NoPath {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        _: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let result: Result<Acknowledged, CommitError> = Err(CommitError::Stopped);
-        Ok(Arc::new(result))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        (id(999), 1)
-    }
-}
-
 fn id(sequence: u64) -> TransactionId {
     TransactionId { origin: 7, sequence }
 }
 
 fn open() -> (Database, Applier) {
     let dictionary = Dictionary::parse(DDL).unwrap();
-    let path = Arc::new(NoPath);
+    // No transaction commits through the path: these tests drive the applier.
+    let path = Arc::new(Capture::default());
     let db = Database::open_with("b", dictionary, DatabaseParams::default(), path).unwrap();
     let applier = db.applier();
     (db, applier)

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::support::Random;
-use crate::support::captured::Capture;
+use crate::support::{Random, captured};
+use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Certified, CommitError, Database, DatabaseParams, Index, Isolation, Refusal,
     Reservations, Submission, Tail,
@@ -20,7 +20,7 @@ const NEWER: &str = "declare database once;
         tree<text> by_text; };";
 
 fn open() -> (Database, Arc<Capture>) {
-    Capture::open(DDL, DatabaseParams::default())
+    captured::open(DDL, DatabaseParams::default())
 }
 
 /// A transaction that gives the thing with this number a text, and inserts it if it is missing.

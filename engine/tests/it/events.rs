@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::captured::Capture;
+use crate::support::captured;
 use crate::support::{Random, mirror};
 use quorate_engine::{
     Access, Committed, ConnectError, Database, DatabaseParams, DeliveryError, Error, Event,
@@ -240,7 +240,7 @@ fn old_images_of_a_great_delete_are_not_copied_beyond_the_limit() {
 
 #[test]
 fn what_a_batch_applies_is_heard_once_it_is_published() {
-    let (db, capture) = Capture::open(DDL, DatabaseParams::default());
+    let (db, capture) = captured::open(DDL, DatabaseParams::default());
     let applier = db.applier();
     let mut early = db.subscribe(Interest::class("Counter")).unwrap();
     let apply = |id| {

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use crate::support::Random;
-use crate::support::captured::Capture;
+use crate::support::{Random, captured};
+use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Footprint, Index, Isolation, Outcome,
     Refusal, Submission, Tail, TransactionId,
@@ -27,12 +27,12 @@ struct Node {
 
 impl Node {
     fn new() -> Node {
-        let (database, capture) = Capture::open(DDL, DatabaseParams::default());
+        let (database, capture) = captured::open(DDL, DatabaseParams::default());
         Node { applier: database.applier(), database, capture }
     }
 
     fn submission(&self, id: TransactionId, low_water: u64) -> Submission {
-        *self.capture.next.lock().unwrap() = Some((id, low_water));
+        self.capture.set_next_id(id, low_water);
         let mut connection = self.database.connect().unwrap();
         let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
         tx.insert_values("Thing", &[("number", Value::Unsigned(id.sequence))]).unwrap();

@@ -1,15 +1,15 @@
 //! A long transaction against short ones that never give it room: with reservations it gets its
 //! turn, without it does not.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
-use crate::support::Random;
+use crate::support::{Random, captured};
+use quorate_doubles::Capture;
 use quorate_engine::{
-    Access, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
-    Database, DatabaseParams, Error, Footprint, Handle, Index, Isolation, Outcome, Refusal,
-    Reservations, Submission, Tail, TransactionId,
+    Access, CommitError, Database, DatabaseParams, Error, Footprint, Handle, Index, Isolation,
+    Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
 };
-use quorate_schema::{Dictionary, Value};
+use quorate_schema::Value;
 
 const DDL: &str = "
 declare database fairness;
@@ -23,17 +23,16 @@ const LIMIT: u64 = 1000;
 
 /// Certifies and applies at once, like a leader with an empty tail.
 struct Leader {
-    database: OnceLock<Database>,
+    database: Database,
+    path: Arc<Capture>,
     /// None: whoever comes first wins.
     reservations: Mutex<Option<Reservations>>,
     now: Mutex<u64>,
-    sequence: Mutex<u64>,
-    submitted: Mutex<Vec<Submission>>,
 }
 
 impl Leader {
     fn certify(&self, submission: &Submission) -> Result<Footprint, Refusal> {
-        let applier = self.database.get().unwrap().applier();
+        let applier = self.database.applier();
         let tail = Tail::new(applier.applied().next());
         match &mut *self.reservations.lock().unwrap() {
             Some(held) => {
@@ -44,45 +43,21 @@ impl Leader {
     }
 }
 
-impl CommitPath for Leader {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        submission: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        self.submitted.lock().unwrap().push(submission.clone());
-        self.certify(&submission).map_err(Refusal::into_commit_error)?;
-        let applier = self.database.get().unwrap().applier();
-        let index = applier.applied().next();
-        applier.apply(index, &submission.write_set).unwrap();
-        applier.publish();
-        Ok(Arc::new(Ok(Acknowledged::from(index))))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        let mut sequence = self.sequence.lock().unwrap();
-        *sequence += 1;
-        (TransactionId { origin: 5, sequence: *sequence }, 1)
-    }
-}
-
 fn open(fair: bool) -> (Database, Arc<Leader>) {
+    let params = DatabaseParams::default().with_transact_attempts(60);
+    let (database, path) = captured::open(DDL, params);
     let leader = Arc::new(Leader {
-        database: OnceLock::new(),
+        database: database.clone(),
+        path,
         reservations: Mutex::new(fair.then(|| Reservations::new(LIMIT))),
         now: Mutex::new(0),
-        sequence: Mutex::new(0),
-        submitted: Mutex::default(),
     });
-    let path = Arc::clone(&leader) as Arc<dyn CommitPath>;
-    let dictionary = Dictionary::parse(DDL).unwrap();
-    let params = DatabaseParams::default().with_transact_attempts(60);
-    let database = Database::open_with("fairness", dictionary, params, path).unwrap();
-    assert!(leader.database.set(database.clone()).is_ok());
+    let deciding = Arc::clone(&leader);
+    leader.path.set_numbering(|sequence| (TransactionId { origin: 5, sequence }, 1));
+    leader.path.decide_with(move |submission| {
+        deciding.certify(submission).map_err(Refusal::into_commit_error)?;
+        Ok(quorate_doubles::apply(&deciding.database, submission))
+    });
     database
         .transact(Isolation::Snapshot, |tx| {
             for id in 0..COUNTERS {
@@ -190,7 +165,7 @@ fn a_repeat_is_known_before_anything_is_reserved() {
     let (database, leader) = open(true);
     let handles = handles(&database);
     assert!(write(&database, handles[3], 1));
-    let first = leader.submitted.lock().unwrap().last().unwrap().clone();
+    let first = leader.path.take().unwrap();
     let mut loser = first.clone();
     (loser.series, loser.attempts, loser.id.sequence) = (9, 4, 1000);
     loser.snapshot = Index(0);

@@ -1,13 +1,13 @@
 //! Bytes from nowhere: whatever is changed in a submission, a write set or an image, decoding
 //! says so or accepts it, and never panics; what is accepted leaves a database that is sound.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use crate::support::Random;
+use quorate_doubles::Capture;
 use quorate_engine::{
-    Access, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
-    Database, DatabaseParams, Handle, ImageError, Index, Isolation, Submission, Tail,
-    TransactionId, WriteSet,
+    Access, CommitError, Database, DatabaseParams, Handle, ImageError, Index, Isolation,
+    Submission, Tail, TransactionId, WriteSet,
 };
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Reference, Value};
@@ -31,48 +31,17 @@ class Item {
 };
 ";
 
-/// Applies what is submitted at once and keeps it.
-#[derive(Default)]
-struct Keep {
-    db: Mutex<Option<Database>>,
-    kept: Mutex<Vec<Submission>>,
-}
-
-impl CommitPath for Keep {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        submission: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let applier = self.db.lock().unwrap().as_ref().unwrap().applier();
-        let index = applier.applied().next();
-        applier.certify(&Tail::new(index), &submission).unwrap();
-        applier.apply(index, &submission.write_set).unwrap();
-        applier.publish();
-        self.kept.lock().unwrap().push(submission);
-        Ok(Arc::new(Ok(Acknowledged::from(index))))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        let sequence = self.kept.lock().unwrap().len() as u64 + 1;
-        (TransactionId { origin: 1, sequence }, sequence)
-    }
-}
-
 fn dictionary() -> Dictionary {
     Dictionary::parse(DDL).unwrap()
 }
 
 /// A database with some of everything, and all its submissions.
 fn sample() -> (Database, Vec<Submission>) {
-    let keep = Arc::new(Keep::default());
-    let path = Arc::clone(&keep) as Arc<dyn CommitPath>;
-    let db = Database::open_with("x", dictionary(), DatabaseParams::default(), path).unwrap();
-    *keep.db.lock().unwrap() = Some(db.clone());
+    let capture = Arc::new(Capture::default());
+    capture.set_numbering(|sequence| (TransactionId { origin: 1, sequence }, sequence));
+    let params = DatabaseParams::default();
+    let db = Database::open_with("x", dictionary(), params, capture.clone()).unwrap();
+    capture.apply_to(&db);
     let text = |text: &str| Value::Text(text.to_owned());
     let (mut first, mut counter): (Option<Handle>, Option<Handle>) = (None, None);
     for step in 0..6_u64 {
@@ -110,9 +79,8 @@ fn sample() -> (Database, Vec<Submission>) {
                 .unwrap();
         }
     }
-    *keep.db.lock().unwrap() = None;
-    let kept = std::mem::take(&mut *keep.kept.lock().unwrap());
-    (db, kept)
+    capture.stop_deciding();
+    (db, capture.take_all())
 }
 
 /// The same bytes with a few changes.

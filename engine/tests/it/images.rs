@@ -2,14 +2,13 @@
 //! database, and goes on the same; and pieces that are not the next one of one image are refused
 //! by name.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use crate::support::Random;
-use crate::support::captured::Capture;
+use crate::support::{Random, captured};
+use quorate_doubles::Capture;
 use quorate_engine::{
-    Access, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
-    Database, DatabaseParams, Handle, ImageBuilder, ImageError, Index, Isolation, Malformed,
-    Refusal, Submission, Tail, Transaction, TransactionId,
+    Access, Database, DatabaseParams, Handle, ImageBuilder, ImageError, Index, Isolation,
+    Malformed, Refusal, Submission, Tail, Transaction, TransactionId,
 };
 use quorate_schema::{Dictionary, Value};
 
@@ -30,50 +29,14 @@ class Item {
 local class Note { string text; };
 ";
 
-/// Applies what is submitted at once, or keeps it as a probe: never applied, to ask about.
-struct Path {
-    db: Mutex<Option<Database>>,
-    probing: Mutex<bool>,
-    probes: Mutex<Vec<Submission>>,
-    log: Mutex<Vec<Arc<[u8]>>>,
-    sequence: Mutex<u64>,
-}
-
-impl CommitPath for Path {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        submission: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let id = submission.id;
-        if *self.probing.lock().unwrap() {
-            self.probes.lock().unwrap().push(submission);
-            return Err(CommitError::InDoubt(id));
-        }
-        let applier = self.db.lock().unwrap().as_ref().unwrap().applier();
-        let index = applier.applied().next();
-        applier.apply(index, &submission.write_set).unwrap();
-        applier.publish();
-        self.log.lock().unwrap().push(submission.write_set);
-        let done: Result<Acknowledged, CommitError> = Ok(index.into());
-        Ok(Arc::new(done))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        let mut sequence = self.sequence.lock().unwrap();
-        *sequence += 1;
-        (TransactionId { origin: u128::from(*sequence % 3), sequence: *sequence }, 0)
-    }
-}
-
 /// A database that is written to at random.
 struct Source {
     db: Database,
-    path: Arc<Path>,
+    path: Arc<Capture>,
+    /// The write set at each log index; empty for an item without one.
+    log: Vec<Arc<[u8]>>,
+    /// Submissions that were never applied, to ask the certifier about.
+    probes: Vec<Submission>,
     random: Random,
     items: Vec<Handle>,
     next_k: u64,
@@ -81,7 +44,7 @@ struct Source {
 
 impl Drop for Source {
     fn drop(&mut self) {
-        *self.path.db.lock().unwrap() = None; // else the two hold each other
+        self.path.stop_deciding(); // else the two hold each other
     }
 }
 
@@ -91,23 +54,18 @@ fn params() -> DatabaseParams {
 
 /// As a node of a cluster: it certifies as the source does.
 fn empty() -> Database {
-    Capture::open(DDL, params()).0
+    captured::open(DDL, params()).0
 }
 
 impl Source {
     fn new(seed: u64) -> Source {
-        let path = Arc::new(Path {
-            db: Mutex::default(),
-            probing: Mutex::default(),
-            probes: Mutex::default(),
-            log: Mutex::default(),
-            sequence: Mutex::default(),
+        let (db, path) = captured::open(DDL, params());
+        path.set_numbering(|sequence| {
+            (TransactionId { origin: u128::from(sequence % 3), sequence }, 0)
         });
-        let dictionary = Dictionary::parse(DDL).unwrap();
-        let commit_path = Arc::clone(&path) as Arc<dyn CommitPath>;
-        let db = Database::open_with("source", dictionary, params(), commit_path).unwrap();
-        *path.db.lock().unwrap() = Some(db.clone());
-        Source { db, path, random: Random::new(seed), items: Vec::new(), next_k: 0 }
+        path.apply_to(&db);
+        let (log, probes, random) = (Vec::new(), Vec::new(), Random::new(seed));
+        Source { db, path, log, probes, random, items: Vec::new(), next_k: 0 }
     }
 
     /// One transaction of a few operations, or something else that takes an index.
@@ -123,7 +81,7 @@ impl Source {
         }
         applier.publish();
         // So that copies can follow: an item without a write set.
-        self.path.log.lock().unwrap().push([].into());
+        self.log.push([].into());
     }
 
     fn transaction(&mut self) {
@@ -146,6 +104,7 @@ impl Source {
             }
         }
         let committed = tx.commit().unwrap();
+        self.log.extend(self.path.take().map(|submission| submission.write_set));
         self.items.extend(inserted.into_iter().map(|item| committed.resolve(item).unwrap()));
     }
 
@@ -162,7 +121,7 @@ impl Source {
 
     /// Transactions that read and write at this snapshot and are not applied, as probes.
     fn probe(&mut self) {
-        *self.path.probing.lock().unwrap() = true;
+        self.path.stop_deciding();
         let mut connection = self.db.connect().unwrap();
         let tx = connection.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
         if let Some(item) = self.items.first() {
@@ -173,7 +132,8 @@ impl Source {
         }
         self.insert(&tx);
         tx.commit().unwrap_err();
-        *self.path.probing.lock().unwrap() = false;
+        self.probes.extend(self.path.take());
+        self.path.apply_to(&self.db);
     }
 
     fn pieces(&mut self) -> Vec<Arc<[u8]>> {
@@ -254,7 +214,7 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
         // Most copies are clustered, each time by another index; the source is not.
         let key = ["<k>", "<s>", "<a desc>", "<none>"][seed as usize % 4];
         let ddl = DDL.replace(&format!("tree{key}"), &format!("clustered tree{key}"));
-        let copy = Capture::open(&ddl, params()).0;
+        let copy = captured::open(&ddl, params()).0;
         copy.applier().install_built(built(&copy, &source.pieces())).unwrap();
         assert_equal(&copy, &source.db);
         // What the source does from now on, the copy does too: it is given the log.
@@ -264,8 +224,7 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
             source.probe();
             follow(&copy, &source, from);
             assert_equal(&copy, &source.db);
-            let probes = source.path.probes.lock().unwrap();
-            let of_run = decisions(&copy, &source.db, &probes);
+            let of_run = decisions(&copy, &source.db, &source.probes);
             seen = std::array::from_fn(|kind| seen[kind] + of_run[kind]);
         }
     }
@@ -275,8 +234,7 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
 /// Applies what the source has behind `from`.
 fn follow(copy: &Database, source: &Source, from: Index) {
     let applier = copy.applier();
-    let log = source.path.log.lock().unwrap();
-    for (position, write_set) in log.iter().enumerate().skip(from.0 as usize) {
+    for (position, write_set) in source.log.iter().enumerate().skip(from.0 as usize) {
         let index = Index(position as u64 + 1);
         if write_set.is_empty() {
             let id = TransactionId { origin: 99, sequence: index.0 };

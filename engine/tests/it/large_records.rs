@@ -3,13 +3,11 @@
 //! One database commits alone. Its write sets also go to a node that sends patches, and to a node
 //! that sends whole images, as beside the first release.
 
-use std::sync::atomic::Ordering;
-
+use quorate_doubles::Capture;
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Transaction, WriteSet};
 use quorate_schema::{Dictionary, MAX_VARIABLE_BYTES, Value};
 
-use crate::support::Random;
-use crate::support::captured::Capture;
+use crate::support::{Random, captured};
 
 const DDL: &str = "declare database large;
 class Doc { unsigned<8> n; nullable string text; string name; blob body; vector<ref<Doc>> links;
@@ -68,8 +66,8 @@ fn write(tx: &Transaction<'_>, mut model: Model, seed: u64) -> Model {
 /// Gives the number of write sets with patches.
 pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
     let alone = Database::open("large", Dictionary::parse(DDL).unwrap(), params.clone()).unwrap();
-    let nodes = [(); 2].map(|()| Capture::open(DDL, params.clone()));
-    nodes[0].1.takes_patches.store(true, Ordering::Relaxed);
+    let nodes = [(); 2].map(|()| captured::open(DDL, params.clone()));
+    nodes[0].1.allow_patches();
     let (mut model, mut patched, mut random) = (Model::new(), 0, Random::new(seed));
     for _ in 0..40 {
         let (seed, before) = (random.below(u64::MAX), model.clone());
@@ -116,8 +114,8 @@ fn patches_give_the_records_and_hashes_that_whole_images_give() {
 
 /// A node with one record whose body has so many bytes.
 fn node_with(bytes: usize) -> (Database, std::sync::Arc<Capture>, Handle) {
-    let (node, capture) = Capture::open(DDL, DatabaseParams::default());
-    capture.takes_patches.store(true, Ordering::Relaxed);
+    let (node, capture) = captured::open(DDL, DatabaseParams::default());
+    capture.allow_patches();
     let body = [("body", Value::Bytes(vec![7; bytes]))];
     node.transact(Isolation::Snapshot, |tx| tx.insert_values("Doc", &body)).unwrap_err();
     let applier = node.applier();

@@ -7,7 +7,7 @@ use quorate_engine::{
 };
 use quorate_schema::{Dictionary, Value};
 
-use crate::support::captured::Capture;
+use crate::support::captured;
 
 const DDL: &str = "
 declare database learned;
@@ -179,7 +179,7 @@ const FAILED: [(&str, Body, Body); 4] = [
 
 /// A batch of a body that fails, maybe with one that writes a note; beside it another transaction.
 fn batch_beside(failing: Body, writes: bool, other: Body) -> Result<(), Refusal> {
-    let (db, _) = Capture::open(DDL, DatabaseParams::default());
+    let (db, _) = captured::open(DDL, DatabaseParams::default());
     let applier = db.applier();
     let commit = |applier: &Applier, body: Body, name: Handle| {
         let mut batch = applier.batch();

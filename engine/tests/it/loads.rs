@@ -7,9 +7,8 @@
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Record, Transaction};
 use quorate_schema::{ClassDef, Dictionary, Type, Value};
 
-use crate::support::Random;
-use crate::support::captured::Capture;
 use crate::support::invented::{Inventor, schema};
+use crate::support::{Random, captured};
 
 /// Random schemas have few values of each type. This one has enough for deep trees.
 const MANY: &str = "declare database many;
@@ -131,7 +130,7 @@ pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
     let ddl = if seed.is_multiple_of(8) { MANY.to_owned() } else { schema(&mut random) };
     let open =
         || Database::open("loads", Dictionary::parse(&ddl).unwrap(), params.clone()).unwrap();
-    let (node, capture) = Capture::open(&ddl, params.clone());
+    let (node, capture) = captured::open(&ddl, params.clone());
     let databases = [open(), open(), node];
     let mut connections = databases.each_ref().map(|db| db.connect().unwrap());
     let (mut handles, mut next, mut refused) = (Vec::new(), 0, 0);

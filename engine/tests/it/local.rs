@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Barrier};
 
+use quorate_doubles::Capture;
 use quorate_engine::{
-    Access, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Connection, Database,
-    DatabaseParams, Error, Handle, Isolation, Submission, TransactionId,
+    Access, CommitError, Connection, Database, DatabaseParams, Error, Handle, Isolation,
 };
 use quorate_schema::{Dictionary, Value};
 
@@ -106,31 +106,12 @@ fn one_transaction_writes_one_kind_and_goes_on_after_a_refusal() {
     assert_eq!(records, [2, 2], "something refused was written, or something else was not");
 }
 
-/// Whoever orders commits is away.
-struct Away;
-
-impl CommitPath for Away {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        _: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        Err(CommitError::NoQuorum { reason: "nobody is there".to_owned() })
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        (TransactionId { origin: 1, sequence: 1 }, 1)
-    }
-}
-
 #[test]
 fn local_commits_need_nobody_else() {
     let params = DatabaseParams::default();
-    let db = Database::open_with("local", dictionary(), params, Arc::new(Away)).unwrap();
+    let path = Arc::new(Capture::default());
+    path.decide_with(|_| Err(CommitError::NoQuorum { reason: "no node is reachable".to_owned() }));
+    let db = Database::open_with("local", dictionary(), params, path).unwrap();
     let refused =
         db.transact(Isolation::Snapshot, |tx| tx.insert_values("Account", &[]).map(|_| ()));
     assert!(matches!(refused, Err(Error::Commit(CommitError::NoQuorum { .. }))), "{refused:?}");

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::support::captured::Capture;
+use crate::support::captured;
+use quorate_doubles::Capture;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Index, Isolation, Refusal, Submission, Tail,
     TransactionId,
@@ -15,7 +16,7 @@ const DDL: &str = "declare database again;
 
 /// What a transaction that inserts a thing with this number submits.
 fn submission(database: &Database, capture: &Capture, number: u64) -> Submission {
-    *capture.next.lock().unwrap() = Some((TransactionId { origin: 7, sequence: number }, 0));
+    capture.set_next_id(TransactionId { origin: 7, sequence: number }, 0);
     let mut connection = database.connect().unwrap();
     let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     tx.insert_values("Thing", &[("number", Value::Unsigned(number))]).unwrap();
@@ -24,13 +25,13 @@ fn submission(database: &Database, capture: &Capture, number: u64) -> Submission
 }
 
 fn log(length: u64) -> Vec<Arc<[u8]>> {
-    let (database, capture) = Capture::open(DDL, DatabaseParams::default());
+    let (database, capture) = captured::open(DDL, DatabaseParams::default());
     (1..=length).map(|number| submission(&database, &capture, number).write_set).collect()
 }
 
 #[test]
 fn what_began_before_a_log_was_read_again_cannot_commit() {
-    let (database, capture) = Capture::open(DDL, DatabaseParams::default());
+    let (database, capture) = captured::open(DDL, DatabaseParams::default());
     let applier = database.applier();
     let early = submission(&database, &capture, 1000);
     applier.replay(&log(100)).unwrap();
@@ -51,7 +52,7 @@ fn those_before_one_that_cannot_be_applied_are() {
     let good = log(20);
     let cut: Arc<[u8]> = good[10][..good[10].len() - 1].into();
     for (bad, wrong) in [(cut, "cut off"), (Arc::clone(&good[3]), "applied before")] {
-        let (database, _) = Capture::open(DDL, DatabaseParams::default());
+        let (database, _) = captured::open(DDL, DatabaseParams::default());
         let applier = database.applier();
         let mut log = good.clone();
         log[10] = bad;

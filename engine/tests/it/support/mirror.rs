@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Database, DatabaseParams, Event, EventKind, Handle, Index, Interest, Isolation, Lagged,
     Record, Subscription, Tail, Transaction,
@@ -12,7 +13,7 @@ use quorate_engine::{
 use quorate_schema::Value;
 
 use super::Random;
-use super::captured::Capture;
+use super::captured;
 
 const DDL: &str = "
 declare database mirror;
@@ -56,8 +57,8 @@ struct World {
 }
 
 pub(crate) fn run(seed: u64, params: DatabaseParams) -> Schedule {
-    let (db, capture) = Capture::open(DDL, params.clone());
-    let (other, _) = Capture::open(DDL, params);
+    let (db, capture) = captured::open(DDL, params.clone());
+    let (other, _) = captured::open(DDL, params);
     let random = Random::new(seed);
     let schedule = Schedule::default();
     let mut world = World { db, capture, other, is_behind: false, random, schedule };

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Error, Handle, Index, Isolation,
     Outcome, Record, Refusal, Submission, Tail, Transaction, WriteSet,
@@ -17,7 +18,7 @@ use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Reference, Value};
 
 use super::Random;
-use super::captured::Capture;
+use super::captured;
 use super::dumb::{
     Added, Addition, DDL, INDEXES, Read, Row, State, View, Writes, place, sorted, view,
 };
@@ -30,7 +31,7 @@ struct Node {
 
 impl Node {
     fn new(params: DatabaseParams) -> Node {
-        let (db, capture) = Capture::open(DDL, params);
+        let (db, capture) = captured::open(DDL, params);
         Node { applier: db.applier(), db, capture }
     }
 }
