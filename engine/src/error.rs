@@ -98,7 +98,7 @@ pub enum CommitError {
     /// since the transaction began, or the data was replaced by an image or a schema change.
     #[error(
         "since the transaction began, others committed more than is remembered to find conflicts \
-         (from index {floor} on), or the data was taken over anew; nothing was written, run it \
+         (from index {floor} on), or the data was replaced; nothing was written, run it \
          again, and if that happens often do less in it or open the database with a greater \
          history_bytes"
     )]
@@ -176,7 +176,7 @@ pub enum CommitError {
     },
     /// A caller asked for the outcome of the transaction before it had one, and the answer was that
     /// it will never commit.
-    #[error("{0} was given up by whoever asked for its outcome; nothing was written, run it again")]
+    #[error("{0} was given up by a query for its outcome; nothing was written, run it again")]
     Fenced(TransactionId),
     /// The node that orders the commits could not read the transaction. It entered no log.
     #[error("{reason}; nothing was written, run the same version on all nodes")]

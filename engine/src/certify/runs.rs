@@ -7,7 +7,7 @@
 //! insert into a tree. Notes that arrive in order are moved once.
 //!
 //! Invariants: runs are sorted by key, each at least twice as long as the next; `newest` has fewer
-//! notes than the shortest run can have.
+//! than [`NEWEST_MAX`] notes.
 
 use super::footprint::RangeRead;
 use super::history::{OrderedKey, merged};

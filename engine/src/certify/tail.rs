@@ -125,10 +125,6 @@ impl Tail {
     }
 
     /// Adds an outcome to the item at [`Tail::last`]: the request committed there, or never will.
-    ///
-    /// # Panics
-    ///
-    /// If no item was given a log index yet.
     pub fn settles(&mut self, settled: Settled) {
         let index = self.last();
         if !settled.committed && self.outcome(settled.id) == Outcome::Unknown {

@@ -115,8 +115,8 @@ impl std::fmt::Debug for Subscription {
 /// complete.
 #[derive(Clone, Error)]
 #[error(
-    "events of the indexes {from} to {to} are missing; read the state again in a transaction from \
-     resynchronise(), the events after it go on from there"
+    "events of the log indexes {from} to {to} are missing; read the state again in a transaction \
+     from resynchronise(), the events after it go on from there"
 )]
 pub struct Lagged {
     /// The first log index with events that may be missing; 0 if nothing was delivered yet.

@@ -13,7 +13,7 @@ const OLD: &str = "declare database d; enum Size { Small, Large };
         date day; list; };
     class Other { string name; list; };";
 
-/// Every field stands elsewhere, and one is wider.
+/// Every field is at another position, and one is wider.
 const NEW: &str = "declare database d; enum Size { Small, Large };
     class Item { nullable string note; date day; signed<8> count; nullable binary data; Size size;
         string name; autoid id; list; };

@@ -1,6 +1,6 @@
-//! Random schemas, each with random transactions side by side, compared with a model. Those that
-//! were to be serializable and have committed are taken again on the state that they committed to:
-//! there each step must have the same answer.
+//! Random schemas, each with random concurrent transactions, compared with a model. Committed
+//! serializable transactions are run again on the state that they committed to: there each step
+//! must have the same answer.
 //!
 //! `cargo xtask fuzz 100000 any_schema` tries that many schemas.
 
@@ -22,7 +22,7 @@ use crate::support::serial::{Answer, Rows, Step, View, Walk};
 /// How often each database is written to by a few transactions side by side.
 const ROUNDS: u64 = 40;
 
-/// What the runs met: one that met too little proves too little.
+/// The cases that the runs covered: a run that covered too few proves too little.
 #[derive(Clone, Copy, Debug, Default)]
 struct Met {
     commits: u64,
@@ -50,7 +50,7 @@ fn any_schema_answers_as_the_model_and_serializable_as_one_after_the_other() {
         panic!("{failed}");
     }
     let met = met.get();
-    // Half of what is usual: few cases can be easy ones.
+    // Half of the usual counts, since a few cases can be easy.
     let is_hard = met.commits > 25 * cases
         && met.taken_again > 12 * cases
         && met.conflicts > 2 * cases
@@ -116,7 +116,10 @@ fn commit(done: Open<'_, '_>, newest: &mut Rows, index: &mut Index, met: &mut Me
     let committed = match tx.commit() {
         Ok(committed) => committed,
         Err(CommitError::Conflict) => {
-            assert!(has_written && snapshot < *index, "refused, and nobody else has committed");
+            assert!(
+                has_written && snapshot < *index,
+                "refused, but no other transaction committed"
+            );
             met.conflicts += 1;
             return;
         }
@@ -136,7 +139,7 @@ fn commit(done: Open<'_, '_>, newest: &mut Rows, index: &mut Index, met: &mut Me
             let new = if let Answer::Inserted(handle) = found { Some(*handle) } else { None };
             let now = again.take(step, new);
             let all = || format!("{steps:#?}\nstep {number} gave {found:?}, now {now:?}");
-            // Of several reasons to refuse a step it was told one, and may have met another one.
+            // A step with several reasons for a refusal may report a different reason each time.
             let is_same = found.is(&now) || found.is_refusal() && now.is_refusal();
             assert!(is_same, "committed, but is not as if it had run alone: {}", all());
         }
@@ -245,7 +248,7 @@ fn each<'t>(cursor: &mut Cursor<'t>, most: usize) -> Vec<(Handle, Record<'t>)> {
     found
 }
 
-/// What the engine answers.
+/// The engine's answer.
 fn answer(tx: &Transaction<'_>, step: &Step) -> Answer {
     let classes = tx.dictionary().classes();
     let class = |id: ClassId| &classes[id.0 as usize];

@@ -1,4 +1,4 @@
-//! The plain path: what a program writes, it and others read.
+//! The plain path: a program's writes are read by itself and by other connections.
 
 use quorate_engine::{Access, Database, DatabaseParams, Error, Isolation};
 use quorate_schema::{Dictionary, Value};
@@ -34,7 +34,7 @@ fn open() -> Database {
 }
 
 #[test]
-fn what_is_committed_is_read() {
+fn committed_records_are_read() {
     let db = open();
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadWrite, Isolation::Serializable).unwrap();

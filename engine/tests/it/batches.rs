@@ -1,4 +1,4 @@
-//! Batches: bodies of others in one transaction, and items that settle many requests.
+//! Batches: several bodies in one transaction, and log items that settle many requests.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ fn settled(sequence: u64, committed: bool) -> Settled {
 }
 
 #[test]
-fn what_fails_or_panics_leaves_no_write_and_the_others_see_each_other() {
+fn a_failed_body_leaves_no_write_and_the_others_see_each_other() {
     let (db, applier) = open();
     let mut batch = applier.batch();
     batch.attempt(|tx| add(tx, "a")).unwrap();
@@ -109,7 +109,7 @@ fn a_batch_writes_no_local_class_and_one_that_wrote_nothing_is_certified_by_its_
     let mut tail = Tail::new(Index(1));
     let certified = applier.certify_batch(&tail, &reader, &mut reservations, 0);
     assert_eq!(certified, Ok(None));
-    // Somebody writes behind its back.
+    // Another transaction writes concurrently.
     let mut batch = applier.batch();
     batch.attempt(|tx| add(tx, "a")).unwrap();
     let writer = batch.into_submission(id(3), 1).unwrap();

@@ -1,5 +1,5 @@
-//! Deleting an own new record: what becomes of the references to it, and that a refused operation
-//! leaves everything as it was.
+//! Deleting an own new record: the references to it are cleared, and a refused operation changes
+//! nothing.
 
 use quorate_engine::{
     Access, Committed, Database, DatabaseParams, Error, Handle, Isolation, Transaction,
@@ -21,7 +21,7 @@ class A {
 class B { unsigned<4> x; };
 ";
 
-/// A list item whose record is deleted becomes this.
+/// A list item becomes this when its record is deleted.
 const NOTHING: Value = Value::Ref(Handle::NOTHING);
 
 fn open() -> Database {
@@ -138,7 +138,7 @@ fn nothing_stands_in_lists_only_and_can_be_written_again() {
         let refused = tx.update_fields(copy, &[(field, value)]);
         assert!(matches!(refused, Err(Error::Gone(_))), "{field}: {refused:?}");
     }
-    // Close to nothing is something that is not there.
+    // A reference that is almost `NOTHING` names a missing record.
     for (id, creation) in [(0, 1), (1, 0), (1, u64::MAX), (0, u64::MAX)] {
         let near = Value::Ref(Reference { id, creation });
         let refused = tx.update_fields(copy, &[("l", list(&[near]))]);

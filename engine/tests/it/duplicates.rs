@@ -1,5 +1,5 @@
-//! Very many records under one key: whatever is done with them takes time for what is asked, not
-//! for all that have the key. If it does not, these tests run for hours.
+//! Very many records under one key: an operation takes time for the records it touches, not for all
+//! records with the key. Otherwise these tests run for hours.
 
 use crate::support::Random;
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Transaction};
@@ -105,7 +105,7 @@ fn they_are_deleted_in_any_order() {
     }
     db.check().unwrap();
     assert_eq!(db.statistics().classes[0].records, others.len() as u64);
-    // The first that is left, until there is none, in one transaction.
+    // Deletes the first remaining record until there is none, in one transaction.
     for (index, key) in indexes() {
         let key = [key];
         let mut connection = db.connect().unwrap();

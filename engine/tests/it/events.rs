@@ -1,5 +1,5 @@
-//! Events: every change once, in commit order, or a gap that is told; observers that misbehave harm
-//! nobody else.
+//! Events: every change once, in commit order, or a reported gap; a misbehaving observer harms no
+//! other observer.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, channel};
@@ -21,7 +21,7 @@ class Other { signed<4> n; };
 local class Note { string text; };
 ";
 
-/// Far beyond what any test takes: it only ends one that hangs.
+/// Far longer than any test takes: it only ends a test that hangs.
 const LONG: Duration = Duration::from_secs(60);
 
 fn open() -> Database {
@@ -68,7 +68,7 @@ fn copies_fed_by_events_lose_and_repeat_nothing() {
     assert!(enough && sum.jumps > 100 && sum.local > 2000, "too little happened: {sum:?}");
 }
 
-/// What a transaction of the next test did, by its index: the counter, its sum before and after.
+/// The next test's transactions by log index: the counter, its sum before and after.
 type Model = BTreeMap<Index, (Handle, i64, i64)>;
 
 fn count_up(db: &Database, counters: &[Handle], seed: u64) -> Model {
@@ -98,7 +98,7 @@ fn change(event: &Event) -> (Index, (Handle, i64, i64)) {
 }
 
 #[test]
-fn threads_that_commit_at_once_are_heard_in_the_order_of_their_commits() {
+fn events_of_concurrent_threads_arrive_in_commit_order() {
     let db = open();
     let counters: Vec<Handle> = (0..5).map(|id| insert(&db, "Counter", &counter(id)).0).collect();
     let mut subscription = db.subscribe(Interest::class("Counter")).unwrap();
@@ -134,7 +134,7 @@ fn threads_that_commit_at_once_are_heard_in_the_order_of_their_commits() {
 }
 
 #[test]
-fn an_event_tells_what_happened_and_only_what_was_asked_for() {
+fn events_describe_the_selected_changes_and_no_others() {
     let db = open();
     let interest = Interest::class("Counter").updates_of(&["name", "sum"]).deletes();
     let mut some = db.subscribe(interest.and(Interest::class("Other").inserts())).unwrap();
@@ -208,7 +208,7 @@ fn a_full_queue_becomes_a_gap_and_the_stream_goes_on_behind_it() {
     let lagged = subscription.try_next().unwrap().unwrap_err();
     assert_eq!((lagged.from, lagged.to), (Index(1), Index(4)));
     assert_eq!(waiting(&mut subscription).iter().map(id).collect::<Vec<_>>(), [4]);
-    // What comes in one transaction and is more than the queue may hold.
+    // One transaction makes more events than the queue may hold.
     db.transact(Isolation::Snapshot, |tx| {
         (10..14).try_for_each(|id| tx.insert_values("Counter", &counter(id)).map(drop))
     })
@@ -235,11 +235,11 @@ fn old_images_of_a_great_delete_are_not_copied_beyond_the_limit() {
         .unwrap();
     let lagged = counters.try_next().unwrap().unwrap_err();
     assert_eq!((lagged.from, lagged.to), (Index(51), Index(51)));
-    assert!(others.try_next().is_none(), "somebody else's gap");
+    assert!(others.try_next().is_none(), "another subscriber's gap");
 }
 
 #[test]
-fn what_a_batch_applies_is_heard_once_it_is_published() {
+fn events_of_a_batch_arrive_once_it_is_published() {
     let (db, capture) = captured::open(DDL, DatabaseParams::default());
     let applier = db.applier();
     let mut early = db.subscribe(Interest::class("Counter")).unwrap();
@@ -253,7 +253,7 @@ fn what_a_batch_applies_is_heard_once_it_is_published() {
     };
     (1..=3).for_each(apply);
     assert!(early.try_next().is_none(), "heard of before it can be seen");
-    // Who comes now starts behind what is applied, and sees all of that.
+    // A new subscriber starts after the applied changes, and its snapshot has them all.
     let mut late = db.subscribe(Interest::class("Counter")).unwrap();
     assert_eq!(db.visible_index(), Index(3));
     applier.skip(Index(4));
@@ -265,7 +265,7 @@ fn what_a_batch_applies_is_heard_once_it_is_published() {
 }
 
 #[test]
-fn an_image_and_a_new_epoch_are_gaps_for_everybody() {
+fn an_image_and_a_new_epoch_are_gaps_for_all_subscribers() {
     let (source, copy) = (open(), open());
     (0..3).for_each(|id| drop(insert(&source, "Counter", &counter(id))));
     let mut subscription = copy.subscribe(Interest::class("Counter")).unwrap();
@@ -349,10 +349,10 @@ fn an_observer_may_end_itself_and_write_to_the_database() {
     insert(&db, "Counter", &counter(0));
     // Ends when the callback is dropped, and the sender with it: so the thread let go of it.
     assert_eq!(heard.iter().collect::<Vec<_>>(), [0, 1, 2, 3, 4]);
-    db.wait_delivered(Index(1_000_000), LONG).expect("nobody is there to wait for");
+    db.wait_delivered(Index(1_000_000), LONG).expect("no observer is left to wait for");
     assert_eq!(db.transact(Isolation::Snapshot, |tx| Ok(tx.scan("Counter")?.count())).unwrap(), 6);
     assert_eq!(db.statistics().subscribers, 0);
-    // The thread ended with its last observer; another one gets another.
+    // The thread ended with its last observer; a new observer starts a new thread.
     let (_observer, heard) = hear(&db);
     insert(&db, "Counter", &counter(9));
     assert_eq!(heard.recv_timeout(LONG).unwrap(), 9);
@@ -407,5 +407,5 @@ fn subscribers_end_with_the_database() {
     let mut late = db.subscribe(Interest::class("Counter").max_events(0)).unwrap();
     insert(&db, "Counter", &counter(3));
     drop(db);
-    assert!(late.next().is_none() && late.is_ended(), "a gap that nobody can make good any more");
+    assert!(late.next().is_none() && late.is_ended(), "a gap after the database is gone");
 }

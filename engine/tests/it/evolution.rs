@@ -1,5 +1,5 @@
-//! A state taken over by a newer dictionary: every record is there under its old handle, whoever
-//! does it gets the same, and it goes on from there like any other state.
+//! A state after a schema change: every record keeps its handle, every node gets the same result,
+//! and the state then works like any other.
 
 use crate::support::Random;
 use quorate_engine::{
@@ -35,7 +35,7 @@ fn insert(tx: &Transaction<'_>, k: u64, link: Option<Handle>) -> Result<Handle, 
     tx.insert_values("Item", &[("k", Value::Unsigned(k)), ("s", s), ("link", link)])
 }
 
-/// Inserts and deletes at random, one or more in a transaction; gives what is left.
+/// Inserts and deletes at random, one or more in a transaction; returns the remaining records.
 fn work(db: &Database, random: &mut Random, first: u64, steps: u64) -> Vec<(u64, Handle)> {
     let mut items: Vec<(u64, Handle)> = Vec::new();
     let mut con = db.connect().unwrap();
@@ -51,7 +51,7 @@ fn work(db: &Database, random: &mut Random, first: u64, steps: u64) -> Vec<(u64,
     items
 }
 
-/// Takes the state of `old` over into a new database with `text`.
+/// Converts the state of `old` into a new database with the schema `text`.
 fn evolved(old: &Database, text: &str) -> Result<Database, EvolveError> {
     let new = open(text);
     let (old, applier) = (old.applier(), new.applier());
@@ -95,7 +95,7 @@ fn records_keep_their_handles_and_get_new_fields() {
     }
 }
 
-/// Whoever has the state, by applying or by an image, gets the same of it, and goes on the same.
+/// Nodes that got the state by applying or by an image convert it alike, and continue alike.
 #[test]
 fn all_nodes_get_the_same_state() {
     for seed in 0..20 {
@@ -123,7 +123,7 @@ fn clustered(text: &str, tree: &str) -> String {
 }
 
 #[test]
-fn a_clustered_class_is_taken_over_or_refused_like_any_other() {
+fn a_clustered_class_is_converted_or_refused_like_any_other() {
     let old = open(&clustered(OLD, "tree<k>"));
     work(&old, &mut Random::new(5), 0, 200);
     let texts = ["tree<k desc>", "tree<s2, k>", "tree<seen>"].map(|tree| clustered(NEW, tree));
@@ -183,7 +183,7 @@ fn outcomes_are_kept_and_older_snapshots_are_not() {
 }
 
 #[test]
-fn what_records_do_not_allow_is_refused() {
+fn a_schema_that_the_records_do_not_fit_is_refused() {
     let old = open(OLD);
     work(&old, &mut Random::new(3), 0, 40);
     let unique = OLD.replace("hash<s> by_s", "unique hash<s> by_s");
@@ -195,7 +195,7 @@ fn what_records_do_not_allow_is_refused() {
         evolved(&old, &OLD.replace("nullable string s; ", "").replace("hash<s> by_s;", ""));
     let text = dropped.map(drop).unwrap_err().to_string();
     assert!(text.contains("-     nullable string s;") && text.contains("keep the field"), "{text}");
-    // Null is the key of any number of records, and one default is that of one only.
+    // Any number of records may have a null key, but only one may have the default as its key.
     let default = OLD.replace("autoid a;", "autoid a; string t = \"\"; unique tree<t> by_t;");
     assert!(matches!(evolved(&old, &default), Err(EvolveError::NotUnique { .. })));
     let null = OLD.replace("autoid a;", "autoid a; nullable string t; unique tree<t> by_t;");

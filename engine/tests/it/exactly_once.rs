@@ -1,8 +1,8 @@
-//! What the log says of transaction ids, against a model that reads the whole log each time.
+//! The outcomes of transaction ids, against a model that reads the whole log each time.
 //!
 //! Random logs of transactions, notes, fences and items without an id are certified, applied and
 //! settled in random pieces; a new leader rebuilds its tail, a node starts from an image. At each
-//! step everything known of every id must be what the log says.
+//! step the known outcome of every id must match the log.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Item {
     }
 }
 
-/// The first thing said of an id counts, and nothing once a low water has passed it.
+/// The first outcome of an id counts, until a low water mark passes it.
 fn model(log: &[Item], id: TransactionId) -> Outcome {
     let mut outcome = Outcome::Unknown;
     let mut low_water = 0;
@@ -98,7 +98,7 @@ fn model(log: &[Item], id: TransactionId) -> Outcome {
     if id.sequence < low_water { Outcome::Forgotten } else { outcome }
 }
 
-/// How often a run met what makes it hard.
+/// How often a run met each hard case.
 #[derive(Debug, Default)]
 struct Seen {
     late_fences: u64,
@@ -213,8 +213,8 @@ impl Run {
         self.lead_anew();
     }
 
-    /// What the log says of `id`; but what a low water in the tail will forget is remembered until
-    /// it is applied.
+    /// The outcome of `id` in the log. A low water mark in the tail makes the node forget an
+    /// outcome only once the mark is applied.
     fn known(&self, id: TransactionId) -> Outcome {
         match model(&self.log[..self.node.applier.applied().0 as usize], id) {
             Outcome::Unknown => model(&self.log, id),

@@ -25,7 +25,7 @@ const LIMIT: u64 = 1000;
 struct Leader {
     database: Database,
     path: Arc<Capture>,
-    /// None: whoever comes first wins.
+    /// None: the first committer always wins.
     reservations: Mutex<Option<Reservations>>,
     now: Mutex<u64>,
 }
@@ -100,7 +100,7 @@ fn long(database: &Database, leader: &Leader, isolation: Isolation) -> (u32, Res
             let record = tx.record(*handle)?.unwrap();
             let Value::Signed(n) = record.value("n")? else { panic!("an integer") };
             sum += n;
-            // The others are at it all the time, on all counters.
+            // Short transactions keep writing all counters.
             *leader.now.lock().unwrap() += 1;
             write(database, *random.pick(&handles), runs.into());
             if random.once_in(2) {
@@ -132,7 +132,7 @@ fn with_reservations_it_gets_its_turn() {
         assert!(runs <= 7, "it ran {runs} times");
         let now = *leader.now.lock().unwrap();
         let held = leader.reservations.lock().unwrap();
-        assert_eq!(held.as_ref().unwrap().count(now), 0, "it has what it wanted");
+        assert_eq!(held.as_ref().unwrap().count(now), 0, "its commit ends the reservation");
         drop(held);
         assert!(write(&database, handles(&database)[0], 1), "and others go on");
     }

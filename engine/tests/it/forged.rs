@@ -1,5 +1,5 @@
-//! Images that somebody made up with care: every checksum and sum is right, and what they hold
-//! no database can hold. Chance does not find these.
+//! Carefully forged images: every checksum and sum is right, but no database can hold their
+//! contents. Random mutation does not find these.
 
 use quorate_engine::{Database, DatabaseParams, ImageError, Index, Isolation, dictionary_digest};
 use quorate_schema::{Dictionary, Value};
@@ -57,7 +57,7 @@ fn refusal(index: &str, body: &[u8]) -> &'static str {
 }
 
 #[test]
-fn what_is_not_forged_is_installed() {
+fn an_unforged_image_is_installed() {
     for (keys, deleted) in [(&[3, 1, 2][..], &[][..]), (&[1, 2, 3], &[1]), (&[5], &[0])] {
         let body = body("unique tree<k>", keys, deleted);
         assert_eq!(install("unique tree<k>", &body), Ok(Index(1 + deleted.len() as u64)));
@@ -79,7 +79,7 @@ fn an_index_in_another_order_is_refused() {
 
 #[test]
 fn a_unique_key_twice_is_refused() {
-    // An image of a database whose index is not unique, said to be of one whose index is.
+    // An image with an index that is not unique, labelled with the unique schema.
     let mut body = body("tree<k>", &[7, 8, 7], &[]);
     install("tree<k>", &body).unwrap();
     let other = dictionary_digest(&dictionary("unique tree<k>"));
@@ -87,7 +87,7 @@ fn a_unique_key_twice_is_refused() {
     assert_eq!(refusal("unique tree<k>", &body), "a key that its unique index holds twice");
 }
 
-/// What a free place adds to the digest: the frozen formula of the engine.
+/// A free place's term of the digest: the frozen formula of the engine.
 fn free_digest(position: u64, id: u64) -> u128 {
     let mut bytes = [0; 24];
     bytes[..4].copy_from_slice(b"free");

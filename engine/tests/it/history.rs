@@ -1,4 +1,4 @@
-//! A database alone keeps history for certification only while a transaction may ask for it.
+//! A standalone database keeps history for certification only while a transaction may need it.
 
 use quorate_engine::{
     Access, CommitError, Connection, Database, DatabaseParams, Index, Isolation, Transaction,

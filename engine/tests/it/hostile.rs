@@ -1,5 +1,5 @@
-//! Bytes from nowhere: whatever is changed in a submission, a write set or an image, decoding
-//! says so or accepts it, and never panics; what is accepted leaves a database that is sound.
+//! Hostile bytes: after any change to a submission, a write set or an image, decoding refuses or
+//! accepts it, and never panics. Accepted bytes leave a sound database.
 
 use std::sync::Arc;
 
@@ -147,7 +147,7 @@ fn a_write_set_from_nowhere_is_applied_wholly_or_not_at_all() {
                     assert!(applier.apply(index, &bytes).is_err());
                     refused += 1;
                 } else {
-                    // Tried on a copy, so that the original goes on with what was right.
+                    // Tried on a copy, so that the original continues with the correct write sets.
                     copy.applier().install(&applier.image().bytes).unwrap();
                     match copy.applier().apply(index, &bytes) {
                         Ok(()) => accepted += 1,
@@ -177,7 +177,7 @@ fn a_write_set_from_nowhere_is_applied_wholly_or_not_at_all() {
     assert!(refused > 5_000 && taken_back > 1_000 && accepted > 500, "{seen}");
 }
 
-/// All pieces of an image, of at most so many bytes each.
+/// All pieces of an image, of at most `max_bytes` each.
 fn pieces(db: &Database, max_bytes: usize) -> Vec<Vec<u8>> {
     let mut stream = db.applier().image_stream();
     std::iter::from_fn(|| stream.next_piece(usize::MAX, max_bytes).map(|p| p.to_vec())).collect()
@@ -198,7 +198,7 @@ fn framed(bodies: &[Vec<u8>]) -> Vec<Vec<u8>> {
     bodies.iter().enumerate().map(frame).collect()
 }
 
-/// Pushes all pieces and installs what was built.
+/// Pushes all pieces and installs the result.
 fn install(db: &Database, pieces: &[Vec<u8>]) -> Result<Index, ImageError> {
     let mut builder = db.applier().image_builder();
     pieces.iter().try_for_each(|piece| builder.push(piece))?;
@@ -224,7 +224,7 @@ fn an_image_from_nowhere_is_refused_or_sound() {
             let is_named = matches!(error, ImageError::Checksum { .. } | ImageError::Malformed(_));
             assert!(is_named, "looked at damaged bytes: {error}");
         }
-        // With right checksums: an image somebody made up.
+        // With correct checksums: a forged image.
         bodies[victim] = mutated(&bodies[victim], &mut random);
         match install(&db, &framed(&bodies)) {
             Ok(_) => {

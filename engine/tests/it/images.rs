@@ -1,6 +1,5 @@
-//! Images in pieces: whatever the state and the size of the pieces, what is built is the same
-//! database, and goes on the same; and pieces that are not the next one of one image are refused
-//! by name.
+//! Images in pieces: for any state and size of the pieces, the built database equals the source and
+//! continues alike. A piece that is not the next piece of the image is refused with its own error.
 
 use std::sync::Arc;
 
@@ -68,7 +67,7 @@ impl Source {
         Source { db, path, log, probes, random, items: Vec::new(), next_k: 0 }
     }
 
-    /// One transaction of a few operations, or something else that takes an index.
+    /// One transaction of a few operations, or another item that takes a log index.
     fn step(&mut self) {
         let applier = self.db.applier();
         let index = applier.applied().next();
@@ -182,7 +181,7 @@ fn assert_equal(copy: &Database, source: &Database) {
     assert!(pieces(copy, usize::MAX, usize::MAX) == pieces(source, usize::MAX, usize::MAX));
 }
 
-/// What both say of each probe: the same. Gives how many may commit, conflict, are too old.
+/// Checks that both decide each probe alike. Counts admissions, conflicts and old snapshots.
 fn decisions(copy: &Database, source: &Database, probes: &[Submission]) -> [usize; 3] {
     let mut seen = [0; 3];
     for probe in probes {
@@ -200,7 +199,7 @@ fn decisions(copy: &Database, source: &Database, probes: &[Submission]) -> [usiz
 }
 
 #[test]
-fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
+fn a_database_built_from_pieces_equals_its_source_and_continues_alike() {
     let mut seen = [0; 3];
     for seed in 1..=30 {
         let mut source = Source::new(seed);
@@ -217,7 +216,7 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
         let copy = captured::open(&ddl, params()).0;
         copy.applier().install_built(built(&copy, &source.pieces())).unwrap();
         assert_equal(&copy, &source.db);
-        // What the source does from now on, the copy does too: it is given the log.
+        // The copy follows the source's log from here on.
         for _ in 0..4 {
             let from = copy.applier().applied();
             (0..150).for_each(|_| source.step());
@@ -231,14 +230,14 @@ fn what_is_built_from_pieces_is_the_same_database_and_goes_on_the_same() {
     assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
 }
 
-/// Applies what the source has behind `from`.
+/// Applies the source's log after `from`.
 fn follow(copy: &Database, source: &Source, from: Index) {
     let applier = copy.applier();
     for (position, write_set) in source.log.iter().enumerate().skip(from.0 as usize) {
         let index = Index(position as u64 + 1);
         if write_set.is_empty() {
             let id = TransactionId { origin: 99, sequence: index.0 };
-            // The same of the three: told by what the source knows of it.
+            // The source's outcome shows which of the three kinds of item it was.
             match source.db.applier().outcome(id) {
                 quorate_engine::Outcome::NotCommitted => applier.fence(index, id),
                 quorate_engine::Outcome::Committed(_) => {
@@ -360,7 +359,7 @@ fn pieces_that_are_not_the_next_one_are_refused_by_name() {
 }
 
 #[test]
-fn what_was_built_for_another_dictionary_or_an_older_time_is_not_installed() {
+fn an_image_of_another_dictionary_or_an_older_state_is_not_installed() {
     let mut source = Source::new(3);
     (0..50).for_each(|_| source.step());
     let old = source.pieces();

@@ -144,7 +144,7 @@ fn change(db: &Database, all: &mut Vec<Handle>, random: &mut Random) {
     all.extend(new.into_iter().map(|handle| committed.resolve(handle).unwrap()));
 }
 
-/// Cursors over everything, ranges and prefixes, with what they should meet by sorting.
+/// Cursors over everything, ranges and prefixes, with their expected records from sorting.
 fn walkers<'t>(tx: &'t Transaction<'_>) -> Vec<Walker<'t>> {
     let key = |value: i64| [Value::Signed(value)];
     let cursor = |index| tx.cursor("Item", index).unwrap();

@@ -112,7 +112,7 @@ fn patches_give_the_records_and_hashes_that_whole_images_give() {
     assert!(patched > 300, "only {patched} write sets had patches");
 }
 
-/// A node with one record whose body has so many bytes.
+/// A node with one record that has a body of `bytes` bytes.
 fn node_with(bytes: usize) -> (Database, std::sync::Arc<Capture>, Handle) {
     let (node, capture) = captured::open(DDL, DatabaseParams::default());
     capture.allow_patches();

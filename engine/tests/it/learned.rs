@@ -35,8 +35,9 @@ fn to(field: &'static str, target: Handle) -> (&'static str, Value) {
     (field, Value::Ref(target.reference()))
 }
 
-/// What succeeds for the first of two, who then takes it back; and what the second does, which
-/// would have made it fail. Both are lent a record with id 0, and a local one.
+/// Pairs of a write that succeeds in the first transaction and is rolled back, and a write of the
+/// second transaction that would have made it fail. Both get a record with id 0, and a local
+/// record.
 const LEARNED: [(&str, Body, Body); 9] = [
     (
         "a key was free for a record that was deleted again",
@@ -117,8 +118,8 @@ fn open() -> (Database, Handle, Handle) {
     (db, name, own)
 }
 
-/// Runs both side by side; the first one also writes something of its own, which the second one
-/// looks for if it can. Gives how the first one ended, which commits last.
+/// Runs both concurrently. The first also writes a record of its own, which the second looks for if
+/// it can. Returns the result of the first, which commits last.
 fn race(isolation: Isolation, first: Body, second: Body) -> Result<(), CommitError> {
     let (db, name, own) = open();
     let (mut a, mut b) = (db.connect().unwrap(), db.connect().unwrap());
@@ -133,7 +134,7 @@ fn race(isolation: Isolation, first: Body, second: Body) -> Result<(), CommitErr
 }
 
 #[test]
-fn what_was_tried_and_taken_back_was_read() {
+fn a_rolled_back_write_counts_as_a_read() {
     for (what, first, second) in LEARNED {
         let ended = race(Isolation::Serializable, first, second);
         assert_eq!(ended, Err(CommitError::Conflict), "{what}");
@@ -141,7 +142,7 @@ fn what_was_tried_and_taken_back_was_read() {
 }
 
 #[test]
-fn what_was_tried_conflicts_with_nothing_else() {
+fn a_rolled_back_write_conflicts_with_nothing_else() {
     let others: [Body; 2] = [
         |tx, _, _| tx.insert_values("Name", &[id(7), ("text", "b".into())]).map(drop),
         |tx, _, _| tx.insert_values("Own", &[id(7)]).map(drop),
@@ -153,7 +154,7 @@ fn what_was_tried_conflicts_with_nothing_else() {
     }
 }
 
-/// What a body of a batch does before it fails, and what would have made it fail otherwise.
+/// Pairs of a batch body that fails, and a write that would have made it fail differently.
 const FAILED: [(&str, Body, Body); 4] = [
     (
         "a key was free",
@@ -210,7 +211,7 @@ fn batch_beside(failing: Body, writes: bool, other: Body) -> Result<(), Refusal>
 }
 
 #[test]
-fn what_a_failed_body_of_a_batch_tried_was_read() {
+fn the_writes_of_a_failed_body_of_a_batch_count_as_reads() {
     for (what, failing, other) in FAILED {
         for writes in [false, true] {
             let certified = batch_beside(failing, writes, other);

@@ -140,7 +140,7 @@ fn a_snapshot_older_than_the_history_can_read_but_not_commit() {
     old.insert_values("Blob", &[("id", Value::Unsigned(7777))]).unwrap();
     let error = old.commit().unwrap_err();
     assert!(matches!(error, CommitError::SnapshotTooOld { .. }) && error.is_retryable(), "{error}");
-    // What is newer than the history's start is certified.
+    // A snapshot within the history is certified.
     recent.insert_values("Blob", &[("id", Value::Unsigned(8888))]).unwrap();
     recent.commit().unwrap();
 }
@@ -215,10 +215,10 @@ fn a_transaction_open_for_too_long_commits_nothing() {
     });
     assert!(matches!(result, Err(Error::Commit(CommitError::Expired { .. }))), "{result:?}");
     assert_eq!(runs, 1, "it would take as long again");
-    assert_eq!(db.statistics().failures, 2, "what never came to a commit is not counted");
+    assert_eq!(db.statistics().failures, 2, "only commits count as failures");
     assert!(db.statistics().classes.iter().all(|class| class.records == 0));
 
-    // Who wrote nothing has nothing to lose.
+    // A transaction that wrote nothing always commits.
     for access in [Access::ReadOnly, Access::ReadWrite] {
         let tx = con.begin(access, Isolation::Serializable).unwrap();
         assert_eq!(tx.scan("Blob").unwrap().count(), 0);

@@ -107,7 +107,7 @@ fn one_transaction_writes_one_kind_and_goes_on_after_a_refusal() {
 }
 
 #[test]
-fn local_commits_need_nobody_else() {
+fn local_commits_need_no_other_node() {
     let params = DatabaseParams::default();
     let path = Arc::new(Capture::default());
     path.decide_with(|_| Err(CommitError::NoQuorum { reason: "no node is reachable".to_owned() }));
@@ -150,7 +150,7 @@ fn a_local_reference_leads_nowhere_once_an_image_does_not_have_its_target() {
 }
 
 #[test]
-fn of_two_that_read_what_the_other_writes_one_commits() {
+fn only_one_of_two_transactions_with_crossed_reads_and_writes_commits() {
     const ROUNDS: u64 = 20_000;
     let (db, start) = (open(), Barrier::new(2));
     let id = |round| [("id", Value::Unsigned(round))];

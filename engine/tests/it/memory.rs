@@ -1,5 +1,5 @@
-//! Memory: what fits by the formula can be committed, large values come and go, and what old
-//! versions took is there again once nobody reads them.
+//! Memory: data that fits by the formula can be committed, large values come and go, and the memory
+//! of old versions is freed once they have no readers.
 
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Handle, Index, Isolation, Transaction,
@@ -118,7 +118,7 @@ fn values_of_all_sizes_are_kept() {
 }
 
 #[test]
-fn who_grows_is_refused_only_while_old_versions_are_read() {
+fn growth_is_refused_only_while_old_versions_are_read() {
     const BYTES: usize = 600_000;
     let db = open(MIB);
     let handle = insert(&db, 0, BYTES).unwrap();
@@ -182,7 +182,7 @@ fn statistics_name_the_oldest_snapshot() {
 }
 
 #[test]
-fn what_large_transactions_leave_behind_is_freed_as_fast_as_it_comes() {
+fn old_versions_of_large_transactions_are_freed_as_fast_as_they_arise() {
     const RECORDS: u64 = 10_000;
     let ddl = "declare database large; class Thing { unsigned<4> n; };";
     let dictionary = Dictionary::parse(ddl).unwrap();
@@ -199,7 +199,7 @@ fn what_large_transactions_leave_behind_is_freed_as_fast_as_it_comes() {
             |tx: &Transaction<'_>| all.iter().try_for_each(|handle| tx.update_fields(*handle, &n));
         db.transact(Isolation::Snapshot, update).unwrap();
     }
-    // The newest version, the one before, and what is freed while the next one is made.
+    // The newest version, the previous version, and memory that is freed while the next is made.
     let after = db.statistics().touched_bytes;
     assert!(after < 5 * before, "{before} bytes became {after}");
 }

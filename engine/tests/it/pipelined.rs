@@ -1,4 +1,4 @@
-//! Commits that are submitted and waited for later: what the handle tells, and when.
+//! Commits that are submitted and waited for later: the handle's answers, and their timing.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex};
@@ -42,7 +42,7 @@ impl CommitTicket for Ticket {
     }
 }
 
-/// Takes submissions; the test says what becomes of them.
+/// Takes submissions; the test decides their outcomes.
 #[derive(Default)]
 struct Queue {
     sequence: Mutex<u64>,
@@ -179,20 +179,20 @@ fn a_dropped_handle_leaves_the_commit_alone() {
 }
 
 #[test]
-fn what_can_be_told_at_once_is_told_at_once() {
+fn an_outcome_that_is_known_locally_is_reported_at_once() {
     let (db, queue) = open();
     let (mut con, mut other) = (db.connect().unwrap(), db.connect().unwrap());
     let options = CommitOptions::default();
-    // Nothing written: nobody need hear of it.
+    // Nothing written: nothing is submitted.
     let tx = con.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
     let mut handle = tx.commit_async(options).unwrap();
     assert_eq!((handle.id(), handle.try_wait().unwrap().unwrap().index), (None, Index(0)));
-    // Local classes: nobody else may hear of it.
+    // Local classes are never submitted.
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     tx.insert_values("Note", &[]).unwrap();
     let mut handle = tx.commit_async(options).unwrap();
     assert_eq!((handle.id(), handle.try_wait().unwrap().unwrap().id), (None, None));
-    // A loser by what is applied here.
+    // A conflict with the state that is applied here.
     let loser = other.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     loser.insert_values("Item", &[("number", Value::Unsigned(7))]).unwrap();
     let (handle, _) = insert(&mut con, 7, options);
@@ -203,7 +203,7 @@ fn what_can_be_told_at_once_is_told_at_once() {
 }
 
 #[test]
-fn alone_a_commit_is_done_at_once_and_all_that_live_are_this_node() {
+fn a_standalone_commit_is_done_at_once_and_applied_by_node_zero() {
     let (dictionary, params) = (Dictionary::parse(DDL).unwrap(), DatabaseParams::default());
     let db = Database::open("alone", dictionary, params).unwrap();
     let mut con = db.connect().unwrap();

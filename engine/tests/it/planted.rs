@@ -41,7 +41,7 @@ fn lost_updates_are_found() {
 }
 
 #[test]
-fn adding_to_what_another_wrote_is_found() {
+fn unchecked_additions_are_found() {
     is_found(Bug::AddersUnchecked);
 }
 
@@ -56,16 +56,16 @@ fn sums_that_lost_something_are_found() {
     params.bug = Some(Bug::AddersForgotten);
     let run = |seed: &u64| sums::run(*seed, params.clone());
     let found = (1..=SEEDS).find(|seed| catch_unwind(AssertUnwindSafe(|| run(seed))).is_err());
-    assert!(found.is_some(), "additions were lost and nobody noticed");
+    assert!(found.is_some(), "lost additions went unnoticed");
 }
 
 #[test]
-fn events_lost_without_a_word_are_found() {
+fn silently_lost_events_are_found() {
     let mut params = DatabaseParams::default();
     params.bug = Some(Bug::LagsUntold);
     let run = |seed: &u64| mirror::run(*seed, params.clone());
     let found = (1..=SEEDS).find(|seed| catch_unwind(AssertUnwindSafe(|| run(seed))).is_err());
-    assert!(found.is_some(), "a subscriber missed something and nobody noticed");
+    assert!(found.is_some(), "missed events went unnoticed");
 }
 
 fn is_found_by(bug: Bug, run: impl Fn(u64, &DatabaseParams) -> usize) {

@@ -1,5 +1,5 @@
-//! A newer dictionary takes over while the database is used: who reads goes on with what it began
-//! with, who began before and writes is refused, and nothing is taken for something else.
+//! A schema change while the database is in use: a reader keeps its dictionary, an older writer is
+//! refused, and no class, index or record is mistaken for another.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn open(text: &str) -> Database {
     Database::open("d", Dictionary::parse(text).unwrap(), DatabaseParams::default()).unwrap()
 }
 
-/// Takes a newer dictionary over, as a cluster does.
+/// Applies a schema change, as a cluster does.
 fn renew(db: &Database, text: &str) -> Result<(), EvolveError> {
     let applier = db.applier();
     let newer = Dictionary::parse(text).unwrap().numbered_like(applier.dictionary()).unwrap();
@@ -67,7 +67,7 @@ fn transactions_go_on_with_the_dictionary_of_their_snapshot() {
     for tx in [&before, &after] {
         assert_eq!(tx.look_up(&by_k, &[Value::Unsigned(1)]).unwrap().unwrap().0, one);
     }
-    // What was found in the newer one is found by its names in the older, too.
+    // A lookup from the newer dictionary is found by its names in the older dictionary too.
     let newer = db.lookup("Item", "by_k").unwrap();
     assert_eq!(before.look_up(&newer, &[Value::Unsigned(1)]).unwrap().unwrap().0, one);
     assert!(before.cursor_of(&by_s).unwrap().next().is_some());
@@ -77,7 +77,7 @@ fn transactions_go_on_with_the_dictionary_of_their_snapshot() {
 }
 
 #[test]
-fn who_began_before_and_writes_is_to_begin_again() {
+fn a_writer_from_before_a_schema_change_must_retry() {
     let db = open(OLD);
     insert(&db, "Note", &[("text", "a".into()), ("n", 1_u16.into())]);
     let [mut a, mut b, mut c, mut d] = [(); 4].map(|()| db.connect().unwrap());
@@ -121,7 +121,7 @@ fn local_records_stay_if_they_fit() {
 }
 
 #[test]
-fn what_is_refused_changes_nothing() {
+fn a_refused_schema_change_changes_nothing() {
     let db = open(OLD);
     insert(&db, "Item", &[("k", Value::Unsigned(1))]);
     insert(&db, "Item", &[("k", Value::Unsigned(2))]);
@@ -134,7 +134,7 @@ fn what_is_refused_changes_nothing() {
 }
 
 #[test]
-fn subscribers_read_again_and_hear_on_under_the_newer_dictionary() {
+fn subscribers_resynchronise_and_continue_after_a_schema_change() {
     let db = open(OLD);
     let interest = Interest::class("Item").and(Interest::class("Scrap"));
     let mut heard =
@@ -182,14 +182,14 @@ fn derived_types_of_an_older_program_work_on() {
         item.s = "cinque".into();
         tx.update(handle, &item)?;
         let record = tx.record(handle)?.unwrap();
-        assert_eq!(record.value("more")?, Value::Signed(9), "what it does not know stays");
+        assert_eq!(record.value("more")?, Value::Signed(9), "a field that the type lacks stays");
         assert_eq!(record.value("s")?, "cinque".into());
         Ok(())
     })
     .unwrap();
 }
 
-/// What a schema has, and what its records must be like.
+/// A schema, and its expected records.
 #[derive(Clone, Default)]
 struct Model {
     /// In the order of the newest schema: name and default.
@@ -259,10 +259,10 @@ impl Model {
     }
 }
 
-/// Any row of newer dictionaries between any writes: readers of all times see what there was, with
-/// lookups and handles of any other time; and who takes an image has the same.
+/// Any sequence of schema changes between any writes: each reader sees its own snapshot, with
+/// lookups and handles from any other time, and an installed image has the same state.
 #[test]
-fn readers_of_all_times_see_what_there_was() {
+fn readers_of_all_times_see_their_snapshots() {
     for seed in 0..30 {
         let random = &mut Random::new(seed);
         let mut model = Model { fields: vec![("f0".into(), 1)], ..Model::default() };

@@ -1,5 +1,5 @@
-//! Reading a log again: what `replay` refuses, and what it forgets. That it leads to the same state
-//! as applying one by one is seen by the schedules of `model.rs`.
+//! Replaying a log: the write sets that `replay` refuses, and the history that it forgets. The
+//! schedules of `model.rs` check that it gives the same state as applying one by one.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use quorate_schema::Value;
 const DDL: &str = "declare database again;
     class Thing { unsigned<4> number; unique tree<number> by_number; };";
 
-/// What a transaction that inserts a thing with this number submits.
+/// The submission of a transaction that inserts a thing with this number.
 fn submission(database: &Database, capture: &Capture, number: u64) -> Submission {
     capture.set_next_id(TransactionId { origin: 7, sequence: number }, 0);
     let mut connection = database.connect().unwrap();
@@ -30,7 +30,7 @@ fn log(length: u64) -> Vec<Arc<[u8]>> {
 }
 
 #[test]
-fn what_began_before_a_log_was_read_again_cannot_commit() {
+fn a_transaction_from_before_a_replay_cannot_commit() {
     let (database, capture) = captured::open(DDL, DatabaseParams::default());
     let applier = database.applier();
     let early = submission(&database, &capture, 1000);
@@ -48,7 +48,7 @@ fn what_began_before_a_log_was_read_again_cannot_commit() {
 }
 
 #[test]
-fn those_before_one_that_cannot_be_applied_are() {
+fn write_sets_before_a_malformed_one_are_applied() {
     let good = log(20);
     let cut: Arc<[u8]> = good[10][..good[10].len() - 1].into();
     for (bad, wrong) in [(cut, "cut off"), (Arc::clone(&good[3]), "applied before")] {

@@ -1,4 +1,4 @@
-//! Golden scripts: one anomaly or rule a file, in `tests/scripts`, as commands and what they print.
+//! Golden scripts: one anomaly or rule a file, in `tests/scripts`, as commands and their output.
 //!
 //! A prefix names the transaction (`a: begin serializable`). Handles have names, given by `as=`
 //! at the insert, or by `find`; a name is also the value of a `ref` field. Regenerate the expected

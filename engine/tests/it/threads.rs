@@ -1,4 +1,4 @@
-//! Real threads: what each was told is what is there.
+//! Real threads: the data matches the results that each thread got.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

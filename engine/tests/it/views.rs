@@ -1,6 +1,6 @@
-//! What a transaction sees while it writes, by cursors that stay open and by lookups of many keys,
-//! against rows that are sorted anew for each step. And whoever read what is otherwise by now does
-//! not commit, however it was read.
+//! A transaction's view while it writes, through open cursors and lookups of many keys, against
+//! rows that are sorted again for each step. A transaction with a stale read does not commit,
+//! however it read.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,7 +91,7 @@ impl Index {
         self.parts.iter().map(|(field, _)| row[*field].clone()).collect()
     }
 
-    /// Of keys; a shorter one is compared as a prefix.
+    /// The order of keys; a shorter key is compared as a prefix.
     fn order(&self, a: &[Value], b: &[Value]) -> Ordering {
         let parts = a.iter().zip(b).zip(self.parts);
         let mut orders = parts.map(
@@ -115,7 +115,7 @@ struct Walker<'t> {
     range: Option<(Vec<Value>, Vec<Value>)>,
     at: At,
     is_forward: bool,
-    /// Given on this way: not met again, wherever they are by now.
+    /// The records returned in this pass: they are not met again, wherever they are by now.
     given: BTreeSet<Place>,
 }
 
@@ -162,8 +162,8 @@ impl<'t> Walker<'t> {
         entries
     }
 
-    /// All that are left on the way from here. Where it turns round, only the record at hand was
-    /// given.
+    /// The entries left in this pass. After a change of direction, only the current record counts
+    /// as returned.
     fn left(&mut self, view: &View, is_forward: bool, is_anew: bool) -> Vec<Entry> {
         if is_anew || self.is_forward != is_forward {
             self.given.clear();
@@ -276,7 +276,7 @@ fn write(tx: &Transaction<'_>, view: &mut View, random: &mut Random) {
     }
 }
 
-/// Many at once; up to the first whose key is taken they are there.
+/// Inserts many rows at once; the rows before the first duplicate key must be there.
 fn insert(tx: &Transaction<'_>, view: &mut View, random: &mut Random) {
     let rows: Vec<Row> = (0..=random.below(20)).map(|_| random_row(random)).collect();
     let inserted = tx.insert_many("Item", &FIELDS, &rows);
@@ -382,7 +382,7 @@ fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
 }
 
 #[test]
-fn who_read_what_is_otherwise_by_now_does_not_commit() {
+fn a_transaction_with_a_stale_read_does_not_commit() {
     let (db, mut random) = (open(), Random::new(1));
     let (mut first, mut second) = (db.connect().unwrap(), db.connect().unwrap());
     let (mut refused, mut committed) = (0, 0);

@@ -1,5 +1,5 @@
-//! Loops that change what they walk over: each record is met once, whatever kind of index it is,
-//! whichever way the cursor goes, and however many records there are.
+//! Loops that change the records they walk over: each record is met once, for any kind of index,
+//! direction of the cursor and number of records.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -182,7 +182,7 @@ fn a_record_that_a_loop_changes_again_and_again_is_met_once() {
 }
 
 #[test]
-fn a_loop_may_delete_what_it_meets() {
+fn a_loop_may_delete_the_records_it_meets() {
     for count in COUNTS {
         let db = open(count);
         let mut con = db.connect().unwrap();
@@ -199,7 +199,7 @@ fn a_loop_may_delete_what_it_meets() {
 }
 
 #[test]
-fn what_is_moved_or_inserted_ahead_is_met_and_what_is_moved_behind_is_not() {
+fn a_cursor_meets_records_moved_or_inserted_ahead_but_not_behind() {
     let db = open(0);
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
@@ -222,7 +222,7 @@ fn what_is_moved_or_inserted_ahead_is_met_and_what_is_moved_behind_is_not() {
     set(thirty, 70); // ahead again, and not given so far
     set(fifty, 80);
     assert_eq!([next(), next(), next(), next()], [Some(40), Some(30), None, None]);
-    // Back from the end it is a new way.
+    // Going back from the end begins a new pass.
     let found: Vec<u64> = std::iter::from_fn(|| cursor.prev().map(|(_, row)| id(&row))).collect();
     assert_eq!(found, [50, 30, 40, 20, 25, 10]);
 }
@@ -282,7 +282,7 @@ fn each_shows_the_records_that_next_gives_and_stops_where_next_would_be() {
 }
 
 #[test]
-fn a_loop_can_pass_over_what_it_inserts() {
+fn a_loop_can_skip_its_own_inserts() {
     let db = open(70);
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();

@@ -105,7 +105,7 @@ pub(crate) struct Row {
     pub(crate) u: Option<u64>,
 }
 
-/// What is done to a number without reading it: the field, which of add, min and max, the operand.
+/// An operation on a number without a read: the field, which of add, min and max, the operand.
 pub(crate) type Addition = (&'static str, u64, i64);
 
 impl Row {
@@ -123,13 +123,13 @@ impl Row {
         }
     }
 
-    /// What a program writes: all but the autoid.
+    /// The values that a program writes: all but the autoid.
     pub(crate) fn values(&self) -> Vec<(&'static str, Value)> {
         let fields = ["k", "v", "s", "link", "links", "c", "u"];
         fields.map(|field| (field, self.value(field))).to_vec()
     }
 
-    /// What a program reads.
+    /// The values that a program reads.
     pub(crate) fn read(&self) -> Vec<Value> {
         let mut values: Vec<Value> =
             ["k", "v", "s", "link", "links"].map(|field| self.value(field)).to_vec();
@@ -207,7 +207,7 @@ pub(crate) struct State {
     used_numbers: u64,
 }
 
-/// What a serializable transaction depends on.
+/// A read that a serializable transaction depends on.
 #[derive(Clone, Debug)]
 pub(crate) enum Read {
     Record(u64),
@@ -216,7 +216,7 @@ pub(crate) enum Read {
     Range(usize, Bound<Vec<Value>>, Bound<Vec<Value>>),
 }
 
-/// What a transaction sees: committed rows by id, then own new ones by number.
+/// A transaction's view: committed rows by id, then its new rows by number.
 pub(crate) type View = BTreeMap<(bool, u64), (Handle, Row)>;
 
 pub(crate) fn view(state: &State) -> View {
@@ -231,10 +231,10 @@ pub(crate) fn place(handle: Handle) -> (bool, u64) {
     (handle.is_provisional(), handle.id)
 }
 
-/// The committed records that a transaction only added to, and what.
+/// The committed records that a transaction only added to, with the additions.
 pub(crate) type Added = BTreeMap<u64, Vec<Addition>>;
 
-/// What one transaction wrote, as the certifier of the model sees it.
+/// The writes of one transaction, as the certifier of the model sees them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Writes {
     records: BTreeSet<u64>,
@@ -349,7 +349,7 @@ fn cut_bound(bound: &Bound<Vec<Value>>) -> Bound<Vec<Value>> {
 }
 
 impl State {
-    /// The state after a transaction, whose provisional numbers are given places here.
+    /// The state after a transaction. Its provisional numbers get their places here.
     pub(crate) fn apply(
         &self,
         index: u64,

@@ -1,6 +1,6 @@
-//! Subscribers that keep copies of the data from events alone, while a leader's batches, local
-//! commits, images and new epochs come over a database in any order. Each event must fit the copy
-//! it changes: one that was lost, came twice or too early does not.
+//! Subscribers that keep copies of the data from events alone, while the database gets a leader's
+//! batches, local commits, images and new epochs in any order. Each event must fit the copy that it
+//! changes; a lost, repeated or early event does not.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -150,7 +150,7 @@ impl World {
         let _ = tx.commit(); // of replicated classes: kept
     }
 
-    /// Does with what was submitted what a leader does.
+    /// Certifies and applies the newest submission, as a leader does.
     fn order(&mut self) {
         let Some(submission) = self.capture.take() else { return };
         let (ours, others) = (self.db.applier(), self.other.applier());
@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    /// Lets a subscriber take some of what waits.
+    /// Lets a subscriber take some of its waiting events.
     fn take(&mut self, mirror: &mut Mirror, most: u64) {
         for _ in 0..most {
             match mirror.subscription.try_next() {

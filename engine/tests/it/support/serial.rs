@@ -75,7 +75,7 @@ pub(crate) fn place(handle: Handle) -> Place {
     (handle.class, handle.is_provisional(), handle.id)
 }
 
-/// What one transaction sees and has done.
+/// The view and the writes of one transaction.
 #[derive(Clone)]
 pub(crate) struct View<'d> {
     pub(crate) dictionary: &'d Dictionary,
@@ -182,7 +182,7 @@ impl<'d> View<'d> {
             self.written.insert(place(handle));
             return Answer::Done;
         }
-        // Nobody else can refer to it, and nothing may once it is gone.
+        // Only own records can refer to it, and their references are cleared.
         for (holder, values) in self.rows.values().cloned().collect::<Vec<_>>() {
             let clear = |value: &Value| without(value, handle.reference(), false);
             let cleared: Vec<Value> = values.iter().map(clear).collect();
@@ -286,7 +286,7 @@ impl<'d> View<'d> {
         }
     }
 
-    /// The state after this transaction committed behind `newest`.
+    /// The state after this transaction committed on top of `newest`.
     pub(crate) fn committed(&self, newest: &Rows, committed: &Committed) -> Rows {
         let mut next = newest.clone();
         let new: Vec<_> = self.rows.values().filter(|row| row.0.is_provisional()).collect();

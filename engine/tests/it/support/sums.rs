@@ -1,5 +1,5 @@
-//! Counters that many transactions add to at once, with some that read and write them between:
-//! whatever the schedule, what committed sums up exactly.
+//! Counters that many transactions add to at once, while some read and write them: under any
+//! schedule, the committed additions sum up exactly.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const DDL: &str = "declare database sums; class Counter { signed<8> sum; string 
 /// How hard a run was.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Schedule {
-    /// Commits that only added, behind others that added to the same and were not seen.
+    /// Commits that only added, after unseen commits that added to the same counter.
     pub(crate) blind: u64,
     /// Commits refused, of transactions that only added, and of others.
     pub(crate) refused: [u64; 2],
@@ -28,7 +28,7 @@ struct Open {
     writes: bool,
 }
 
-/// What one commit did: to which counters, and whether it only added.
+/// One commit: its changes by counter, and whether it only added.
 type Done = (BTreeMap<Handle, i64>, bool);
 
 pub(crate) fn run(seed: u64, params: DatabaseParams) -> Schedule {

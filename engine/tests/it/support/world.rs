@@ -1,9 +1,9 @@
 //! A leader, a follower and open transactions under random schedules, each step compared with the
 //! dumb model.
 //!
-//! Commits do not block here: the commit path only keeps what is submitted, and the schedule
-//! decides when the leader certifies it, when it and the follower apply, when a new leader
-//! rebuilds the tail, and when a node starts anew from an image.
+//! Commits do not block here: the commit path only keeps the submissions. The schedule decides when
+//! the leader certifies them, when leader and follower apply, when a new leader rebuilds the tail,
+//! and when a node restarts from an image.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -40,7 +40,7 @@ struct Open {
     tx: Transaction<'static>,
     snapshot: usize,
     serializable: bool,
-    /// What it saw when it began.
+    /// Its view when it began.
     begun: View,
     view: View,
     touched: BTreeSet<u64>,
@@ -49,7 +49,7 @@ struct Open {
     reads: Vec<Read>,
 }
 
-/// What a run met, so that a test can demand that it was a hard one.
+/// The cases that a run covered, so that a test can demand a hard run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) commits: u64,
@@ -58,7 +58,7 @@ pub(crate) struct Seen {
     pub(crate) conflicts_with_tail: u64,
     pub(crate) violations: u64,
     pub(crate) additions: u64,
-    /// Transactions that added to a record behind another one that they had not seen.
+    /// Transactions that added to a record after an addition that they had not seen.
     pub(crate) blind_sums: u64,
     pub(crate) images: u64,
     pub(crate) repeats: u64,
