@@ -1,8 +1,8 @@
 //! The order of the log: a pure core of the weighted Raft family.
 //!
-//! What lives here: the rules of terms, votes, replication, commitment and membership, as one
-//! state machine without a clock, a socket, a file, a thread or randomness of its own. What must
-//! never: anything that knows what an entry means, or that waits.
+//! This crate holds the rules of terms, votes, replication, commitment and membership, as one state
+//! machine without a clock, a socket, a file, a thread or randomness of its own. It must never
+//! interpret an entry, and never wait.
 //!
 //! A *driver* owns a [`Core`], hands it [`Input`]s and carries out the [`Output`]s in their order:
 //!

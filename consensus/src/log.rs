@@ -1,11 +1,11 @@
-//! The log as the core holds it: the entries it keeps, what was forgotten before them, and which
-//! of them are configurations. Must never know of roles, peers or durability.
+//! The core's log in memory: the kept entries, the base that stands for forgotten ones, and the
+//! indexes of the configurations. Must never know of roles, peers or durability.
 
 use std::collections::VecDeque;
 
 use crate::types::{Body, Config, Entry, EntryIndex, Term};
 
-/// Entries behind a base.
+/// The entries after a base.
 ///
 /// ```text
 ///   forgotten .... base | base+1 ................ last
@@ -27,7 +27,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// A log that begins behind `base`.
+    /// An empty log that begins after `base`.
     pub(crate) fn new(base: EntryIndex, base_term: Term, config: Config) -> Self {
         Self {
             base,
@@ -129,8 +129,8 @@ impl Log {
         self.base_term = term;
     }
 
-    /// The newest place at or before `index` whose term is not above `term`: where two logs that
-    /// differ at `index` can still agree. Never before the base.
+    /// The newest entry at or before `index` with a term of at most `term`: the last point at which
+    /// two logs that differ at `index` can still agree. Never before the base.
     pub(crate) fn agreement(&self, index: EntryIndex, term: Term) -> (EntryIndex, Term) {
         let index = index.min(self.last().0).max(self.base);
         let kept = usize::try_from(index.0 - self.base.0).unwrap_or(usize::MAX);
@@ -142,7 +142,7 @@ impl Log {
         }
     }
 
-    /// Checks the listed invariants; costs as much as the log is long.
+    /// Checks the listed invariants, in time linear in the length of the log.
     pub(crate) fn assert_invariants(&self) {
         let mut index = self.base;
         let mut term = self.base_term;

@@ -1,16 +1,16 @@
-//! What goes into the core and what comes out of it: the whole surface between rules and driver.
+//! The inputs and outputs of the core: the whole interface between the rules and the driver.
 
 use crate::quorum::ConfigError;
 use crate::types::{
     Config, EntryIndex, HardState, Identity, Member, Message, Payload, Term, Ticks,
 };
 
-/// What a node does in its term.
+/// A node's role in its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Stores and acknowledges what a leader sends, or waits for one.
+    /// Stores and acknowledges a leader's entries, or waits for a leader.
     Follower,
-    /// Asks whether an election could be won, without disturbing anybody.
+    /// Asks whether it could win an election, without disturbing other nodes.
     PreCandidate,
     /// Asks for votes.
     Candidate,
@@ -18,7 +18,7 @@ pub enum Role {
     Leader,
 }
 
-/// What the driver tells the core.
+/// An event that the driver passes to the core.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     /// Time has passed. Deadlines are absolute, so extra or late ticks only shift by their delay.
@@ -29,15 +29,15 @@ pub enum Input {
     /// A message arrived; the driver vouches for the sender's identity and that it is meant for
     /// this node's present incarnation. The content is not trusted.
     Receive {
-        /// Who sent it.
+        /// The sender.
         from: Identity,
-        /// What it says.
+        /// The message.
         message: Message,
     },
     /// Put a window into the log. Answered at once by [`Output::Appended`] (no promise yet: only
     /// [`Output::Commit`] is one) or [`Output::ProposalRefused`].
     Propose {
-        /// The index of the window's first transaction; opaque here.
+        /// The log index of the window's first transaction; opaque here.
         first_index: u64,
         /// How many transactions it holds, at least 1.
         count: u32,
@@ -59,29 +59,29 @@ pub enum Input {
     },
     /// There is a working connection with this identity.
     PeerUp {
-        /// With whom.
+        /// The connected peer.
         peer: Identity,
     },
     /// The connection with this identity broke. If it is the leader, suspicion starts at once.
     PeerDown {
-        /// With whom.
+        /// The disconnected peer.
         peer: Identity,
     },
     /// Forget entries up to here, which the driver holds in an image or no longer needs. Never
-    /// reaches beyond what is committed and durable.
+    /// reaches beyond the committed and durable entries.
     Compact {
         /// The newest entry to forget.
         upto: EntryIndex,
     },
-    /// A follower confirmed that it installed an image; its appends continue behind it.
+    /// A follower confirmed that it installed an image; its appends continue after the image.
     ImageSent {
         /// The follower.
         to: Identity,
         /// The newest entry that the image covers.
         last: EntryIndex,
     },
-    /// The driver installed an image of committed state: the log restarts behind it, commit stands
-    /// at `last` without a [`Output::Commit`]. Ignored when it is not ahead of commit.
+    /// The driver installed an image of committed state: the log restarts after it, and commit
+    /// moves to `last` without an [`Output::Commit`]. Ignored unless the image is ahead of commit.
     InstallImage {
         /// The newest entry that the image covers.
         last: EntryIndex,
@@ -93,7 +93,7 @@ pub enum Input {
     /// Hand leadership to this member, as soon as its log is complete; given up after an election
     /// timeout. Ignored unless leader.
     TransferLeadership {
-        /// Who should lead.
+        /// The next leader.
         to: Identity,
     },
     /// The user's veto. While on, a leader steps down and the node does not campaign; it still
@@ -102,26 +102,27 @@ pub enum Input {
         /// Whether it is in force.
         on: bool,
     },
-    /// The node's disk may have been put back to an earlier state, so that votes and entries are
-    /// forgotten that others count on. From now on it votes for no log that is older than this one,
-    /// nor leads without one as new, and it votes in no term up to the one behind this.
+    /// The node's disk may have been rolled back to an earlier state, losing votes and entries that
+    /// other nodes rely on. From now on the node votes for no log older than the given one, and
+    /// does not lead until its own log is as new. It also votes for no other node in any term up to
+    /// and including `term + 1`.
     Forgot {
-        /// Where the newest log ends that the node may have had.
+        /// The last entry of the newest log that the node may have had.
         last: EntryIndex,
         /// The term of that entry.
         last_term: Term,
         /// The newest term in which it may have voted.
         term: Term,
     },
-    /// Ask up to where a read must wait to be fresh. Answered by [`Output::ReadReady`] once a
-    /// quorum confirmed this leader after now, or by [`Output::ReadRefused`].
+    /// Asks for the entry that a fresh read must wait for. Answered by [`Output::ReadReady`] once a
+    /// quorum has confirmed this leader after the request, or by [`Output::ReadRefused`].
     ReadIndex {
         /// Chosen by the driver, repeated in the answer.
         token: u64,
     },
 }
 
-/// What the core tells the driver, to be carried out in order.
+/// An action or a notice for the driver. Outputs must be carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
     /// Make this durable, in this order: truncate, append, hard state (or all at once). Answer with
@@ -138,11 +139,11 @@ pub enum Output {
         /// [`crate::Core::entries_from`].
         append: Option<(EntryIndex, EntryIndex)>,
     },
-    /// Send a message. Loss, delay and repetition are survived.
+    /// Send a message. The protocol tolerates loss, delay and duplication.
     Send {
-        /// To whom.
+        /// The receiver.
         to: Identity,
-        /// What.
+        /// The message.
         message: Message,
         /// It may leave only once [`Input::Persisted`] reached this sequence (0: at once).
         after: u64,
@@ -151,12 +152,12 @@ pub enum Output {
     Commit {
         /// The newest of them.
         upto: EntryIndex,
-        /// Whether this follower proved it by itself before the leader said so.
+        /// Whether this follower proved the commit itself, before the leader announced it.
         early: bool,
     },
-    /// Answer to a proposal: it has this place, as long as the term lasts.
+    /// Answer to a proposal: it has this index, as long as the term lasts.
     Appended {
-        /// Its place.
+        /// The index of the new entry.
         index: EntryIndex,
         /// The leader's term.
         term: Term,
@@ -168,16 +169,16 @@ pub enum Output {
     },
     /// The role, the term or its known leader changed. Last of the outputs of its step.
     Role {
-        /// What this node does now.
+        /// This node's role.
         role: Role,
-        /// In which term.
+        /// The current term.
         term: Term,
-        /// Who leads it, when known.
+        /// The leader of the term, if known.
         leader: Option<Identity>,
     },
-    /// Entries from here on left the log; none of them was committed.
+    /// Entries from here on were removed from the log; none of them was committed.
     Truncated {
-        /// The first that left.
+        /// The first removed entry.
         from: EntryIndex,
     },
     /// The newest configuration in the log changed, by an append, a truncation or an image. It is
@@ -188,7 +189,7 @@ pub enum Output {
         /// The configuration.
         config: Config,
     },
-    /// This follower needs entries that are forgotten here: send it an image, then say
+    /// This follower needs entries that are forgotten here: send it an image, then report
     /// [`Input::ImageSent`]. Repeated only after that, or when the peer went down or up.
     NeedImage {
         /// The follower.
@@ -232,7 +233,7 @@ pub enum Refusal {
     NotReady,
     /// Leadership is being handed over; try again at the next leader.
     Transferring,
-    /// The members make no valid configuration, or none that differs.
+    /// The members form no valid configuration, or the one already in force.
     InvalidConfig(ConfigError),
     /// The window is empty or its indexes overflow.
     InvalidWindow,
@@ -264,7 +265,7 @@ impl std::fmt::Display for Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum StepDown {
-    /// Somebody is in a higher term.
+    /// Another node is in a higher term.
     HigherTerm,
     /// It no longer hears from, or is connected with, a quorum.
     LostQuorum,
@@ -272,11 +273,11 @@ pub enum StepDown {
     Vetoed,
     /// It is not a ranked member of the configuration it has committed.
     NoRank,
-    /// Its disk has not stored anything for long, and others could lead.
+    /// Its disk has not stored anything for a long time, and other nodes could lead.
     NotStored,
 }
 
-/// What a leader knows of a follower.
+/// A leader's view of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PeerProgress {
     /// The newest entry known to match and to be durable there.

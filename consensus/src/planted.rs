@@ -12,22 +12,22 @@ pub enum Bug {
     EarlyCommitWithoutTerm,
     /// A follower commits early although its rank and the leader's are no quorum.
     EarlyCommitWithoutQuorum,
-    /// A follower commits early what neither it nor the leader has made durable.
+    /// A follower commits early an entry that neither it nor the leader has made durable.
     EarlyCommitBeyondDurable,
-    /// Votes and acknowledgements of a node's earlier life count for its present one.
+    /// Votes and acknowledgements of a node's earlier incarnation count for its present one.
     StaleIncarnationCounts,
     /// A repeated vote answer adds its rank again.
     VoteCountedTwice,
     /// A leader commits an entry of an earlier term because a quorum holds it.
     CommitOldTermByCounting,
-    /// Answers leave before what they promise is durable.
+    /// Answers are sent before the state that they promise is durable.
     AnswerBeforeDurable,
-    /// A vote is granted whatever the candidate's log holds.
+    /// A vote is granted regardless of the candidate's log.
     VoteForAnyLog,
     /// A second vote is granted in the same term.
     VoteTwiceInTerm,
     /// Any change of members is made in one step, never joint.
     ChangeInOneStep,
-    /// In a joint configuration only the old half is asked.
+    /// In a joint configuration only the old half needs a quorum.
     JointAsksOneHalf,
 }

@@ -1,10 +1,9 @@
-//! What a message must look like before the rules see it. Everything here is about shape: a message
-//! that no correct node could have sent is dropped, so that arithmetic and asserts behind it are
-//! safe whatever the bytes were.
+//! Checks of a message's shape, made before the rules see it. A message that no correct node could
+//! have sent is dropped, so that later arithmetic and asserts are safe for any received bytes.
 
 use crate::types::{Body, Entry, EntryIndex, Message, MessageBody, Term};
 
-/// Terms and entry indexes above this are nonsense; it leaves room to count on without overflow.
+/// The largest valid term or entry index. It leaves room to count on without overflow.
 pub(crate) const NUMBER_MAX: u64 = u64::MAX >> 1;
 
 /// Whether a correct node could have sent this message.
@@ -35,8 +34,8 @@ pub(crate) fn is_plausible(message: &Message) -> bool {
     }
 }
 
-/// Whether the entries are dense behind `previous`, of terms that never fall and never exceed
-/// `term_max`, each valid by itself.
+/// Whether the entries follow `previous` without a gap, their terms never fall and never exceed
+/// `term_max`, and each is valid by itself.
 pub(crate) fn are_entries(
     previous: EntryIndex,
     previous_term: Term,
@@ -74,7 +73,7 @@ fn is_body(body: &Body) -> bool {
     }
 }
 
-/// The place before the first entry has term 0, and no other has.
+/// Index 0, before the first entry, has term 0, and no other index has.
 fn position(index: EntryIndex, term: Term) -> bool {
     (index.0 == 0) == (term.0 == 0)
 }

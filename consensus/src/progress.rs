@@ -1,4 +1,4 @@
-//! What a leader knows of one follower and how fast it may send to it. Must never decide what is
+//! A leader's view of one follower, and its flow control. Must never decide which entries are
 //! committed.
 
 use std::collections::VecDeque;
@@ -15,9 +15,9 @@ use crate::types::{EntryIndex, Ticks};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Pace {
-    /// Where its log agrees is unknown: one append at a time.
+    /// The point where the logs agree is unknown: one append at a time.
     Probe {
-        /// Whether that one is on its way.
+        /// Whether that append is in flight.
         asked: bool,
     },
     /// Appends are sent without waiting, up to a limit.
@@ -48,7 +48,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// A follower of whom nothing is known; `next` is where the probing begins.
+    /// A follower about which nothing is known; probing begins at `next`.
     pub(crate) fn new(next: EntryIndex, now: Ticks) -> Self {
         assert!(next.0 > 0, "probing begins at an entry");
         Self {
@@ -64,7 +64,7 @@ impl Progress {
         }
     }
 
-    /// Falls back to one append at a time, from `next` (never at or before what matched).
+    /// Falls back to one append at a time, from `next` (never at or before `matched`).
     pub(crate) fn probe_from(&mut self, next: EntryIndex) {
         self.next = next.max(self.matched.next());
         self.pace = Pace::Probe { asked: false };
@@ -92,7 +92,7 @@ impl Progress {
         self.next = self.next.max(self.matched.next());
     }
 
-    /// Whether an append awaits its answer without any movement for `limit`.
+    /// Whether appends are in flight and have made no progress for `limit`.
     pub(crate) fn is_stuck(&self, now: Ticks, limit: Ticks) -> bool {
         !self.in_flight.is_empty() && now.saturating_sub(self.moved_at) >= limit
     }

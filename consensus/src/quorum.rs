@@ -1,16 +1,16 @@
-//! The one quorum function, and what a valid configuration is. Elections, commitment,
-//! check-quorum, early commit and read confirmation all ask here; no other place may compare ranks
-//! with a total.
+//! The one quorum function, and the validation of configurations. Elections, commitment,
+//! check-quorum, early commit and read confirmation all use this function; no other place may
+//! compare ranks with a total.
 
 use std::fmt;
 
 use crate::types::{Config, Identity, Member};
 
-/// Why a list of members is no configuration.
+/// Why a list of members is not a valid configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// All ranks are zero (or there is nobody): no quorum could ever exist.
+    /// All ranks are zero, or there are no members: no quorum could ever exist.
     NoRank,
     /// An identity is listed twice.
     Repeated(Identity),
@@ -20,8 +20,8 @@ pub enum ConfigError {
     NodeRankedTwice(Identity),
     /// The proposed members and ranks are those already in force.
     Unchanged,
-    /// The connected members are no quorum of it: the change could not be committed, and nothing
-    /// after it.
+    /// The connected members are not a quorum of the new configuration: neither the change nor any
+    /// later entry could be committed.
     OutOfReach,
 }
 
@@ -60,8 +60,8 @@ impl Config {
         Ok(config)
     }
 
-    /// What a node knows before it was given any state: nobody, and hence no quorum, ever. Not a
-    /// valid configuration for an entry, only for a [`crate::Start`].
+    /// The configuration of a node that has not received any state: no members, and hence never a
+    /// quorum. Valid only for a [`crate::Start`], not for an entry.
     pub const fn blank() -> Self {
         Self { current: Vec::new(), next: None }
     }
@@ -76,19 +76,19 @@ impl Config {
     }
 
     /// Whether the members for which `holds` is true are a quorum: strictly more than half of the
-    /// total rank, in both halves of a joint configuration. Identities outside the configuration
-    /// are never asked, so nothing they say can count.
+    /// total rank, in both halves of a joint configuration. `holds` is never called for identities
+    /// outside the configuration, so they cannot count.
     pub fn is_quorum(&self, holds: impl Fn(Identity) -> bool) -> bool {
         half_is_quorum(&self.current, &holds)
             && self.next.as_deref().is_none_or(|next| half_is_quorum(next, &holds))
     }
 
-    /// Whether a change is on its way between two halves.
+    /// Whether this is a joint configuration, with an old and a new half.
     pub const fn is_joint(&self) -> bool {
         self.next.is_some()
     }
 
-    /// Whether the identity is a member, of either half, with whatever rank.
+    /// Whether the identity is a member of either half, with any rank.
     pub fn contains(&self, identity: Identity) -> bool {
         self.halves().any(|half| find(half, identity).is_some())
     }
@@ -111,10 +111,12 @@ impl Config {
     }
 }
 
-/// By how much two lists of members differ: the sum over all identities of the difference of their
-/// ranks, absence being 0. Quorums of lists that differ by at most 1 always share a ranked member:
-/// were two disjoint, their ranks would sum to at least W/2 + 1 + W'/2 + 1 (halves rounded down),
-/// more than the larger of the totals W and W' holds when these differ by at most 1.
+/// How much two lists of members differ: the sum over all identities of the difference of their
+/// ranks, with absence as rank 0.
+///
+/// Quorums of two lists that differ by at most 1 always share a ranked member. Let the totals be W
+/// and W'. Two disjoint quorums would together hold a rank of at least W/2 + 1 + W'/2 + 1 (halves
+/// rounded down). That exceeds the larger of W and W' when these differ by at most 1.
 pub(crate) fn rank_difference(old: &[Member], new: &[Member]) -> u64 {
     let rank = |list: &[Member], identity| find(list, identity).unwrap_or(0);
     let changed = old.iter().map(|m| u64::from(m.rank.abs_diff(rank(new, m.identity))));

@@ -1,4 +1,4 @@
-//! The words of the core: who, when, where, what.
+//! Basic types: node identity, term, log entry, message.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,16 +10,17 @@ pub type Ticks = u64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u32);
 
-/// 128 random bits made when a node starts without state. A node that forgot is another member.
+/// 128 random bits drawn when a node starts without state. A node that lost its state returns as
+/// another member.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u128);
 
-/// Who takes part: a node in one of its incarnations. Votes and acknowledgements count by identity.
+/// A participant: a node in one of its incarnations. Votes and acknowledgements count by identity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     /// The node.
     pub node: NodeId,
-    /// Which of its lives.
+    /// The node's incarnation.
     pub incarnation: Incarnation,
 }
 
@@ -27,8 +28,8 @@ pub struct Identity {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
 
-/// The place of an entry in the log, from 1; 0 is "before the first". Never shown to users, who
-/// count transactions ("index").
+/// The position of an entry in the log, from 1; 0 is "before the first". Never shown to users:
+/// their *log index* counts transactions, and one entry can hold many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryIndex(pub u64);
 
@@ -38,14 +39,14 @@ pub type Payload = Arc<[u8]>;
 /// One member of a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Member {
-    /// Who.
+    /// The member's identity.
     pub identity: Identity,
     /// Its weight in quorums; 0 makes it a learner.
     pub rank: u32,
 }
 
-/// The members whose ranks decide. While `next` is there (a joint configuration) every quorum must
-/// be one of both halves.
+/// The members and their ranks. While `next` is set (a joint configuration), a quorum must be a
+/// quorum in each of the two halves.
 ///
 /// Invariants: each half sorted by identity without repeats, total rank of each half at least 1.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -56,16 +57,16 @@ pub struct Config {
     pub next: Option<Vec<Member>>,
 }
 
-/// What an entry holds.
+/// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Nothing: a leader's first entry, which commits what earlier terms left.
+    /// Nothing: a leader's first entry, which commits the entries left by earlier terms.
     Noop,
     /// Certified transactions.
     Window {
-        /// The index of the first transaction in it.
+        /// The log index of the first transaction in it.
         first_index: u64,
-        /// How many there are; their indexes are dense.
+        /// The number of transactions; their log indexes are consecutive.
         count: u32,
         /// Their bytes, opaque here.
         payload: Payload,
@@ -77,29 +78,29 @@ pub enum Body {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// Its place.
+    /// Its position in the log.
     pub index: EntryIndex,
     /// The term of the leader that made it.
     pub term: Term,
-    /// What it holds.
+    /// Its content.
     pub body: Body,
 }
 
-/// What must survive a restart besides the log.
+/// The state besides the log that must survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub struct HardState {
     /// The newest term seen.
     pub term: Term,
-    /// Who got this node's vote in it.
+    /// The candidate that got this node's vote in that term.
     pub vote: Option<Identity>,
 }
 
-/// What nodes say to each other. Every message carries its sender's term.
+/// A message between nodes. Every message carries its sender's term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
     /// The sender's term; for pre-votes the term it would campaign in.
     pub term: Term,
-    /// What it says.
+    /// The content.
     pub body: MessageBody,
 }
 
@@ -108,30 +109,31 @@ pub struct Message {
 pub enum MessageBody {
     /// Would you vote for me in `term`? Changes nothing at the receiver.
     PreVote {
-        /// Place and term of the sender's last entry.
+        /// The index of the sender's last entry.
         last: EntryIndex,
-        /// See `last`.
+        /// The term of that entry.
         last_term: Term,
         /// True on leader transfer: the receiver need not wait for its leader to fall silent.
         transfer: bool,
     },
-    /// Answer to [`MessageBody::PreVote`], with the asked term when granted, else the own one.
+    /// Answer to [`MessageBody::PreVote`], with the proposed term if granted, else the sender's
+    /// own.
     PreVoteAnswer {
-        /// Whether it would.
+        /// Whether the sender would vote for the candidate.
         granted: bool,
     },
     /// Vote for me.
     Vote {
-        /// Place and term of the sender's last entry.
+        /// The index of the sender's last entry.
         last: EntryIndex,
-        /// See `last`.
+        /// The term of that entry.
         last_term: Term,
         /// As in the pre-vote.
         transfer: bool,
     },
     /// Answer to [`MessageBody::Vote`].
     VoteAnswer {
-        /// Whether it did.
+        /// Whether the sender voted for the candidate.
         granted: bool,
     },
     /// Entries, or a heartbeat without any.
@@ -144,7 +146,7 @@ pub enum MessageBody {
         entries: Vec<Entry>,
         /// The leader's commit.
         commit: EntryIndex,
-        /// The leader's durable entry index (d of early commit).
+        /// The newest entry that is durable on the leader, for early commit.
         durable: EntryIndex,
         /// Echoed in the answer: tells the leader that a quorum answered after a given moment.
         round: u64,
@@ -173,7 +175,7 @@ impl Identity {
 }
 
 impl EntryIndex {
-    /// The next place.
+    /// The next index.
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
     }

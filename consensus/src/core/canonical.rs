@@ -1,29 +1,29 @@
-//! One picture for all states that differ only in time, for exhaustive exploration. Must never be
-//! used by a driver: it forgets how long ago things happened.
+//! A canonical form for all states that differ only in time, for exhaustive exploration. Must never
+//! be used by a driver: it forgets how long ago things happened.
 
 use super::{Core, State};
 use crate::types::Ticks;
 
 impl Core {
-    /// What the clock of a canonical state shows, in ticks: later than any silence lasts.
+    /// The time of a canonical state, in ticks: later than any timeout.
     pub const fn canonical_now(&self) -> Ticks {
         2 * self.settings.election_timeout
     }
 
-    /// Sets the clock to [`Core::canonical_now`], and brings everything that depends on when
-    /// earlier steps happened to one value of the many it could have:
+    /// Sets the clock to [`Core::canonical_now`], and sets everything that depends on the timing of
+    /// earlier steps to one of its possible values:
     ///
-    /// - no deadline has come, and the next one is an unknown but fixed time ahead; leadership that
-    ///   is being handed over is given up with the next tick;
-    /// - a follower's leader has been silent for an election timeout, so that it protects nobody
-    ///   from a candidate (one that does is like a vote request that was lost);
-    /// - a leader has just heard all its followers (the tick after an election timeout finds that
-    ///   it heard none of them);
+    /// - no deadline has passed, and the next one is an arbitrary but fixed time ahead; a
+    ///   leadership transfer is abandoned at the next tick;
+    /// - a follower's leader has been silent for an election timeout, so the follower does not
+    ///   ignore candidates (ignoring one is the same as losing its vote request);
+    /// - a leader has just heard from all its followers (the tick after an election timeout finds
+    ///   that none has answered since);
     /// - the disk is not late;
-    /// - `Persist` is counted from the newest that was answered, which becomes 0: what the driver
-    ///   noted by sequence moves along.
+    /// - `Persist` sequences are renumbered so that the newest answered one is 0: the driver must
+    ///   shift the sequences that it holds by the same amount.
     ///
-    /// Terms, votes, log, commit, what peers are known to hold and who is connected stay.
+    /// Terms, votes, the log, commit, the progress of peers and the connections do not change.
     pub fn make_canonical(&mut self) {
         let now = self.canonical_now();
         let timeout = self.settings.election_timeout;

@@ -1,11 +1,12 @@
-//! Terms, votes and deadlines: who may lead.
+//! Elections: terms, votes and deadlines.
 //!
-//! A follower that misses its leader first *asks* (pre-vote), which changes nothing anywhere, and
-//! campaigns only when a quorum would vote for it. The order among survivors is made by deadlines:
-//! the log's completeness decides who can win, then each member waits one *slot* per connected
-//! member that is preferred to it (higher rank, else lower identity), and jitter spreads the rest.
-//! A broken connection to the leader uses slots of a fiftieth of the election timeout, so that the
-//! loss of a leader costs milliseconds; mere silence uses the whole timeout.
+//! A follower that loses its leader first runs a *pre-vote*, which changes no term or vote, and
+//! campaigns only when a quorum would vote for it. The completeness of the logs decides which
+//! members can win. Deadlines decide the order in which they try: each member waits one *slot* per
+//! connected member that is preferred to it (higher rank, else lower identity), and jitter spreads
+//! the rest. After a broken connection to the leader a slot is a fiftieth of the election timeout,
+//! so that losing a leader costs milliseconds. If the leader is merely silent, the follower first
+//! waits the whole timeout.
 //!
 //! Must never touch the log beyond reading its end.
 
@@ -17,7 +18,7 @@ use crate::planted::Bug;
 use crate::plausible::NUMBER_MAX;
 use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
 
-/// After so many election timeouts a disk is late.
+/// A disk is late after this many election timeouts without an answer.
 const STORING_TIMEOUTS: Ticks = 3;
 
 impl Core {
@@ -56,7 +57,7 @@ impl Core {
         match self.state {
             State::Leader(_) => self.follower_reconnected(peer, out),
             State::Follower if self.following.leader.is_none() && self.connected_quorum() => {
-                // A leader would show itself within a heartbeat.
+                // An existing leader would send a heartbeat before then.
                 let soon = self.quick_at() + 2 * self.settings.heartbeat_interval;
                 self.election_at = self.election_at.min(soon);
             }
@@ -118,7 +119,7 @@ impl Core {
         out: &mut Vec<Output>,
     ) {
         if term > self.term() {
-            return; // Not adopted: there is a live leader, who must not be disturbed.
+            return; // Not adopted: a live leader must not be disturbed.
         }
         let repeated = self.hard.vote == Some(from);
         let free = self.hard.vote.is_none() && self.following.source.is_none()
@@ -169,14 +170,14 @@ impl Core {
         }
     }
 
-    /// Wins when a quorum voted; the own vote counts once it is durable.
+    /// Becomes leader once a quorum has voted. This node's own vote counts once it is durable.
     pub(super) fn count_votes(&mut self, out: &mut Vec<Output>) {
         let State::Candidate(campaign) = &self.state else { return };
         let own_counts = self.persisted >= self.hard_sequence;
         let won = self.is_quorum(|identity| {
             campaign.granted.contains(&identity) || identity == self.identity && own_counts
         });
-        // Leading starts with entries that rest on the own vote, so that must be durable anyway.
+        // A leader's first entries rely on its own vote, so that vote must be durable anyway.
         if won && own_counts {
             self.become_leader(out);
         }
@@ -189,7 +190,7 @@ impl Core {
         term: Term,
         out: &mut Vec<Output>,
     ) {
-        // Who asked for its vote last may have told nobody yet in which term.
+        // The last candidate that asked for this node's vote may be one term ahead of all others.
         let next = Term(term.max(self.term()).0.saturating_add(1));
         if last.0 > NUMBER_MAX || last_term > next || next.0 > NUMBER_MAX {
             return;
@@ -199,7 +200,7 @@ impl Core {
         self.hard.vote = Some(self.identity);
     }
 
-    /// Enters a higher term, as a follower that knows nothing of its leader.
+    /// Enters a higher term as a follower without a known leader.
     pub(super) fn become_follower(&mut self, term: Term, out: &mut Vec<Output>) {
         assert!(term > self.term(), "term from {:?} to {term:?}", self.term());
         match self.state {
@@ -210,7 +211,7 @@ impl Core {
         self.enter_term(HardState { term, vote: None });
     }
 
-    /// Stops leading in the present term, which stays without leader.
+    /// Stops leading. The current term stays without a leader.
     pub(super) fn step_down(&mut self, reason: StepDown, out: &mut Vec<Output>) {
         let state = std::mem::replace(&mut self.state, State::Follower);
         let State::Leader(leading) = state else { return };
@@ -222,7 +223,7 @@ impl Core {
         out.push(Output::SteppedDown { reason });
     }
 
-    /// Leaves the leader's or a candidate's role because of the veto.
+    /// Stops leading or campaigning because of the veto.
     pub(super) fn stop_campaigning(&mut self, out: &mut Vec<Output>) {
         match self.state {
             State::Leader(_) => self.step_down(StepDown::Vetoed, out),
@@ -233,14 +234,14 @@ impl Core {
         }
     }
 
-    /// Becomes a follower in the same term that starts asking at the given time. Never from leader.
+    /// Becomes a follower in the same term, with a pre-vote due at `election_at`. Not for a leader.
     pub(super) fn wait_as_follower(&mut self, election_at: Ticks) {
         assert!(!matches!(self.state, State::Leader(_)), "a leader steps down instead");
         self.state = State::Follower;
         self.election_at = election_at;
     }
 
-    /// Whether a leader holds on to this node's loyalty.
+    /// Whether this node leads, or has heard from its leader within the election timeout.
     pub(super) fn leader_is_alive(&self) -> bool {
         if matches!(self.state, State::Leader(_)) {
             return true; // Check-quorum ends this state within an election timeout.
@@ -249,7 +250,7 @@ impl Core {
         self.following.leader.is_some() && self.now < silent_at
     }
 
-    /// When to suspect a leader that was heard just now.
+    /// When to suspect the leader, if its last message arrived just now.
     pub(super) fn patient_at(&self) -> Ticks {
         let slot = (self.settings.election_timeout / 8).max(1);
         let wait = self.settings.election_timeout + self.preferred() * slot;
@@ -260,13 +261,13 @@ impl Core {
         if self.connected_quorum() { self.now } else { self.patient_at() }
     }
 
-    /// When to ask after the connection to the leader broke.
+    /// When to start a pre-vote after the connection to the leader broke.
     fn quick_at(&self) -> Ticks {
         let slot = self.quick_slot();
         self.now.saturating_add(self.preferred() * slot + self.spread(slot))
     }
 
-    /// When to ask again after a campaign was lost.
+    /// When to start the next pre-vote after a lost campaign.
     fn retry_at(&self) -> Ticks {
         let slot = self.quick_slot();
         self.now.saturating_add(slot + self.spread(8 * slot))
@@ -298,17 +299,18 @@ impl Core {
         mix(self.jitter ^ self.now ^ self.term().0.rotate_left(32)) % range.max(1)
     }
 
-    /// Whether this node is allowed to lead and able to hear a quorum. The latter keeps a node in a
-    /// partial partition from campaigning for ever.
+    /// Whether this node is allowed to lead and is connected to a quorum. The second condition
+    /// keeps a node in a partial partition from campaigning for ever.
     ///
-    /// A node that its newest configuration leaves without rank is still allowed until that one is
-    /// committed: it may be the only one that holds it, so that nobody else could win. It wins by
-    /// the votes of that configuration, in which its own counts nothing, and steps down when it is
-    /// committed (Ongaro 2014, section 4.2.2).
+    /// A node without rank in its newest configuration is still allowed until that configuration is
+    /// committed: it may be the only holder of the entry, so that no other node could win. It wins
+    /// by the votes of that configuration, in which its own vote has no weight, and steps down once
+    /// the configuration is committed (Ongaro 2014, section 4.2.2).
     ///
-    /// And so is a node that somebody asks for its vote, though its own log gives it no rank, and
-    /// that has to refuse because its own log is newer: who asks has a configuration in which that
-    /// vote may be needed, and as long as nobody replaces that one by a newer log, nobody can win.
+    /// A node without rank in its own log is also allowed after it had to refuse a pre-vote because
+    /// its log is newer than the candidate's. The candidate has a configuration in which this
+    /// node's vote may be needed, and no node can win until a newer log replaces that
+    /// configuration.
     fn may_campaign(&self) -> bool {
         !self.vetoed
             && (self.is_entitled() || self.following.is_asked_in_vain)
@@ -318,8 +320,9 @@ impl Core {
             && !self.lacks_entries()
     }
 
-    /// Whether the own disk has owed an answer for so long that another should lead, if there is
-    /// one who can: a leader commits nothing that it cannot store.
+    /// Whether this node's disk has not answered for so long that another node should lead, and the
+    /// connected peers are a quorum without this one. A leader commits nothing that it cannot
+    /// store.
     pub(super) fn is_late_storing(&self) -> bool {
         let patience = STORING_TIMEOUTS * self.settings.election_timeout;
         !self.pending.is_empty()
@@ -332,7 +335,8 @@ impl Core {
         self.log.configs_since(self.commit).any(|config| config.rank_of(self.identity) > 0)
     }
 
-    /// Whether a log that ends there holds at least what this one can be needed for.
+    /// Whether a log with this end is at least as new as this node's log, and as any log that this
+    /// node may have forgotten.
     fn is_up_to_date(&self, (last, last_term): (EntryIndex, Term)) -> bool {
         let (own, own_term) = self.log.last();
         (last_term, last) >= self.had.max((own_term, own)) || self.planted(Bug::VoteForAnyLog)
@@ -375,7 +379,7 @@ impl Core {
         self.stage_hard();
     }
 
-    /// Asks all ranked members that did not answer yet; answers can get lost.
+    /// Asks all connected, ranked members that have not answered yet; answers can get lost.
     fn ask(&mut self, out: &mut Vec<Output>) {
         let ask_at =
             self.now.saturating_add(self.ask_interval() + self.spread(self.ask_interval()));

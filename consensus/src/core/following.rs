@@ -1,19 +1,20 @@
-//! What a follower stores, and what it can prove by itself.
+//! The follower's side of the log: storing entries, and proving commits without the leader.
 //!
 //! # Early commit
 //!
-//! An append tells up to where the leader's own log is durable. A follower that holds an entry of
-//! the leader's *current* term, durably, knows two holders: the leader and itself. If their ranks
-//! are a quorum the entry is committed, and the follower need not wait to be told. Each test is
-//! needed:
+//! An append carries the entry index up to which the leader's own log is durable. A follower that
+//! durably holds such an entry of the leader's *current* term knows of two copies: the leader's and
+//! its own. If their ranks are a quorum, the entry is committed, and the follower need not wait for
+//! the leader to say so. Each condition is needed:
 //! - *current term*: an entry of an earlier term can be replaced although a quorum holds it (the
 //!   figure 8 case of the Raft paper).
-//! - *verified*: only what equals the leader's log counts; a longer own log may hold a stale
-//!   suffix.
-//! - *durable on both sides*: a holder that may forget is none.
+//! - *verified*: only the prefix known to equal the leader's log counts; a longer log on the
+//!   follower may end in a stale suffix.
+//! - *durable on both sides*: a copy that a crash may lose does not count.
 //! - *quorum by the configuration of the verified prefix*: a stale suffix may hold a configuration
-//!   that never was. If the leader's log goes on with a newer configuration, that one's quorums
-//!   share a member with these, as for any two neighbouring configurations.
+//!   that was never committed. If the leader's log continues with a newer configuration, each
+//!   quorum of that one shares a member with these two nodes, as for any two consecutive
+//!   configurations.
 //!
 //! Must never send anything but answers.
 
@@ -22,14 +23,14 @@ use crate::output::Output;
 use crate::planted::Bug;
 use crate::types::{Entry, EntryIndex, Identity, MessageBody, Term};
 
-/// What an append asks of the own log.
+/// How an append relates to this node's log.
 enum Fit {
-    /// Something that no leader of this term can have sent.
+    /// No leader of this term can have sent the append.
     Impossible,
-    /// The entry before the first one is not the same here.
+    /// This log is missing the entry before the append's first one, or has another entry there.
     Mismatch,
-    /// All up to here are there already; those behind must be appended, after dropping what is in
-    /// their place.
+    /// The logs agree up to this index. Later entries must be appended, after dropping any entries
+    /// in their place.
     Behind(EntryIndex),
 }
 
@@ -73,7 +74,7 @@ impl Core {
         }
     }
 
-    /// Commits what the leader told and what this node can prove.
+    /// Commits up to the leader's commit, and further if this node can prove it.
     pub(super) fn commit_as_follower(&mut self, out: &mut Vec<Output>) {
         let told = self.following.leader_commit.min(self.following.verified);
         if told > self.commit {
@@ -84,7 +85,7 @@ impl Core {
         }
     }
 
-    /// The newest entry that this node knows to be on a quorum, if commit is behind it.
+    /// The newest entry that this node knows a quorum to hold, if it is not committed yet.
     fn proven_commit(&self) -> Option<EntryIndex> {
         let verified = self.following.verified;
         let leader = self.following.source?;
@@ -92,7 +93,8 @@ impl Core {
         if self.planted(Bug::EarlyCommitBeyondDurable) {
             proven = verified;
         }
-        // The own copy counts as an acknowledgement in this term, so the term must be durable too.
+        // This node's copy counts as an acknowledgement in this term, so the term must be durable
+        // too.
         let term_is_durable = self.persisted >= self.hard_sequence;
         let term_is_current = self.log.term_at(proven) == Some(self.term());
         let (_, config) = self.log.config_as_of(verified);
@@ -104,9 +106,10 @@ impl Core {
         is_proven.then_some(proven)
     }
 
-    /// Follows the sender of an append of the own term. False when it cannot be its leader.
+    /// Follows the sender of an append of the current term. False if the sender cannot be its
+    /// leader.
     fn accept_leader(&mut self, from: Identity) -> bool {
-        // The source of a term that this node led is this node: nobody else can lead it.
+        // If this node led the term, it is the source itself: no other node can lead that term.
         if self.following.source.is_some_and(|source| source != from) {
             return false;
         }
@@ -115,7 +118,7 @@ impl Core {
         if !matches!(self.state, State::Follower) {
             self.wait_as_follower(self.patient_at());
         }
-        // What arrives late over a connection that broke shows nothing about the present.
+        // A late message over a broken connection does not show that the leader is still alive.
         if self.connected.contains(&from) {
             self.following.leader = Some(from);
             self.following.heard_at = self.now;
@@ -124,8 +127,8 @@ impl Core {
         true
     }
 
-    /// Compares an append with the own log. Up to the base everything is committed and so the same
-    /// in the log of each leader.
+    /// Compares an append with this node's log. Entries up to the base are committed, and so are
+    /// the same in every leader's log.
     fn fit(&self, previous: EntryIndex, previous_term: Term, entries: &[Entry]) -> Fit {
         let base = self.log.base();
         if previous >= base && self.log.term_at(previous) != Some(previous_term) {
@@ -149,7 +152,7 @@ impl Core {
         Fit::Behind(same)
     }
 
-    /// Appends the entries behind `same`, after dropping what differs there.
+    /// Appends the entries after `same`, first dropping any conflicting entries.
     fn store(&mut self, same: EntryIndex, entries: Vec<Entry>, out: &mut Vec<Output>) {
         let mut missing = entries.into_iter().skip_while(|entry| entry.index <= same).peekable();
         let Some(first) = missing.peek().map(|entry| entry.index) else { return };
@@ -161,7 +164,8 @@ impl Core {
         }
     }
 
-    /// Answers an append. What it promises may be staged in this step, so it waits for that.
+    /// Answers an append. The entries that it acknowledges may be staged in this step, so the
+    /// answer waits for the newest `Persist`.
     fn answer(
         &self,
         to: Identity,

@@ -1,13 +1,14 @@
-//! Proposals, changes of members, leader transfer and images: what enters the log, and with whom.
-//! Must never count votes or acknowledgements.
+//! Proposals, changes of members, leader transfer and images. Must never count votes or
+//! acknowledgements.
 //!
 //! # Changing members safely
 //!
 //! A configuration is in force on a node from the moment it is in its log. Safety needs that any
 //! quorum of one configuration and any of the next share a ranked member:
-//! - a change of total rank difference at most 1 keeps that by itself (see `quorum.rs`);
-//! - any other change goes through a joint configuration, whose quorums hold in both halves;
-//! - the next change waits until the previous one is committed, so only neighbours ever compete;
+//! - a change with a total rank difference of at most 1 ensures that by itself (see `quorum.rs`);
+//! - any other change goes through a joint configuration, which needs a quorum in both halves;
+//! - the next change waits until the previous one is committed, so only consecutive configurations
+//!   ever compete;
 //! - a leader proposes only after committing an entry of its own term, so that no configuration of
 //!   an earlier leader can still come back (Ongaro's correction of 2015).
 
@@ -34,8 +35,8 @@ impl Core {
         }
     }
 
-    /// What a leader does when commit has moved: leaves a joint configuration, or stops leading a
-    /// cluster in which it has no rank.
+    /// Runs on the leader after commit has advanced: leaves a committed joint configuration, or
+    /// steps down if the committed configuration gives it no rank.
     pub(super) fn config_committed(&mut self, out: &mut Vec<Output>) {
         let (index, config) = self.log.config();
         if index > self.commit || !self.has_committed_in_term() {
@@ -69,7 +70,7 @@ impl Core {
         }
     }
 
-    /// Tells the heir of a transfer to campaign, once, when it holds the whole log.
+    /// Asks the target of a transfer to campaign, once, when the target holds the whole log.
     pub(super) fn hand_over_if_ready(&mut self, out: &mut Vec<Output>) {
         let (last, _) = self.log.last();
         let State::Leader(leading) = &mut self.state else { return };
@@ -102,7 +103,7 @@ impl Core {
             self.wait_as_follower(self.patient_at()); // It asked with the end of another log.
         }
         if self.log.term_at(last) == Some(last_term) {
-            // The image covers a prefix of this log. What follows was acknowledged and must stay.
+            // The image covers a prefix of this log. Later entries were acknowledged and must stay.
             self.commit = last;
             self.durable = self.durable.max(last);
             self.log.compact(last);
@@ -157,7 +158,8 @@ impl Core {
         self.send_appended(out);
     }
 
-    /// The entry that leads to these members: one step where that is safe, else a joint one.
+    /// The next configuration on the way to these members: the final one if a single step is safe,
+    /// else a joint one.
     fn next_config(&self, members: Vec<Member>) -> Result<Config, Refusal> {
         if !matches!(self.state, State::Leader(_)) {
             return Err(if self.vetoed {
@@ -188,7 +190,8 @@ impl Core {
         Ok(Config { current: old.clone(), next: Some(config.current) })
     }
 
-    /// Who should lead after this node: the most complete, then the highest rank.
+    /// The best successor: the connected, ranked follower with the longest matching log, then the
+    /// highest rank.
     fn heir(&self) -> Option<Identity> {
         let State::Leader(leading) = &self.state else { return None };
         let config = self.config();

@@ -1,16 +1,17 @@
-//! The state machine: what a node knows, the one entry point, and what all rules share.
+//! The state machine: a node's state, the single entry point, and the helpers that all rules share.
 //!
 //! The rules are split by the state they own: `election` (terms, votes, deadlines), `replication`
-//! (the leader's sending), `following` (what a follower stores and proves), `membership`
-//! (proposals and configurations). This file owns time, durability and the views.
+//! (the leader's side of the log), `following` (the follower's side), `membership` (proposals and
+//! configurations) and `durability` (staged changes and `Persist`). This file owns time, the
+//! dispatch of inputs and the accessors.
 //!
 //! # Durability without waiting
 //!
-//! A step never waits. What it changes that must be durable is *staged* and leaves as one
-//! `Persist` with the next sequence, before the other outputs. A message that promises something
-//! carries the sequence after which it may leave. So the outside can never see a promise of a node
-//! that could forget it, and the rules can treat "stored" and "promised" as one moment. Two things
-//! a node counts for itself, its own vote and its own copy of an entry, count from `Persisted` on.
+//! A step never waits. Changes that must be durable are *staged* and leave as one `Persist` with
+//! the next sequence, before the other outputs. A message that makes a promise carries the sequence
+//! after which it may be sent. So no other node ever sees a promise that this node could forget,
+//! and the rules can treat "stored" and "promised" as one moment. A node counts its own vote and
+//! its own copy of an entry only from `Persisted` on.
 
 mod canonical;
 mod election;
@@ -37,7 +38,7 @@ use crate::types::{
 /// - `log.base <= commit <= last` and `durable <= last`; `commit` never falls.
 /// - The term never falls and is at least that of the last entry.
 /// - At most one vote per term; a candidate and a leader voted for themselves.
-/// - `persisted <= sequence`; `pending` rises in sequence and holds only what is not persisted.
+/// - `persisted <= sequence`; `pending` rises in sequence and holds no persisted sequence.
 /// - A leader never leads with a veto on, and has the entry `opening` of its own term.
 /// - A leader's progress covers exactly the other members, each `matched <= last`.
 /// - A follower's `verified <= last`.
@@ -58,21 +59,20 @@ pub struct Core {
     hard_sequence: u64,
     /// Per unanswered `Persist`, the last entry that is durable with it.
     pending: VecDeque<(u64, EntryIndex)>,
-    /// Since when the disk has owed an answer; only looked at while it does.
+    /// Since when the disk has owed an answer; meaningful only while it does.
     storing_since: Ticks,
     staged: Option<Staged>,
     state: State,
     following: Following,
-    /// Where the newest log ends that this node may have had and forgotten; see
-    /// [`Input::Forgot`].
+    /// The end of the newest log that this node may have had and forgotten; see [`Input::Forgot`].
     had: (Term, EntryIndex),
     connected: BTreeSet<Identity>,
     vetoed: bool,
-    /// When a follower starts asking, or a candidate gives up.
+    /// When a follower starts a pre-vote, or a candidate gives up.
     election_at: Ticks,
 }
 
-/// What one step changed that must be durable.
+/// The changes of one step that must be made durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Staged {
     hard: bool,
@@ -88,19 +88,19 @@ enum State {
     Leader(Leading),
 }
 
-/// The answers to a campaign; the own one is not among them.
+/// The answers to a campaign, without this node's own vote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Campaign {
     granted: BTreeSet<Identity>,
     refused: BTreeSet<Identity>,
-    /// When to ask again those that did not answer.
+    /// When to repeat the request to members that have not answered.
     ask_at: Ticks,
     transfer: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Leading {
-    /// The first entry of the own term.
+    /// The first entry of this leader's term.
     opening: EntryIndex,
     progress: BTreeMap<Identity, Progress>,
     heartbeat_at: Ticks,
@@ -125,21 +125,22 @@ struct Transfer {
     told: bool,
 }
 
-/// What a follower knows of the leader of its term; forgotten with the term.
+/// A follower's knowledge of the leader of its term; reset when the term changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Following {
-    /// Who sent appends in this term. At most one node does.
+    /// The node that sent appends in this term. At most one node does.
     source: Option<Identity>,
     /// The source, while it is believed to lead: connected and not silent.
     leader: Option<Identity>,
     heard_at: Ticks,
-    /// The own log equals the leader's up to here. A leader's log only grows in its term, so this
+    /// This log equals the leader's up to here. A leader's log only grows in its term, so this
     /// stays true until the term ends.
     verified: EntryIndex,
-    /// The highest commit and durable index it told.
+    /// The highest commit and the highest durable index that the leader has sent.
     leader_commit: EntryIndex,
     leader_durable: EntryIndex,
-    /// Somebody asked for this node's vote, in no leader's time, with an older log.
+    /// A candidate with an older log asked this unranked node for a pre-vote, and no leader has
+    /// sent an append since.
     is_asked_in_vain: bool,
 }
 
@@ -160,7 +161,7 @@ impl Core {
         let (last, last_term) = log.last();
         let mut hard = start.hard;
         if last_term > hard.term {
-            // Only an image can be ahead of the stored term; nobody got a vote in that term.
+            // Only an image can be ahead of the stored term; this node cast no vote in that term.
             hard = HardState { term: last_term, vote: None };
         }
         let node = u64::from(identity.node.0);
@@ -191,8 +192,8 @@ impl Core {
         core
     }
 
-    /// Takes one input and says what follows from it. Never blocks and never panics, whatever a
-    /// message holds. `now` going back counts as standing still.
+    /// Handles one input and appends its outputs to `out`. Never blocks, and no message makes it
+    /// panic. If `now` goes back, time stands still.
     pub fn step(&mut self, now: Ticks, input: Input, out: &mut Vec<Output>) {
         assert!(self.staged.is_none(), "staged changes left behind by the last step");
         self.now = self.now.max(now);
@@ -228,7 +229,7 @@ impl Core {
         self.assert_invariants();
     }
 
-    /// What this node does now.
+    /// This node's current role.
     pub const fn role(&self) -> Role {
         match self.state {
             State::Follower => Role::Follower,
@@ -243,7 +244,7 @@ impl Core {
         self.hard.term
     }
 
-    /// Who leads the term, while it is connected and not silent; this node itself if it leads.
+    /// The leader of the term, while it is connected and not silent; this node itself if it leads.
     pub const fn leader(&self) -> Option<Identity> {
         match self.state {
             State::Leader(_) => Some(self.identity),
@@ -251,7 +252,7 @@ impl Core {
         }
     }
 
-    /// Who this node is.
+    /// This node's identity.
     pub const fn identity(&self) -> Identity {
         self.identity
     }
@@ -266,7 +267,7 @@ impl Core {
         self.durable
     }
 
-    /// Place and term of the last entry, or of the end of the image before an empty log.
+    /// Index and term of the last entry, or of the end of the image if the log is empty.
     pub fn last(&self) -> (EntryIndex, Term) {
         self.log.last()
     }
@@ -296,7 +297,7 @@ impl Core {
         self.log.config().1
     }
 
-    /// The newest committed configuration and its place.
+    /// The newest committed configuration and the index of its entry.
     pub fn committed_config(&self) -> (EntryIndex, &Config) {
         self.log.config_as_of(self.commit)
     }
@@ -306,7 +307,7 @@ impl Core {
         self.hard
     }
 
-    /// What this leader knows of a follower; none on other nodes and for non-members.
+    /// This leader's view of a follower; `None` on other nodes and for non-members.
     pub fn progress(&self, identity: Identity) -> Option<PeerProgress> {
         let State::Leader(leading) = &self.state else { return None };
         let progress = leading.progress.get(&identity)?;
@@ -367,15 +368,15 @@ impl Core {
         config.is_quorum(holds)
     }
 
-    /// The one gate for messages: shape, sender, term. Behind it each kind has its rule.
+    /// The single entry for messages: checks shape, sender and term, then dispatches by kind.
     fn receive(&mut self, from: Identity, message: Message, out: &mut Vec<Output>) {
         if from == self.identity || !plausible::is_plausible(&message) {
             return;
         }
         let Message { term, body } = message;
-        // What a non-member answers counts for nothing, its term neither: a removed node or an
-        // earlier incarnation must not depose anybody. Requests are judged by their content, as the
-        // sender may be a member by a configuration that this node has yet to receive.
+        // An answer from a non-member is ignored, including its term: a removed node or an earlier
+        // incarnation must not depose a leader. Requests are judged by their content, as the sender
+        // may be a member by a configuration that this node has yet to receive.
         let is_answer = matches!(
             body,
             MessageBody::PreVoteAnswer { .. }
@@ -409,9 +410,9 @@ impl Core {
     /// Whether a message of a higher term makes this node enter that term.
     fn adopts_term(&self, body: &MessageBody) -> bool {
         match body {
-            // A pre-vote only asks, and a grant repeats the term that was asked about.
+            // A pre-vote changes no term, and a grant only repeats the proposed term.
             MessageBody::PreVote { .. } | MessageBody::PreVoteAnswer { granted: true } => false,
-            // Nobody may disturb a leader that is alive, except by its own wish.
+            // No candidate may disturb a live leader, except in a transfer that the leader began.
             MessageBody::Vote { transfer, .. } => *transfer || !self.leader_is_alive(),
             MessageBody::PreVoteAnswer { granted: false }
             | MessageBody::VoteAnswer { .. }
@@ -465,7 +466,7 @@ impl Core {
         }
     }
 
-    /// The staged changes of this step; the first asks for a new sequence.
+    /// The staged changes of this step. The first change takes a new sequence.
     fn stage(&mut self) -> &mut Staged {
         if self.staged.is_none() {
             self.sequence += 1;
@@ -512,7 +513,7 @@ impl Core {
         }
     }
 
-    /// Turns what is staged into the first output of the step.
+    /// Turns the staged changes into the first output of the step.
     fn flush(&mut self, start: usize, out: &mut Vec<Output>) {
         let Some(staged) = self.staged.take() else { return };
         let sequence = self.sequence;
@@ -539,7 +540,7 @@ impl Core {
         out.push(Output::Commit { upto, early });
     }
 
-    /// Who a sender counts as: itself.
+    /// The identity under which a sender counts: its own, unless a planted bug is on.
     fn counted_as(&self, from: Identity) -> Identity {
         if self.planted(Bug::StaleIncarnationCounts) {
             let members = self.config().identities();
@@ -586,7 +587,7 @@ impl Core {
                 }
             }
         }
-        // Costs as much as the log is long: only where runs are short.
+        // Linear in the length of the log, so only in tests and simulations.
         if cfg!(feature = "planted-bugs") || cfg!(test) {
             self.log.assert_invariants();
         }

@@ -1,9 +1,9 @@
-//! The leader's side of the log: sending, counting, heartbeats, fresh reads. Must never decide who
-//! leads or who is a member.
+//! The leader's side of the log: sending, counting, heartbeats, fresh reads. Must never decide
+//! leadership or membership.
 //!
-//! Entries are sent when they are durable here (or at once, by `Settings::send_before_durable`), so
-//! that an append tells followers that the leader's copy counts: early commit in one round trip.
-//! In memory mode both are the same moment.
+//! Entries are sent once they are durable here (or at once, with `Settings::send_before_durable`),
+//! so an append tells followers that the leader's copy counts. That allows early commit in one
+//! round trip. In memory mode an entry is durable as soon as it is appended.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +14,8 @@ use crate::progress::{Pace, Progress};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, MessageBody, Term};
 
 impl Core {
-    /// Leads the present term. Its first entry holds nothing; committing it commits all before.
+    /// Starts leading the current term. The first entry is a no-op; committing it commits all
+    /// earlier entries.
     pub(super) fn become_leader(&mut self, out: &mut Vec<Output>) {
         assert!(self.hard.vote == Some(self.identity), "leads without its own vote");
         assert!(self.persisted >= self.hard_sequence, "leads with a vote it could forget");
@@ -33,7 +34,7 @@ impl Core {
         self.send_appended(out);
     }
 
-    /// Keeps a progress for each other member of the configuration in force, and for nobody else.
+    /// Keeps a `Progress` for exactly the other members of the configuration in force.
     pub(super) fn follow_config(&mut self) {
         let next = self.log.last().0.next();
         let members = self.log.config().1.identities();
@@ -44,14 +45,14 @@ impl Core {
         }
     }
 
-    /// Sends what was appended in this step, if it need not be durable first.
+    /// Sends the entries appended in this step, if they need not be durable first.
     pub(super) fn send_appended(&mut self, out: &mut Vec<Output>) {
         if self.settings.send_before_durable {
             self.replicate_all(out);
         }
     }
 
-    /// More of the own log is durable: it may count and it may be sent.
+    /// More of the leader's log is durable: these entries may now count and be sent.
     pub(super) fn durable_moved(&mut self, out: &mut Vec<Output>) {
         self.replicate_all(out);
         self.advance_commit(out);
@@ -114,8 +115,8 @@ impl Core {
         self.answer_reads(out);
     }
 
-    /// What the follower holds it has to say anew: its disk may have been put back to an earlier
-    /// state meanwhile.
+    /// The follower must acknowledge its entries again: its disk may have been rolled back to an
+    /// earlier state meanwhile.
     pub(super) fn follower_reconnected(&mut self, peer: Identity, out: &mut Vec<Output>) {
         self.follower_disconnected(peer);
         if let State::Leader(leading) = &mut self.state
@@ -126,7 +127,7 @@ impl Core {
         self.replicate_to(peer, out);
     }
 
-    /// Whatever was on its way is lost.
+    /// All messages in flight to the follower are lost.
     pub(super) fn follower_disconnected(&mut self, peer: Identity) {
         let State::Leader(leading) = &mut self.state else { return };
         leading.transfer = leading.transfer.take().filter(|transfer| transfer.to != peer);
@@ -145,7 +146,7 @@ impl Core {
         let Some(progress) = leading.progress.get_mut(&to) else { return };
         let is_waited_for = match progress.pace {
             Pace::Image => true,
-            // Nobody answered the probe: who had no log yet could not. Now it can.
+            // A follower without a log could not answer the probe. With the image it can.
             Pace::Probe { .. } => log_goes_on && last > progress.matched,
             Pace::Replicate => false,
         };
@@ -158,7 +159,8 @@ impl Core {
     pub(super) fn read_index(&mut self, token: u64, out: &mut Vec<Output>) {
         let ready = self.has_committed_in_term();
         let leader = self.leader();
-        // A follower can commit early what this leader made durable but not yet committed.
+        // A follower can commit an entry early that this leader has made durable but not yet
+        // committed.
         let index = self.commit.max(self.durable);
         let State::Leader(leading) = &mut self.state else {
             out.push(Output::ReadRefused { token, reason: Refusal::NotLeader { leader } });
@@ -168,7 +170,7 @@ impl Core {
             out.push(Output::ReadRefused { token, reason: Refusal::NotReady });
             return;
         }
-        // One round is shared by all reads that came while the previous one was on its way.
+        // All reads that arrive during one round share the next round.
         let idle = leading.reads.is_empty();
         leading.reads.push_back(Read { token, index, round: leading.round + 1 });
         if idle {
@@ -195,9 +197,9 @@ impl Core {
         }
     }
 
-    /// Raises commit to the newest entry of the own term that a quorum holds. Entries of earlier
-    /// terms are committed only by what follows them: they could still be replaced by a leader that
-    /// does not have them (figure 8 of the Raft paper).
+    /// Raises commit to the newest entry of this leader's term that a quorum holds. Entries of
+    /// earlier terms are committed only through a later entry of this term: until then a leader
+    /// that lacks them could still replace them (figure 8 of the Raft paper).
     pub(super) fn advance_commit(&mut self, out: &mut Vec<Output>) {
         let State::Leader(leading) = &self.state else { return };
         let held = |who: Identity| {
@@ -220,7 +222,7 @@ impl Core {
         }
     }
 
-    /// Confirms the reads whose round a quorum has answered, and starts the round of the others.
+    /// Confirms the reads of the round that a quorum has answered, and starts a round for the rest.
     pub(super) fn answer_reads(&mut self, out: &mut Vec<Output>) {
         let State::Leader(leading) = &self.state else { return };
         let Some(round) = leading.reads.front().map(|read| read.round) else { return };
@@ -254,8 +256,9 @@ impl Core {
         self.answer_reads(out);
     }
 
-    /// A follower does not have the entry before what was sent: go back to where both logs can
-    /// agree, skipping whole terms. `guess` is where the follower could agree at most.
+    /// Handles a rejected append: the follower lacks the previous entry. Goes back to where both
+    /// logs can agree, skipping whole terms. `guess` is the newest entry at which the follower
+    /// could agree.
     fn back_up(&mut self, from: Identity, guess: (EntryIndex, Term)) {
         let base = self.log.base();
         let guessed = guess.0.min(self.log.last().0);
@@ -330,7 +333,7 @@ impl Core {
         self.log.from(first).take_while(fits).cloned().collect()
     }
 
-    /// A sign of life, which also asks again where a probe could have been lost.
+    /// Sends a heartbeat, which also repeats a probe that may have been lost.
     fn heartbeat_to(&mut self, to: Identity, out: &mut Vec<Output>) {
         if !self.connected.contains(&to) {
             return;
@@ -348,14 +351,16 @@ impl Core {
                 *asked = true;
                 probed
             }
-            // What it has for certain, so that a heartbeat that overtakes entries is accepted.
+            // Names an entry that the follower certainly has, so that a heartbeat that overtakes
+            // entries is accepted.
             Pace::Replicate if progress.matched >= base => progress.matched,
             Pace::Replicate | Pace::Image => EntryIndex(0),
         };
         self.send_append(to, previous, Vec::new(), out);
     }
 
-    /// Tells commit at once to those that wait for nothing else and could not prove it themselves.
+    /// Sends the new commit at once to followers that expect no further append and cannot prove the
+    /// commit themselves.
     fn tell_commit(&mut self, out: &mut Vec<Output>) {
         for follower in self.followers() {
             let State::Leader(leading) = &self.state else { return };

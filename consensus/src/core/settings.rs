@@ -1,4 +1,5 @@
-//! What a core is given once: its settings and the state it starts from. Must never change later.
+//! The settings of a core and the state that it starts from. Both are given once and must never
+//! change later.
 
 use std::fmt;
 
@@ -11,21 +12,21 @@ use crate::types::{Config, Entry, EntryIndex, HardState, Term, Ticks};
 /// from the default (300 ms, 50 ms, 1 MiB, 64 appends).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
-    /// After how long without a sign of life a leader is suspected, in ticks.
+    /// How long a leader may be silent before it is suspected, in ticks.
     pub election_timeout: Ticks,
-    /// How often a leader gives a sign of life, in ticks.
+    /// The time between a leader's heartbeats, in ticks.
     pub heartbeat_interval: Ticks,
-    /// Bytes of entries in one append; a single larger entry still travels, alone.
+    /// Bytes of entries in one append. A single larger entry is sent alone.
     pub max_append_bytes: usize,
-    /// Appends per follower that may await their answer.
+    /// The most unanswered appends per follower.
     pub max_in_flight: usize,
     /// The largest payload that a leader accepts, in bytes.
     pub max_entry_bytes: usize,
-    /// Whether a leader sends entries before they are durable on its own disk. That hides the time
-    /// of its disk behind the network, but followers can then commit early only with a later
-    /// append. Without disk it has no use.
+    /// Whether a leader sends entries before they are durable on its own disk. That overlaps its
+    /// disk write with the network, but followers can then commit early only with a later append.
+    /// It makes no difference without a disk.
     pub send_before_durable: bool,
-    /// The mistake to make.
+    /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<Bug>,
 }
@@ -36,9 +37,9 @@ pub struct Settings {
 pub enum SettingsError {
     /// The heartbeat interval is 0, or not at most half of the election timeout.
     HeartbeatInterval {
-        /// Given.
+        /// The given interval.
         heartbeat_interval: Ticks,
-        /// Given.
+        /// The given timeout.
         election_timeout: Ticks,
     },
     /// A limit is 0; the field is named.
@@ -132,14 +133,14 @@ pub struct Start {
     /// The configuration as of `last`: the initial one of a new cluster, the image's, or
     /// [`Config::blank`] for a node that still has to receive its state.
     pub config: Config,
-    /// The entries kept behind `last`.
+    /// The entries kept after `last`.
     pub entries: Vec<Entry>,
     /// Entries up to here are known to be committed; 0 if nothing is known. The driver applies them
     /// itself, no [`Output::Commit`] reports them.
     ///
-    /// To know it is not enough: these very entries must be in `entries`. What
-    /// [`Core::commit`](crate::Core::commit) says when a [`Output::Persist`] comes out is true of
-    /// what is stored once that one is.
+    /// The committed entries themselves must be in `entries`. When an [`Output::Persist`] is
+    /// emitted, the value of [`Core::commit`](crate::Core::commit) holds for the stored log only
+    /// once that `Persist` is durable.
     ///
     /// [`Output::Commit`]: crate::Output::Commit
     /// [`Output::Persist`]: crate::Output::Persist
@@ -150,13 +151,13 @@ pub struct Start {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The entries are not dense behind the image, or their terms fall.
+    /// The entries do not follow the image without a gap, or their terms fall.
     Entries,
     /// The configuration is neither blank nor valid.
     Config,
-    /// Place and term of the image's end do not fit together, or a number is absurd.
+    /// The index and the term of the image's end do not fit together, or a number is out of range.
     Image,
-    /// More is said to be committed than is there.
+    /// `commit` is beyond the last entry.
     Commit,
 }
 
@@ -175,7 +176,7 @@ impl fmt::Display for StartError {
 impl std::error::Error for StartError {}
 
 impl Start {
-    /// The start of a node of a new cluster, or with [`Config::blank`] of one without state.
+    /// The start of a node in a new cluster, or, with [`Config::blank`], of a node without state.
     pub fn genesis(config: Config) -> Self {
         Self {
             hard: HardState::default(),
@@ -190,7 +191,7 @@ impl Start {
     /// Checks that a correct node could have left this state.
     ///
     /// # Errors
-    /// Says what does not fit.
+    /// Names the part of the state that is inconsistent.
     pub fn check(&self) -> Result<(), StartError> {
         let numbers = [self.hard.term.0, self.last.0, self.last_term.0];
         if numbers.iter().any(|&n| n > NUMBER_MAX) || (self.last.0 == 0) != (self.last_term.0 == 0)

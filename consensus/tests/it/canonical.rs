@@ -4,7 +4,7 @@ use quorate_consensus::{Config, Core, Input, Message, MessageBody, Output, Setti
 
 use crate::world::{id, members};
 
-/// A core that led its first term, with everything at other times for another `start` and `pause`.
+/// A core that leads its first term. `start` and `pause` change only the times of its steps.
 fn leader(start: u64, pause: u64) -> Core {
     let genesis = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
     let mut core = Core::new(Settings::default(), id(0), genesis, start);
@@ -39,7 +39,7 @@ fn states_that_differ_in_time_only_become_equal() {
 }
 
 #[test]
-fn what_is_not_time_stays() {
+fn state_other_than_time_stays() {
     let mut before = leader(0, 1);
     let mut after = before.clone();
     after.step(20_000, Input::Persisted { sequence: 2 }, &mut Vec::new());

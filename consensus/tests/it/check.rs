@@ -1,5 +1,5 @@
-//! What must hold whatever happens. The truth is collected from all nodes of a world as they
-//! store, lead and commit; the first contradiction is an error that names what contradicts what.
+//! The safety properties. The truth is collected from all nodes of a world as they store, lead and
+//! commit; the first contradiction is an error that names both of its sides.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,9 +11,9 @@ pub(crate) struct Truth {
     /// Per committed index: its entry, and the term of the node that first committed it.
     committed: BTreeMap<u64, (Entry, Term)>,
     leaders: BTreeMap<Term, Identity>,
-    /// Per place and term: the hash of the log up to there.
+    /// Per index and term: the hash of the log up to there.
     chains: BTreeMap<(EntryIndex, Term), u64>,
-    /// Who ever held an entry durably.
+    /// The nodes that ever held an entry durably.
     held: BTreeMap<(EntryIndex, Term), BTreeSet<Identity>>,
     pub(crate) errors: Vec<String>,
     pub(crate) leader_changes: u64,
@@ -36,7 +36,7 @@ impl Truth {
         self.errors.push(what);
     }
 
-    /// Log matching: equal place and term means an equal log up to there.
+    /// Log matching: equal index and term mean an equal log up to there.
     pub(crate) fn appended(
         &mut self,
         core: &Core,
@@ -120,7 +120,7 @@ impl Truth {
         let Some(term) = core.term_at(upto) else { return };
         let nobody = BTreeSet::new();
         let held = self.held.get(&(upto, term)).unwrap_or(&nobody);
-        // The configuration in force at the place, or a later one in the log.
+        // The configuration in force at that entry, or a later one in the log.
         let mut configs: Vec<Config> = vec![core.committed_config().1.clone()];
         for entry in core.entries_from(core.first()) {
             if let Body::Config(config) = &entry.body {

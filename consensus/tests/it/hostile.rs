@@ -1,5 +1,5 @@
-//! Messages that no correct node would send must change nothing that matters and never panic.
-//! The core checks its invariants after each step, so surviving a step is a statement.
+//! Messages that no correct node would send must change nothing that matters and never panic. The
+//! core checks its invariants after each step, so each step without a panic shows that they hold.
 
 use proptest::prelude::*;
 use quorate_consensus::{
@@ -162,7 +162,7 @@ proptest! {
     }
 }
 
-/// Answers each sequence, also those that answering asks for.
+/// Answers each `Persist`, including any that an answer causes.
 fn persist(core: &mut Core, now: u64, out: &[Output]) {
     let mut waiting: Vec<_> = sequences(out);
     while let Some(sequence) = waiting.pop() {

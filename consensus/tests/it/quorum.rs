@@ -1,4 +1,4 @@
-//! The one quorum function against enumeration, and what it promises between configurations.
+//! The quorum function against enumeration, and the overlap of quorums between configurations.
 
 use proptest::prelude::*;
 use quorate_consensus::{Config, ConfigError, Identity, Input, Member, Output, Settings, Start};
@@ -113,7 +113,8 @@ proptest! {
         }
     }
 
-    /// Whatever the core makes of a change, each quorum before and each after it overlap.
+    /// Each quorum before a change overlaps each quorum of the configuration that the core
+    /// proposes.
     #[test]
     fn quorums_of_neighbouring_configurations_overlap(
         change in prop::collection::vec((0_u32..4, 0_u32..4), 1..6),
@@ -139,7 +140,7 @@ fn ranks_at_their_limit_do_not_overflow() {
 }
 
 #[test]
-fn nobody_is_no_quorum_of_a_blank_configuration() {
+fn a_blank_configuration_has_no_quorum() {
     assert!(!Config::blank().is_quorum(|_| true));
 }
 

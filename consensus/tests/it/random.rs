@@ -11,7 +11,7 @@ pub(crate) struct Plan {
     pub(crate) in_memory: bool,
     pub(crate) send_before_durable: bool,
     pub(crate) steps: usize,
-    /// Leaders die young and entries travel one by one: the weather of figure 8 of the Raft paper.
+    /// Leaders die early and entries travel one by one, as in figure 8 of the Raft paper.
     pub(crate) churn: bool,
 }
 
@@ -166,8 +166,8 @@ fn any_leader(world: &World, rng: &mut Rng) -> Option<usize> {
     leaders.get(rng.below(leaders.len())).copied()
 }
 
-/// With disks anything may crash. Without, only as long as the others are a quorum in each
-/// configuration that anybody could act by: losing more loses the cluster, by design.
+/// With disks any node may crash. Without disks a node crashes only if the others are a quorum in
+/// each configuration that any node could act on: losing more loses the cluster, by design.
 fn crash(world: &mut World, node: usize) {
     if world.in_memory {
         let survives = |who: Identity| {
@@ -222,8 +222,8 @@ fn image(world: &mut World, rng: &mut Rng) {
     }
 }
 
-/// What the cluster does for a node that came back as another incarnation: a learner first, its
-/// rank when it holds the log.
+/// Readmits a node that came back as another incarnation, as the cluster does: first as a learner,
+/// then with its rank once it holds the log.
 fn readmit(world: &mut World) {
     let Some(leader) = world.leader() else { return };
     let core = world.core(leader);
@@ -285,7 +285,7 @@ fn heal(world: &mut World) {
     }
 }
 
-/// A healthy cluster elects a leader, readmits everybody and commits on all members.
+/// A healthy cluster elects a leader, readmits every node and commits on all members.
 fn check_progress(world: &mut World) {
     for _ in 0..40 {
         world.run(20);

@@ -1,5 +1,5 @@
-//! Scripted cases, one rule each; the name says what must hold. This file has the clusters and
-//! messages that several of them need.
+//! Scripted cases, one rule each; the name states the rule. This file has the clusters and messages
+//! that several of them need.
 
 mod catching_up;
 mod committing;

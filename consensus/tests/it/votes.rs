@@ -66,7 +66,7 @@ fn a_live_leader_keeps_its_followers() {
     assert_eq!(answer(&mut core, 299, ask(4, (9, 3), true, false)), Some(false));
     assert_eq!(answer(&mut core, 299, ask(4, (9, 3), false, false)), None);
     assert_eq!(core.term(), Term(3));
-    // Its own wish, its silence and its broken connection each end that.
+    // A transfer, the leader's silence and a broken connection each free the follower to vote.
     assert_eq!(answer(&mut core.clone(), 299, ask(4, (9, 3), false, true)), Some(true));
     assert_eq!(answer(&mut core.clone(), 300, ask(4, (9, 3), true, false)), Some(true));
     assert_eq!(answer(&mut core.clone(), 300, ask(4, (9, 3), false, false)), Some(true));

@@ -1,6 +1,6 @@
 //! Several cores, their disks and the network between them, in one thread. The driver's part is
 //! played here as plainly as possible: outputs are carried out in order, promises wait for
-//! durability, a crash keeps what was persisted (disk) or nothing (memory).
+//! durability, a crash keeps the persisted state (disk) or nothing (memory).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,7 +31,7 @@ impl Rng {
     }
 }
 
-/// What survives a crash.
+/// The state that survives a crash.
 #[derive(Clone)]
 pub(crate) struct Disk {
     pub(crate) start: Start,
@@ -42,7 +42,7 @@ struct Write {
     hard: Option<HardState>,
     truncate_from: Option<EntryIndex>,
     entries: Vec<Entry>,
-    /// What was known to be committed: the entries up to there are on disk with this write.
+    /// The commit at the time of the write: the entries up to there are on disk with this write.
     commit: EntryIndex,
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct World {
     pub(crate) images: Vec<Image>,
     /// Directed pairs of node numbers whose packets are lost.
     pub(crate) cut: BTreeSet<(usize, usize)>,
-    /// Nodes whose disks answer nothing.
+    /// Nodes with a disk that never answers.
     pub(crate) stuck: BTreeSet<usize>,
     pub(crate) truth: Truth,
     pub(crate) rng: Rng,
@@ -163,8 +163,8 @@ impl World {
         self.step(node, Input::PeerDown { peer });
     }
 
-    /// Kills the process. With a disk it keeps some prefix of what was being written; without, it
-    /// comes back as somebody else.
+    /// Kills the process. With a disk the node keeps some prefix of its pending writes; without one
+    /// it comes back as a new incarnation.
     pub(crate) fn crash(&mut self, node: usize) {
         if self.nodes[node].core.take().is_none() {
             return;
@@ -212,7 +212,7 @@ impl World {
         self.step(node, Input::Propose { first_index, count: 1, payload });
     }
 
-    /// Hands an input to a node and carries out what follows.
+    /// Hands an input to a node and carries out the outputs.
     pub(crate) fn step(&mut self, node: usize, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -263,7 +263,7 @@ impl World {
     pub(crate) fn deliver(&mut self, packet: Packet) {
         let (Some(from), Some(to)) = (self.number_of(packet.from), self.number_of(packet.to))
         else {
-            // An earlier life of the sender: old bytes arrive under the old identity.
+            // From an earlier incarnation of the sender: old bytes arrive under the old identity.
             if let Some(to) = self.number_of(packet.to) {
                 let Packet { from, message, .. } = packet;
                 self.step(to, Input::Receive { from, message });
@@ -276,7 +276,7 @@ impl World {
         }
     }
 
-    /// Delivers everything in order, and what it causes, until nothing is on its way.
+    /// Delivers all packets in order, including the ones they cause, until none is in flight.
     pub(crate) fn settle(&mut self) {
         for _ in 0..10_000 {
             for node in 0..self.nodes.len() {
@@ -322,7 +322,7 @@ impl World {
             let place = &mut self.nodes[node];
             let core = place.core.as_ref().unwrap();
             place.commit = core.commit();
-            // What the driver does durably with an image: it replaces the start.
+            // The driver stores an image durably by replacing the start.
             let kept = core.last() == before && before.0 >= last;
             let entries =
                 if kept { core.entries_from(last.next()).cloned().collect() } else { Vec::new() };

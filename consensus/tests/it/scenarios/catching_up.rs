@@ -105,7 +105,7 @@ fn a_long_divergent_log_is_found_in_few_messages() {
 }
 
 #[test]
-fn an_image_that_is_older_than_the_log_keeps_what_was_acknowledged() {
+fn an_image_that_is_older_than_the_log_keeps_acknowledged_entries() {
     let mut start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
     let config = start.config.clone();
     start.hard.term = Term(1);

@@ -130,7 +130,7 @@ fn a_leader_whose_connections_broke_steps_down_at_once() {
 }
 
 #[test]
-fn ranks_decide_who_may_be_lost() {
+fn ranks_decide_which_nodes_may_be_lost() {
     let mut world = led_by_first(&[2, 1, 1]);
     kill(&mut world, 1);
     world.propose(0);

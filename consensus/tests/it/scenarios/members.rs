@@ -106,7 +106,7 @@ fn learners_never_count_and_never_campaign() {
 /// needs the vote of node 3, whose log is newer, and node 2 that of node 1, whose log is longer.
 /// Node 3 has no rank in the configuration that it knows.
 #[test]
-fn a_learner_whose_vote_is_needed_and_whose_log_is_the_newest_leads_until_others_can() {
+fn a_learner_with_a_needed_vote_and_the_newest_log_leads_until_others_can() {
     let (mut world, leader) = cluster(&[1, 1, 1, 0]);
     if leader != 1 {
         world.step(leader, Input::TransferLeadership { to: id(1) });
@@ -142,6 +142,6 @@ fn a_learner_whose_vote_is_needed_and_whose_log_is_the_newest_leads_until_others
     world.cut.clear();
     world.run(5_000);
     let leader = world.leader().expect("one and two are a quorum, and reach each other");
-    assert!([1, 2].contains(&leader), "who has no rank does not go on leading");
+    assert!([1, 2].contains(&leader), "a node without rank does not go on leading");
     assert!(world.core(leader).has_committed_in_term());
 }

@@ -29,7 +29,7 @@ fn a_fresh_read_waits_for_a_quorum_that_answers_after_it() {
 }
 
 #[test]
-fn a_read_covers_what_a_follower_committed_before_its_leader() {
+fn a_read_covers_entries_that_a_follower_committed_before_its_leader() {
     let mut world = led_by_first(&[1, 1, 1]);
     world.propose(0);
     for packet in std::mem::take(&mut world.packets) {

@@ -9,7 +9,7 @@ use super::{append, is_clean, kill, leader_with_old_entry, led_by_first, noop, r
 use crate::world::{World, id, members};
 
 #[test]
-fn promises_leave_only_after_what_they_promise() {
+fn promises_are_sent_only_after_their_state_is_persisted() {
     let start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
     let mut core = Core::new(Settings::default(), id(1), start, 0);
     let body = MessageBody::Vote { last: EntryIndex(0), last_term: Term(0), transfer: false };
@@ -65,7 +65,7 @@ fn a_node_that_forgot_returns_as_another_and_gets_its_rank_back() {
     assert_eq!(world.truth.images, 1);
     let progress = world.core(0).progress(new).unwrap();
     assert_eq!((progress.matched, progress.needs_image), (world.core(0).last().0, false));
-    // One change takes the rank from the old life and gives it to the new one.
+    // One change moves the rank from the old incarnation to the new one.
     list[2].rank = 0;
     list[3].rank = 1;
     assert_eq!(refusal(&mut world, 0, Input::ProposeConfig { members: list }), None);
@@ -121,7 +121,7 @@ fn a_node_that_forgot_entries_elects_nobody_without_them() {
     assert!(world.core(forgetful).lacks_entries());
     world.boot(away);
     world.run(5000);
-    assert_eq!(world.leader(), None, "neither has what was committed");
+    assert_eq!(world.leader(), None, "neither has the committed entry");
     world.boot(leader);
     world.run(1000);
     assert_eq!(world.leader(), Some(leader));
@@ -131,7 +131,7 @@ fn a_node_that_forgot_entries_elects_nobody_without_them() {
 }
 
 #[test]
-fn what_an_earlier_life_says_counts_for_nothing() {
+fn answers_of_an_earlier_incarnation_are_ignored() {
     let mut core = leader_with_old_entry();
     let term = core.term();
     let body = MessageBody::AppendAnswer {
