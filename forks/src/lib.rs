@@ -1,9 +1,9 @@
 //! Descriptors that a forked child does not keep.
 //!
-//! A child that is forked gets a copy of every descriptor of its parent. As long as it lives, a
-//! folder's lock is taken, a port is bound and a connection is open, although the process that they
-//! belong to was killed. Close-on-exec helps only with children that become another program, and a
-//! worker of a Python pool or of a web server does not.
+//! A forked child gets a copy of every descriptor of its parent. As long as the child lives, a
+//! folder stays locked, a port bound and a connection open, even if the parent was killed.
+//! Close-on-exec helps only with children that run another program, and a worker of a Python pool
+//! or of a web server does not.
 //!
 //! ```text
 //!   parent    Unshared::new(&socket) ---> table: 7, 9
@@ -12,14 +12,14 @@
 //! ```
 //!
 //! The child neither unlocks nor shuts anything down: both would act on the parent too. It does not
-//! close the descriptors either, since whatever it has of the parent's objects will close them once
-//! more, and the numbers could be others' by then.
+//! close the descriptors either: its copies of the parent's objects will close them again, and the
+//! numbers could belong to other files by then.
 //!
-//! `vfork` and `posix_spawn` do not come by here: there close-on-exec is what counts.
+//! `vfork` and `posix_spawn` do not run fork handlers; they rely on close-on-exec.
 //!
-//! Invariants: a number is in the table only while its descriptor is open; what runs in a child
-//! between `fork` and its return allocates nothing and takes no lock, because another thread of the
-//! parent may have held it.
+//! Invariants: a number is in the table only while its descriptor is open; the handler that runs in
+//! a child before `fork` returns allocates nothing and takes no lock, because another thread of the
+//! parent may have held that lock.
 
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
@@ -31,20 +31,20 @@ use std::thread;
 
 use nix::libc;
 
-/// Nobody has this place of the table.
+/// This slot of the table is unused.
 const FREE: RawFd = -1;
 
-/// This place belongs to an object that was copied from the parent: its descriptor is replaced.
+/// This slot belongs to an object copied from the parent; its descriptor has been replaced.
 const REPLACED: RawFd = -2;
 
-/// How many places one part of the table has.
+/// The number of slots in one part of the table.
 const PLACES: usize = 64;
 
-/// How often a descriptor is made anew because the process forked meanwhile.
+/// The most attempts to make a descriptor without a concurrent fork.
 const ATTEMPTS: u32 = 100;
 
-/// Numbers of descriptors. It grows and never shrinks, so that a handler can read it without a
-/// lock.
+/// The table of descriptor numbers. It grows and never shrinks, so that a handler can read it
+/// without a lock.
 struct Table {
     places: [AtomicI32; PLACES],
     more: OnceLock<Box<Table>>,
@@ -52,7 +52,7 @@ struct Table {
 
 static TABLE: Table = Table::new();
 
-/// How many forks have begun, and how many of them are over.
+/// How many forks have begun, and how many of them have finished.
 static BEGUN: AtomicU32 = AtomicU32::new(0);
 static OVER: AtomicU32 = AtomicU32::new(0);
 
@@ -62,23 +62,23 @@ impl Table {
     }
 }
 
-/// As long as this is there, a forked child finds `/dev/null` in place of the descriptor. It must
-/// be dropped before the descriptor is closed: put its field first.
+/// While this guard lives, a forked child finds `/dev/null` in place of the descriptor. The guard
+/// must be dropped before the descriptor is closed: put its field first.
 #[derive(Debug)]
 pub struct Unshared {
     place: &'static AtomicI32,
 }
 
 impl Unshared {
-    /// Takes care of a descriptor from now on. A child that another thread forks at this moment may
-    /// keep it; where that matters use [`unshared`].
+    /// Registers a descriptor. A child that another thread forks at this very moment may keep it;
+    /// where that matters, use [`unshared`].
     pub fn new(descriptor: &impl AsRawFd) -> Unshared {
         static HANDLERS: Once = Once::new();
         HANDLERS.call_once(|| {
             // SAFETY: the handlers are functions without arguments that live as long as the
-            // program. That in the child only loads and stores atomics and makes system calls which
-            // POSIX allows there. Without memory for them children keep descriptors, as they
-            // usually do.
+            // program. The child's handler only loads and stores atomics and makes system calls
+            // that POSIX allows there. If registration fails for lack of memory, children keep the
+            // descriptors, as they usually do.
             let _ = unsafe { libc::pthread_atfork(Some(begins), Some(is_over), Some(in_child)) };
         });
         let number = descriptor.as_raw_fd();
@@ -102,12 +102,13 @@ impl Drop for Unshared {
     }
 }
 
-/// Makes a descriptor that no forked child keeps, whatever other threads do: if one forked while it
-/// was made, another is made. So it should hold nothing yet, neither lock nor address.
+/// Makes a descriptor that no forked child keeps, even if other threads fork: after a concurrent
+/// fork, `make` is called again (up to 100 times in all). So the new descriptor should not hold a
+/// lock or an address yet.
 ///
 /// # Errors
 ///
-/// Those of `make`.
+/// Any error of `make`.
 pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Unshared, T)> {
     let mut attempts = 0;
     loop {
@@ -116,7 +117,7 @@ pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Uns
         let made = make()?;
         let own = Unshared::new(&made);
         attempts += 1;
-        // A program that forks without pause gets what all programs get.
+        // If the program forks without pause, give up: a child may then keep the descriptor.
         if is_calm && BEGUN.load(Ordering::SeqCst) == begun || attempts == ATTEMPTS {
             return Ok((own, made));
         }
@@ -147,9 +148,9 @@ extern "C" fn in_child() {
             }
             place.store(REPLACED, Ordering::SeqCst);
             if nothing < 0 {
-                // The parent has as many files open as it may: this one makes room, and what is
-                // opened then takes its number, the only free one.
-                // SAFETY: closing a number harms no memory; the next line gives it out again.
+                // The parent is at its limit of open files. Closing this one makes room, and the
+                // next open takes its number, the only free one. SAFETY: closing a number harms no
+                // memory; the next line gives it out again.
                 unsafe { libc::close(number) };
                 nothing = open_nothing();
                 is_spare = nothing != number;
@@ -165,12 +166,12 @@ extern "C" fn in_child() {
         table = more.get().map(|more| &**more);
     }
     if nothing >= 0 && is_spare {
-        // SAFETY: it was opened here, and nobody else knows it.
+        // SAFETY: the descriptor was opened here, and no other code knows it.
         unsafe { libc::close(nothing) };
     }
 }
 
-/// `/dev/null`, or the root folder where there is none; negative if neither can be opened.
+/// Opens `/dev/null`, or the root folder if that fails; negative if neither can be opened.
 fn open_nothing() -> RawFd {
     // SAFETY: the paths end with a zero byte, and live as long as the program.
     unsafe {

@@ -1,6 +1,6 @@
-//! Children that live on while their parent gives up, or makes, what they must not keep.
+//! Children that outlive descriptors which their parent closes, or opens during the fork.
 
-#![allow(unsafe_code, clippy::unwrap_used)] // forking is what is tested
+#![allow(unsafe_code, clippy::unwrap_used)] // the tests have to fork
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -19,7 +19,7 @@ struct Child {
 }
 
 impl Child {
-    /// Forks one that asks itself this, and then waits for its end.
+    /// Forks a child that evaluates `is_right`, and then waits until it is told to exit.
     fn fork(is_right: impl FnOnce() -> bool) -> Child {
         let (life, end) = UnixStream::pair().unwrap();
         // SAFETY: the child calls nothing that another thread could have locked, and ends here.
@@ -63,7 +63,7 @@ fn pair() -> (UnixStream, UnixStream) {
     (one, two)
 }
 
-/// Whether a descriptor is `/dev/null`, which no program takes over that the child becomes.
+/// Whether a descriptor is `/dev/null`, with close-on-exec set.
 fn is_nothing(number: RawFd) -> bool {
     // SAFETY: plain numbers of the kernel's, for which zeros are valid.
     unsafe {

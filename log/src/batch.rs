@@ -7,9 +7,9 @@
 //!   then zeros to the end of the block
 //! ```
 //!
-//! Numbers are little-endian. Checksums begin with the log's key, the file and the place: what was
-//! written to the wrong place, or by another log, is no batch. Batches are numbered for ever, so
-//! one that is left from an earlier use of the file is older than all that count.
+//! Numbers are little-endian. Checksums are seeded with the log's key, the file and the offset, so
+//! bytes written to the wrong place, or by another log, are not a valid batch. Sequence numbers
+//! only grow, so a batch left from an earlier use of the file is older than all live batches.
 
 use std::ops::Range;
 
@@ -23,10 +23,10 @@ pub(crate) const ENTRY_HEADER_BYTES: usize = 12;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"QLB1");
 
-/// The entries before this batch are void: the log begins anew here.
+/// Flag: all entries before this batch are discarded, and the log restarts here.
 const ANEW: u32 = 1;
 
-/// Where a batch stands, as its checksums know it.
+/// The location of a batch, which its checksums cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     /// The number in the file's name.
@@ -42,7 +42,7 @@ pub(crate) struct Header {
     pub(crate) previous: u64,
     /// Every batch of the log up to this one was on stable storage when this one was written.
     pub(crate) synced: u64,
-    /// The index of its first entry.
+    /// The log index of its first entry.
     pub(crate) first: u64,
     pub(crate) entries: u32,
     pub(crate) is_anew: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// The blocks of its batch, in bytes.
+    /// The length of the batch with its padding, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         (HEADER_BYTES + self.body_bytes as usize).next_multiple_of(BLOCK_BYTES)
     }
@@ -76,7 +76,7 @@ impl Header {
         bytes
     }
 
-    /// The header that stands at `place`, if one does.
+    /// Decodes the header at `place`; `None` if there is no valid one.
     pub(crate) fn decode(key: u64, place: Place, bytes: &[u8]) -> Option<Header> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
         let short = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| bytes[at + byte]));
@@ -94,7 +94,7 @@ impl Header {
             body_bytes: short(48),
             body_checksum: short(52),
         };
-        // Nobody writes others, whatever their checksum says.
+        // The log never writes other values, so reject them even if the checksum matches.
         let is_sound = header.sequence > header.previous
             && header.first > 0
             && header.entries > 0
@@ -102,7 +102,7 @@ impl Header {
         is_sound.then_some(header)
     }
 
-    /// True if `body` is what was written with this header.
+    /// True if `body` is the body that was written with this header.
     pub(crate) fn fits(&self, key: u64, place: Place, body: &[u8]) -> bool {
         body.len() == self.body_bytes as usize
             && crc32c_append(seed(key, place), body) == self.body_checksum
@@ -115,7 +115,8 @@ fn seed(key: u64, place: Place) -> u32 {
     crc32c_append(start, &place.offset.to_le_bytes())
 }
 
-/// The bytes of a batch with `body`, which starts [`HEADER_BYTES`] into `bytes`.
+/// Completes a batch: fills in the header and pads to whole blocks. The body starts
+/// [`HEADER_BYTES`] into `bytes`.
 pub(crate) fn seal(key: u64, place: Place, header: Header, bytes: &mut Vec<u8>) -> Header {
     let body = &bytes[HEADER_BYTES..];
     let header = Header {

@@ -1,17 +1,17 @@
-//! What can go wrong, and what state the log is in then; which errors of a disk pass, and which do
-//! not. That is decided here and nowhere else:
+//! The log's errors, and the state of the log after each. Only this module decides which disk
+//! errors are temporary (they *pass*) and which are permanent (they *last*):
 //!
-//! | the system says | what it means | |
+//! | system error | meaning | |
 //! | --- | --- | --- |
 //! | `ENOSPC`, `EDQUOT` | no room, or a quota is used up | passes |
 //! | `EMFILE`, `ENFILE`, `ENOMEM`, `EAGAIN` | the process or the machine is at a limit | passes |
-//! | `EIO`, `ETIMEDOUT`, `ESTALE`, `EINTR`, a network's | the disk is away for a moment | passes |
-//! | `EROFS`, `EACCES`, `EPERM` | somebody has to allow writing again | passes |
-//! | `ENOENT`, `EBADF`, `EINVAL`, a file's end | the files are not what they were | lasts |
-//! | nothing, as the error is a program's | a limit, or a mistake | lasts |
+//! | `EIO`, `ETIMEDOUT`, `ESTALE`, `EINTR`, network errors | the disk is briefly away | passes |
+//! | `EROFS`, `EACCES`, `EPERM` | an operator has to allow writing again | passes |
+//! | `ENOENT`, `EBADF`, `EINVAL`, end of file | the files have changed | lasts |
+//! | none: the error is the program's own | a limit, or a mistake | lasts |
 //!
-//! An error that is not in the table passes. To try again does no harm: nothing is acknowledged
-//! before it is stored, and what may be torn is written again.
+//! An error that is not in the table passes. A retry does no harm: nothing is acknowledged before
+//! it is stored, and any write that may be torn is repeated.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -19,57 +19,58 @@ use std::sync::Arc;
 use nix::errno::Errno;
 use thiserror::Error;
 
-/// Why a log did not do what it was asked.
+/// Why an operation on a log failed.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum LogError {
-    /// The disk failed for good. What was synced before is untouched; the log takes nothing more,
-    /// and has to be opened anew.
+    /// The disk failed permanently. Data synced earlier is untouched; the log accepts nothing more
+    /// and must be reopened.
     #[error("{what} failed: {error}; open the log anew to learn what is on disk")]
     Disk {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system said.
+        /// The system's error.
         error: Arc<io::Error>,
     },
-    /// There is no room. Nothing was written, and the log goes on once there is room, or once
-    /// [`Log::release`](crate::Log::release) gave some back.
+    /// The disk is full. Nothing was written, and the log continues once there is room, or once
+    /// [`Log::release`](crate::Log::release) has freed some.
     #[error("no room in the log: {error}; make room and try again")]
     Full {
-        /// What the system said, or that the log's own limit is reached.
+        /// The system's error, or a note that the log's own limit is reached.
         error: Arc<io::Error>,
     },
-    /// The disk is in trouble that passes. Nothing was written, and the log goes on once that is
+    /// The disk has a temporary fault. Nothing was written, and the log continues once the fault is
     /// over.
     #[error("{what} failed for now: {error}; try again when the disk answers")]
     Away {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system said.
+        /// The system's error.
         error: Arc<io::Error>,
     },
-    /// The disk is in trouble that passes, and what was appended may be on stable storage or not.
-    /// The log has it, and writes it again with the next [`Log::sync`](crate::Log::sync). Until one
-    /// succeeds, only opening the log anew would tell.
+    /// The disk has a temporary fault, and the appended entries may or may not be on stable
+    /// storage. The log keeps them and writes them again with the next
+    /// [`Log::sync`](crate::Log::sync). Until a sync succeeds, only reopening the log would show
+    /// whether they are stored.
     #[error("{what} failed for now: {error}; it is tried again when the disk answers")]
     Unsure {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system said.
+        /// The system's error.
         error: Arc<io::Error>,
     },
-    /// More than one batch can hold. Nothing was written, and the log goes on.
+    /// The entries do not fit into one batch. Nothing was written, and the log continues.
     #[error("{bytes} bytes are more than one batch holds; append fewer entries at once")]
     TooLarge {
-        /// How many there were.
+        /// The size of the entries.
         bytes: u64,
     },
     /// An earlier error ended the log.
     #[error("the log ended with an earlier error; open it anew")]
     Ended,
-    /// Something that was synced cannot be read any more.
+    /// Synced data cannot be read any more.
     #[error(
-        "{file} is damaged at byte {offset}: entries up to {last_good} are good, what follows was \
+        "{file} is damaged at byte {offset}: entries up to {last_good} are good, later data was \
          on disk and cannot be read"
     )]
     Damaged {
@@ -80,24 +81,25 @@ pub enum LogError {
         /// The last entry before the damage; 0 if there is none.
         last_good: u64,
     },
-    /// A newer release wrote the log, in a form that this one does not know. Nothing was changed.
+    /// A newer release wrote the log, in a format that this release does not know. Nothing was
+    /// changed.
     #[error(
         "a newer release of Quorate wrote the log, in a form that this one does not know; nothing \
          was changed, open it with that release"
     )]
     Newer,
-    /// Entries do not go on where the log ends.
+    /// The new entries would leave a gap after the end of the log.
     #[error("entries from {first} on do not follow entry {last}")]
     Gap {
         /// The first entry that was given.
         first: u64,
-        /// The last one there is.
+        /// The last entry in the log.
         last: u64,
     },
 }
 
 impl LogError {
-    /// For `map_err`, where a disk did not do what it was asked.
+    /// For `map_err`: classifies the error of a failed disk operation.
     pub fn disk(what: &'static str) -> impl Fn(io::Error) -> LogError {
         move |error| {
             let trouble = Trouble::of(&error);
@@ -110,7 +112,7 @@ impl LogError {
         }
     }
 
-    /// The same error, where nobody knows whether it is done.
+    /// The same error, for an operation that may or may not have taken effect.
     pub(crate) fn unsure(self) -> LogError {
         match self {
             LogError::Full { error } => LogError::Unsure { what: "storing a batch", error },
@@ -119,25 +121,25 @@ impl LogError {
         }
     }
 
-    /// True if it is over after a while, without anything being opened again.
+    /// True if the error is temporary: a retry can succeed without reopening the log.
     pub fn passes(&self) -> bool {
         matches!(self, LogError::Full { .. } | LogError::Away { .. } | LogError::Unsure { .. })
     }
 }
 
-/// What can be done about an error of the system.
+/// The remedy for a system error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trouble {
-    /// Somebody has to make room.
+    /// An operator has to make room.
     NoRoom,
     /// It may be over at any moment.
     Passes,
-    /// Only to open the files again can help.
+    /// Only reopening the files can help.
     Lasts,
 }
 
 impl Trouble {
-    /// See the module.
+    /// Classifies an error by the table at the top of this module.
     fn of(error: &io::Error) -> Trouble {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Trouble::NoRoom,
@@ -157,12 +159,12 @@ impl Trouble {
     }
 }
 
-/// The system knows a file no more, though it may be there under its name.
+/// True if the file's handle is stale, though the file may still exist under its name.
 pub(crate) fn is_stale(error: &io::Error) -> bool {
     error.kind() == ErrorKind::StaleNetworkFileHandle
 }
 
-/// What could not be read may be damaged, unless the error speaks of something else.
+/// True if a failed read may mean damage; false if the error names another cause.
 pub(crate) fn may_be_damage(error: &io::Error) -> bool {
     !matches!(
         error.kind(),

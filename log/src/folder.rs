@@ -11,31 +11,32 @@ use quorate_forks::{Unshared, unshared};
 use crate::disk::{Disk, File};
 use crate::handle::{Handle, sync};
 
-/// See the module. It stays the folder that was opened, whatever becomes of its name.
+/// A locked folder that serves as a [`Disk`]. It stays the folder that was opened, even if it is
+/// renamed.
 #[derive(Debug)]
 pub struct Folder {
     handle: Handle,
-    /// Children that are forked do not keep the lock: it ends with this process.
+    /// Forked children do not keep the lock: it ends with this process.
     _unshared: Unshared,
     _lock: Flock<fs::File>,
     #[cfg(feature = "planted-bugs")]
     bug: Option<crate::Bug>,
 }
 
-/// What a file is called until it is whole.
+/// The name of a new file until it is complete.
 const UNFINISHED: &str = "unfinished";
 
 const LOCK: &str = "lock";
 
-/// Files of a folder that hold nothing.
+/// The folder's own files, which hold no data.
 pub(crate) const OWN: [&str; 2] = [UNFINISHED, LOCK];
 
 impl Folder {
-    /// The folder at `path`; it is made if it is missing.
+    /// Opens and locks the folder at `path`, creating it if it is missing.
     ///
     /// # Errors
     ///
-    /// Those of the file system; `WouldBlock` if another process, or this one, has the folder.
+    /// File system errors; `WouldBlock` if the folder is already open, in this or another process.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Folder> {
         Folder::of(Handle::make(&path.into())?)
     }
@@ -55,25 +56,25 @@ impl Folder {
 
 #[cfg(feature = "planted-bugs")]
 impl Folder {
-    /// The same with a mistake to make.
+    /// The same folder with a planted bug.
     #[must_use]
     pub fn planted(self, bug: Option<crate::Bug>) -> Folder {
         Folder { bug, ..self }
     }
 }
 
-/// A new file of `bytes` bytes or more, `start` and then zeros, instead of the one with this name
-/// if there is one. Its name may not be on stable storage yet.
+/// Creates a file of at least `bytes` bytes, `start` followed by zeros, replacing any file with
+/// this name. The name may not be on stable storage yet.
 pub(crate) fn create(folder: &Handle, name: &str, start: &[u8], bytes: u64) -> io::Result<Opened> {
     let file = fill(folder, start, bytes).inspect_err(|_| {
-        // Where there is no room it would take what is left; it may not even be there.
+        // On a full disk the partial file would use up the remaining room. It may not exist.
         let _ = folder.remove_file(UNFINISHED);
     })?;
     folder.rename(UNFINISHED, name)?;
     Ok(file)
 }
 
-/// A file with this content, not yet under its name.
+/// Writes a file with this content under the temporary name.
 fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
     static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
     let opened = Opened::new(match folder.new_file(UNFINISHED) {
@@ -85,7 +86,8 @@ fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
     });
     let file = &opened.file;
     file.write_all_at(start, 0)?;
-    // Written, not only made long: else each later sync would have to write what is where, too.
+    // Write the zeros, rather than only setting the length: otherwise each later sync would also
+    // have to write the file's block map.
     let mut written = start.len() as u64;
     while written < bytes {
         let part = (bytes - written).min(ZEROS.len() as u64);
@@ -98,8 +100,8 @@ fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
 
 impl Disk for Folder {
     fn names(&self) -> io::Result<Vec<String>> {
-        // A process that was killed may have left a file whose name only the system knows. It will
-        // be written and synced as any other, which says nothing of its name.
+        // A killed process may have left a file with a name that is only in the system's cache.
+        // Later syncs of the file do not store its name, so sync the folder now.
         #[cfg(feature = "planted-bugs")]
         let trusts = self.bug == Some(crate::Bug::NamesTrusted);
         #[cfg(not(feature = "planted-bugs"))]
@@ -125,8 +127,8 @@ impl Disk for Folder {
     }
 }
 
-/// One of its files. A forked child does not keep it: the room that a removed file took is free
-/// only when nobody has it open any more.
+/// An open file of the folder. A forked child does not keep it: the room of a removed file is freed
+/// only when no process has it open.
 #[derive(Debug)]
 pub(crate) struct Opened {
     _unshared: Unshared,
@@ -156,7 +158,7 @@ impl File for Opened {
         sync(&self.file)
     }
 
-    /// When it was made, which no copy has in common with it, and its number.
+    /// The file's creation time, which no copy shares, and its inode number.
     fn place(&self) -> io::Result<u128> {
         let about = self.file.metadata()?;
         let made = about.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
@@ -164,8 +166,8 @@ impl File for Opened {
         Ok(u128::from(made) << 64 | u128::from(about.ino()))
     }
 
-    /// Some file systems do not know when a file was made, others number files anew each time that
-    /// they are mounted. On macOS a copy can have the time of the original.
+    /// Some file systems do not record creation times, and others renumber inodes at each mount. On
+    /// macOS a copy can have the creation time of the original.
     fn is_at(&self, place: u128) -> io::Result<bool> {
         let here = self.place()?;
         let is_made_then = here >> 64 == place >> 64;
@@ -193,7 +195,7 @@ mod tests {
 
     /// One test for all, since a process has one umask.
     #[test]
-    fn only_the_owner_may_read_what_is_new_whatever_the_umask() {
+    fn only_the_owner_may_read_new_files_under_any_umask() {
         let place = tempfile::tempdir().unwrap();
         let existing = place.path().join("existing");
         fs::create_dir(&existing).unwrap();
@@ -212,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exists_stays_as_open_as_it_is_but_for_a_lock_that_readers_could_take() {
+    fn existing_files_keep_their_mode_except_a_lock_that_readers_could_take() {
         let place = tempfile::tempdir().unwrap();
         drop(Folder::open(place.path()).unwrap().create("file", b"", 4096).unwrap());
         for (before, after) in [(0o644, 0o600), (0o664, 0o660), (0o666, 0o666), (0o640, 0o600)] {
@@ -227,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_not_finished_is_in_nobodys_way() {
+    fn an_unfinished_file_does_not_block_a_new_one() {
         let place = tempfile::tempdir().unwrap();
         fs::write(place.path().join(UNFINISHED), [7; 9000]).unwrap();
         let folder = Folder::open(place.path()).unwrap();

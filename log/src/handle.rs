@@ -1,11 +1,11 @@
-//! A folder that is open: what is in it is found by this handle, never by a path.
+//! An open folder. Its contents are reached through this handle, never by a path.
 //!
-//! A path is looked up anew each time. It leads elsewhere once the program changes its working
-//! directory, or somebody renames the folder and puts a copy in its place: then two databases
-//! write to one log. A handle stays with the folder that was opened.
+//! A path is resolved anew each time. It leads elsewhere once the program changes its working
+//! directory, or a user renames the folder and puts a copy in its place: then two databases write
+//! to one log. A handle stays with the folder that was opened.
 //!
-//! What is made here belongs to the user who made it, and nobody else may read it: records are in
-//! it. Folders have mode 0700 and files 0600, whatever the process's umask adds or takes away.
+//! New files and folders hold records, so only their owner may read them. Folders have mode 0700
+//! and files 0600, regardless of the process's umask.
 
 use std::ffi::{CStr, OsStr, OsString};
 use std::os::fd::{AsFd, OwnedFd};
@@ -21,21 +21,21 @@ use nix::sys::stat::{self, FchmodatFlags, FileStat, Mode, SFlag};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 use quorate_forks::Unshared;
 
-/// See the module.
+/// An open folder.
 #[derive(Debug)]
 pub(crate) struct Handle {
-    /// A forked child does not keep it: the disk could not be unmounted as long as it lives.
+    /// A forked child does not keep the handle, which would prevent unmounting the disk.
     _unshared: Unshared,
     file: fs::File,
-    /// False if this user may open what is in the folder, and not list it.
+    /// False if this user may open files in the folder but may not list it.
     is_readable: bool,
 }
 
 const FOLDER: OFlag = OFlag::O_RDONLY.union(OFlag::O_DIRECTORY).union(OFlag::O_CLOEXEC);
 
 impl Handle {
-    /// The folder at `path`; it is made if it is missing, and so are those above it. All of them
-    /// are there also after a power cut.
+    /// Opens the folder at `path`, creating it and its parents if they are missing. All of them
+    /// survive a power cut.
     pub(crate) fn make(path: &Path) -> io::Result<Handle> {
         if path.as_os_str().is_empty() {
             let why = "the name is empty; the working directory is \".\"";
@@ -53,11 +53,11 @@ impl Handle {
         let above = Handle::make(above.unwrap_or(Path::new(".")))?;
         match path.file_name() {
             Some(name) => above.make_folder(name),
-            None => Handle::open(path), // it ends with "..", so what was missing is there now
+            None => Handle::open(path), // it ends with "..", so the missing part exists now
         }
     }
 
-    /// The folder at `path`, which exists.
+    /// Opens the existing folder at `path`.
     pub(crate) fn open(path: &Path) -> io::Result<Handle> {
         Handle::open_at(AT_FDCWD, path.as_os_str())
     }
@@ -78,12 +78,12 @@ impl Handle {
         }
     }
 
-    /// The folder `name` in this one, which exists.
+    /// Opens the existing subfolder `name`.
     pub(crate) fn folder(&self, name: impl AsRef<OsStr>) -> io::Result<Handle> {
         Handle::open_at(&self.file, name.as_ref())
     }
 
-    /// The folder `name` in this one, made if it is missing. It is there also after a power cut.
+    /// Opens the subfolder `name`, creating it if it is missing. It survives a power cut.
     pub(crate) fn make_folder(&self, name: impl AsRef<OsStr>) -> io::Result<Handle> {
         let name = name.as_ref();
         match self.folder(name) {
@@ -107,26 +107,26 @@ impl Handle {
         self.folder(name)
     }
 
-    /// An existing file, to be read and written.
+    /// Opens an existing file for reading and writing.
     pub(crate) fn file(&self, name: impl AsRef<OsStr>) -> io::Result<fs::File> {
         open_at(&self.file, name.as_ref(), OFlag::O_RDWR | OFlag::O_CLOEXEC, Mode::empty())
     }
 
-    /// A new file; `AlreadyExists` if anything has the name.
+    /// Creates a file; `AlreadyExists` if the name is taken.
     pub(crate) fn new_file(&self, name: impl AsRef<OsStr>) -> io::Result<fs::File> {
         let flags = OFlag::O_RDWR | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
         let file = open_at(&self.file, name.as_ref(), flags, OWN_FILE)?;
-        // The umask may have taken something: then the next process could not open it.
+        // The umask may have cleared the owner's bits: the next process could not open the file.
         if !mode_of(&file)?.contains(OWN_FILE) {
             stat::fchmod(&file, OWN_FILE)?;
         }
         Ok(file)
     }
 
-    /// A file that is only there to be locked, made if it is missing.
+    /// Opens a file that serves only as a lock, creating it if it is missing.
     ///
-    /// To lock a file it is enough to read it. So those who may read it and not write lose that,
-    /// also if the file is there already: they could keep everybody out.
+    /// Read access is enough to lock a file. So users without write access lose their read access,
+    /// even on an existing file: they could otherwise lock out everyone else.
     pub(crate) fn lock_file(&self, name: impl AsRef<OsStr>) -> io::Result<fs::File> {
         let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_CLOEXEC;
         let file = open_at(&self.file, name.as_ref(), flags, OWN_FILE)?;
@@ -157,19 +157,19 @@ impl Handle {
         }
     }
 
-    /// True if the name leads elsewhere.
+    /// True if the name is a symbolic link.
     pub(crate) fn is_link(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
         let found = stat::fstatat(&self.file, name.as_ref(), AtFlags::AT_SYMLINK_NOFOLLOW)?;
         Ok(kind_of(&found) == SFlag::S_IFLNK)
     }
 
-    /// The names of all files in it that are text.
+    /// The names of all files in the folder, except names that are not valid UTF-8.
     pub(crate) fn files(&self) -> io::Result<Vec<String>> {
         let names = self.names()?.into_iter().filter(|name| !self.has_folder(name));
         Ok(names.filter_map(|name| name.into_string().ok()).collect())
     }
 
-    /// The names of all that is in it.
+    /// The names of all files and subfolders.
     pub(crate) fn names(&self) -> io::Result<Vec<OsString>> {
         let here = open_at(&self.file, OsStr::new("."), FOLDER, Mode::empty())?;
         let mut names = Vec::new();
@@ -183,8 +183,7 @@ impl Handle {
         Ok(names)
     }
 
-    /// Gives what is called `from` another name, which nothing else has but perhaps a file that is
-    /// to be replaced.
+    /// Renames `from` to `to`, which must be unused or a file that is to be replaced.
     pub(crate) fn rename(&self, from: impl AsRef<OsStr>, to: impl AsRef<OsStr>) -> io::Result<()> {
         fcntl::renameat(&self.file, from.as_ref(), &self.file, to.as_ref()).map_err(Into::into)
     }
@@ -219,7 +218,7 @@ impl Handle {
         }
     }
 
-    /// Removes a folder with all that is in it.
+    /// Removes a folder with all its contents.
     pub(crate) fn remove_folder(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
         let folder = self.folder(&name)?;
         for inside in folder.names()? {
@@ -233,8 +232,8 @@ impl Handle {
         unlinkat(&self.file, name.as_ref(), UnlinkatFlags::RemoveDir).map_err(Into::into)
     }
 
-    /// Waits until the names of all that is in it are on stable storage. To sync a file does not do
-    /// that.
+    /// Waits until all names in the folder are on stable storage. Syncing a file does not store its
+    /// name.
     pub(crate) fn sync(&self) -> io::Result<()> {
         if !self.is_readable {
             return Ok(()); // the system would not let this user
@@ -249,23 +248,23 @@ impl Handle {
     /// have been killed before it was.
     fn sync_name(&self) -> io::Result<()> {
         let above = match self.folder("..") {
-            // Nor was it made by a user who may not look there.
+            // A user without access to the parent did not create the folder either.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(()),
             above => above?,
         };
-        // Where a file system is mounted, the name belongs to another one, which may be read-only.
+        // The name of a mount point belongs to another file system, which may be read-only.
         let is_mounted = self.file.metadata()?.dev() != above.file.metadata()?.dev();
         if is_mounted { Ok(()) } else { above.sync() }
     }
 }
 
-/// Waits until what was written to a file is on stable storage.
+/// Waits until all writes to a file are on stable storage.
 pub(crate) fn sync(file: &fs::File) -> io::Result<()> {
     or_plainly(file, file.sync_data())
 }
 
-/// On Apple's systems the standard library has the drive write its cache, too, which some file
-/// systems refuse, mostly those of networks. What they can do is then asked for instead.
+/// Falls back to a plain `fsync`. On Apple's systems the standard library also flushes the drive's
+/// cache, which some file systems refuse, mostly network ones.
 fn or_plainly(file: &fs::File, synced: io::Result<()>) -> io::Result<()> {
     let is_refused = |error: &io::Error| {
         let error = error.raw_os_error().map(Errno::from_raw);
@@ -279,7 +278,7 @@ fn or_plainly(file: &fs::File, synced: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// True if the file system keeps names without being asked, or never changes.
+/// True if the file system stores names without a sync, or is read-only.
 fn is_nothing_to_sync(error: &io::Error) -> bool {
     let error = error.raw_os_error().map(Errno::from_raw);
     matches!(error, Some(Errno::EINVAL | Errno::EROFS | Errno::ENOTSUP))
@@ -300,7 +299,7 @@ fn kind_of(found: &FileStat) -> SFlag {
     SFlag::from_bits_truncate(found.st_mode) & SFlag::S_IFMT
 }
 
-/// Opens, again if a signal came in between.
+/// Opens a file, and retries if a signal interrupts the call.
 fn open_at(folder: &impl AsFd, name: &OsStr, flags: OFlag, mode: Mode) -> io::Result<fs::File> {
     loop {
         match fcntl::openat(folder, name, flags, mode) {

@@ -7,7 +7,7 @@ use crate::folder::{Folder, OWN, create};
 use crate::handle::Handle;
 use crate::state;
 
-/// See the module. Paths that are given back begin as the one did that it was opened with.
+/// The folder of a database or a node. Returned paths begin with the path that it was opened with.
 #[derive(Debug)]
 pub struct Home {
     handle: Handle,
@@ -15,20 +15,20 @@ pub struct Home {
 }
 
 impl Home {
-    /// The folder at `path`; it is made if it is missing.
+    /// Opens the folder at `path`, creating it if it is missing.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// File system errors.
     pub fn open(path: &Path) -> io::Result<Home> {
         Ok(Home { handle: Handle::make(path)?, path: path.to_owned() })
     }
 
-    /// The folder at `path`, which exists.
+    /// Opens the existing folder at `path`.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// File system errors.
     pub fn existing(path: &Path) -> io::Result<Home> {
         Ok(Home { handle: Handle::open(path)?, path: path.to_owned() })
     }
@@ -43,7 +43,7 @@ impl Home {
         self.handle.has_folder(name)
     }
 
-    /// The folder of a log; it is made if it is missing.
+    /// Opens the folder of a log, creating it if it is missing.
     ///
     /// # Errors
     ///
@@ -52,24 +52,24 @@ impl Home {
         Folder::of(self.handle.make_folder(name)?)
     }
 
-    /// Removes a folder with all that is in it, if there is one.
+    /// Removes a folder with all its contents, if it exists.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// File system errors.
     pub fn remove_folder(&self, name: &str) -> io::Result<()> {
         if self.handle.has(name)? { self.handle.remove_folder(name) } else { Ok(()) }
     }
 
-    /// Keeps what is damaged for those who can make more of it: renames a folder, by an ending and
-    /// a number that is free. Gives its new path, which is there also after a power cut.
+    /// Keeps a damaged folder for later salvage: renames it to `NAME.damaged-N`, with an unused
+    /// number. Returns the new path, which survives a power cut.
     ///
-    /// A folder on a disk of its own has to stay where it is. What it holds is moved into a folder
-    /// inside of it then, and that is what this gives.
+    /// A folder on a disk of its own cannot be renamed. Its files are then moved into a subfolder,
+    /// and the path of the subfolder is returned.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// File system errors.
     pub fn set_aside(&self, name: &str) -> io::Result<PathBuf> {
         let aside = free_name(&self.handle, &format!("{name}.damaged"))?;
         let moved = match self.handle.is_link(name)? {
@@ -83,16 +83,16 @@ impl Home {
         Ok(self.path.join(aside))
     }
 
-    /// As [`Home::set_aside`], and puts the log in the folder `new` in its place. Where the system
-    /// can exchange names, which Linux can, one of the two is there at every moment.
+    /// Like [`Home::set_aside`], and puts the log from the folder `new` in its place. On systems
+    /// that can exchange names, such as Linux, one of the two logs has the name at every moment.
     ///
-    /// In a folder on a disk of its own the new log's files join those that are there. None may
-    /// have the name of an older one ([`Log::copy_others`](crate::Log::copy_others) sees to that),
-    /// and the new log counts from the moment its state is there.
+    /// In a folder on a disk of its own, the new log's files are added to the existing files. No
+    /// new file may have the name of an older one ([`Log::copy_others`](crate::Log::copy_others)
+    /// sees to that), and the new log takes effect once its state file is in place.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// File system errors.
     pub fn replace(&self, name: &str, new: &str) -> io::Result<PathBuf> {
         let aside = free_name(&self.handle, &format!("{name}.damaged"))?;
         let moved = match self.handle.is_link(name)? {
@@ -117,11 +117,11 @@ impl Home {
     }
 }
 
-/// What became of a folder that was to be renamed.
+/// The result of renaming a folder.
 enum Moved {
     Whole,
-    /// Another disk is mounted there, or the name leads to one, or the system cannot do it: some
-    /// containers cannot with folders of their image.
+    /// The folder is a mount point or a link, or the system cannot rename it: some containers
+    /// cannot rename folders of their image.
     NotAtAll,
 }
 
@@ -137,10 +137,10 @@ impl Moved {
     }
 }
 
-/// A folder whose files are moved into another one inside of it.
+/// A folder that cannot be renamed, so its files are moved into a subfolder.
 struct Inside {
     folder: Handle,
-    /// The one inside.
+    /// The subfolder.
     aside: Handle,
     path: PathBuf,
 }
@@ -153,7 +153,7 @@ impl Inside {
         Ok(Inside { aside: folder.make_folder(aside)?, folder, path })
     }
 
-    /// Moves all files but these, and the lock: somebody may hold it.
+    /// Moves all files except `but` and the lock, which a process may hold.
     fn set_aside(self, but: &[String]) -> io::Result<PathBuf> {
         for name in self.folder.files()? {
             if !OWN.contains(&&*name) && !but.contains(&name) {
@@ -165,11 +165,11 @@ impl Inside {
         Ok(self.path)
     }
 
-    /// Lets the files of `new` take the place of all that are there.
+    /// Replaces all files of the folder with the files of `new`.
     fn replace(self, new: &Handle) -> io::Result<PathBuf> {
         let mut names = new.files()?;
         names.retain(|name| !OWN.contains(&&**name));
-        // From then on the new log counts, and all that it needs must be there.
+        // The state file goes last: it activates the new log, so all other files must be there.
         names.sort_by_key(|name| name == state::NAME);
         for name in &names {
             if name == state::NAME {
@@ -190,7 +190,7 @@ fn read(folder: &Handle, name: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// `name` with a number behind it.
+/// `name` followed by the first unused number.
 fn free_name(folder: &Handle, name: &str) -> io::Result<String> {
     for number in 1_u32.. {
         let name = format!("{name}-{number}");
@@ -210,7 +210,7 @@ mod tests {
 
     /// The system's answers where a folder is a mount point, or lies in the image of a container.
     #[test]
-    fn a_folder_that_has_to_stay_is_told_from_one_that_nobody_may_move() {
+    fn an_unmovable_folder_is_distinguished_from_other_rename_errors() {
         for (answer, stays) in [
             (Errno::EBUSY, true),
             (Errno::EXDEV, true),

@@ -1,34 +1,33 @@
-//! A log on disk: numbered entries in order, and what was synced is there after a power cut.
+//! A log on disk: numbered entries in order. Synced entries survive a power cut.
 //!
 //! ```text
-//!   append(entries) --> one batch, one write        open --> state, entries, or what is damaged
+//!   append(entries) --> one batch, one write        open --> state, entries, or the damage
 //!   sync()          --> one fdatasync                         |
 //!   save_state(..)  --> two copies, one after the other       v
 //!   release(index)  --> files are used again        entries(from): reads and checks again
 //! ```
 //!
-//! What lives here knows files, batches and numbers. What an entry means, when it is synced and who
-//! is told, is decided above. It must never know a dictionary, a transaction or a node, start a
-//! thread, or read a clock.
+//! This crate knows files, batches and numbers. The layers above decide the meaning of an entry,
+//! when to sync and when to acknowledge. The crate must never know a schema, a transaction or a
+//! node, start a thread, or read a clock.
 //!
-//! # What is promised
+//! # Guarantees
 //!
-//! After [`Log::sync`] returned, every entry appended before is given again by [`Log::open`],
-//! whatever happens to the machine. Of what was appended since, any number of whole batches from
-//! the start may be there. What was replaced does not come back once that is synced; what was
-//! released may.
+//! After [`Log::sync`] returns, [`Log::open`] finds every entry appended before it, even after a
+//! crash or a power cut. It may also find any prefix of the batches appended since, each one whole.
+//! Replaced entries do not come back once their replacement is synced; released entries may.
 //!
-//! Damage is not taken for absence: if a batch that was synced cannot be read, opening fails and
-//! says where ([`LogError::Damaged`]). One case cannot be told apart from writes that the power cut
-//! tore: damage from some place on up to the very end. [`Log::mark`] notes what was synced, so such
-//! damage is told if it reaches back to before the newest mark: call it once a second or so, and
-//! when nothing else is to be written.
+//! Damage is not mistaken for absence: if a synced batch cannot be read, opening fails and says
+//! where ([`LogError::Damaged`]). One case looks the same as writes torn by a power cut: damage
+//! from some point up to the very end. [`Log::mark`] records how far the log was synced, so such
+//! damage is detected if it begins before the newest mark. Call it about once a second, and when
+//! there is nothing else to write.
 //!
-//! An error of the disk that passes (no room, a disk that is away, too many open files) does not
-//! end the log: what was asked is refused, or kept and tried again, see [`LogError::passes`]. After
-//! a sync that failed the system may have dropped what it could not write, so all that was written
-//! since the last good one is written again before the next counts. Other errors end the log, and
-//! opening it anew does the same with what it finds.
+//! A temporary disk error (no room, an unreachable disk, too many open files) does not end the log:
+//! the operation is refused, or kept and retried, see [`LogError::passes`]. After a failed sync the
+//! system may have dropped the data that it could not write, so everything written since the last
+//! good sync is written again before the next sync counts. Other errors end the log. Reopening it
+//! likewise rewrites the batches that are not known to be synced.
 
 mod batch;
 mod disk;
@@ -58,20 +57,20 @@ pub use remains::Untouched;
 #[cfg(feature = "planted-bugs")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// `sync` says that all is well without asking the disk.
+    /// `sync` reports success without syncing the disk.
     SyncSkipped,
-    /// The log is cut at damage, whatever stood behind it.
+    /// The log is cut at the damage, even if synced batches follow.
     DamageCut,
-    /// A file is used again although what made it needless is not on disk yet.
+    /// A file is reused before the batches that made it obsolete are on disk.
     ReusedEarly,
-    /// Numbers of batches that were cut off are given again, so what is left of those may follow.
+    /// Sequence numbers of cut batches are reused, so their remains may join the chain.
     NumberedAgain,
-    /// What is found at the start is not stored again, although only the system may have it.
+    /// Batches found on opening are not rewritten, although they may be only in the system's cache.
     FoundUnstored,
     /// A new file can be written before its name is on disk.
     NameUnsynced,
     /// Names that are found at the start are not synced.
     NamesTrusted,
-    /// After a sync that failed the next one is believed, and nothing is written again.
+    /// After a failed sync the next one is trusted, and nothing is rewritten.
     SyncTrusted,
 }

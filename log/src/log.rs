@@ -1,15 +1,15 @@
-//! The log that is written: see the crate.
+//! Writing the log. The crate's documentation has the guarantees.
 //!
-//! A batch goes behind the one before it, or into the next file. Files are made full of zeros, and
-//! used again when it is on stable storage that nobody needs what is in them. The first is short,
-//! and each new one as long as all others together, up to a limit: so a log takes at most twice the
-//! room that it needs, and soon has long files.
+//! A batch goes after the previous one, or into the next file. Files are created full of zeros, and
+//! reused once stable storage records that their batches are no longer needed. The first file is
+//! short, and each new one is as long as all others together, up to a limit. So a log takes at most
+//! twice the room that it needs, and soon has long files.
 //!
-//! An error that passes (`error.rs` says which do) leaves the log as it was, or with batches that
-//! are written again before another one is (`unsynced.rs`).
+//! A temporary error (see `error.rs`) leaves the log as it was, or with batches that must be
+//! rewritten before the next batch (`unsynced.rs`).
 //!
-//! Invariants: each batch names the one before it; `synced <= newest`, and what is between the two
-//! is in `unsynced`; a file is not used again before the state file says that no batch in it is
+//! Invariants: each batch names the one before it; `synced <= newest`, and the batches between the
+//! two are in `unsynced`; a file is not reused before the state file says that no batch in it is
 //! needed.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -27,12 +27,12 @@ use crate::unsynced::{Unsynced, Unwritten, Written, put};
 /// How a log uses its disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Params {
-    /// How long a file is at most, bytes, in multiples of 4096; default 64 MiB. The first ones are
-    /// shorter. A longer batch gets a file of its own.
+    /// The largest length of a file, in bytes, a multiple of 4096; default 64 MiB. The first files
+    /// are shorter. A longer batch gets a file of its own.
     pub file_bytes: u64,
     /// The most that all files may take, bytes; default none. Beyond it, [`LogError::Full`].
     pub total_bytes: Option<u64>,
-    /// A mistake to make.
+    /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<crate::Bug>,
 }
@@ -48,10 +48,10 @@ impl Default for Params {
     }
 }
 
-/// How long the first file is, unless all are meant to be shorter.
+/// The length of the first file, unless `Params::file_bytes` is smaller.
 const FIRST_FILE_BYTES: u64 = 1 << 17;
 
-/// Files are not made shorter than this for want of room, unless they are all meant to be.
+/// The shortest file to fall back to on a full disk, unless `Params::file_bytes` is smaller.
 const SHORT_FILE_BYTES: u64 = 1 << 16;
 
 /// One entry on its way into the log.
@@ -59,11 +59,11 @@ const SHORT_FILE_BYTES: u64 = 1 << 16;
 pub struct Entry<'e> {
     /// A number that the log keeps with it.
     pub term: u64,
-    /// What it holds.
+    /// The content.
     pub bytes: &'e [u8],
 }
 
-/// A file, and the newest batch in it that counts.
+/// A file, and the newest live batch in it.
 #[derive(Debug)]
 struct Used {
     file: Box<dyn File>,
@@ -72,7 +72,7 @@ struct Used {
     is_dirty: bool,
 }
 
-/// See the crate.
+/// A log on disk. The crate's documentation has the guarantees.
 #[derive(Debug)]
 pub struct Log {
     disk: Arc<dyn Disk>,
@@ -87,9 +87,9 @@ pub struct Log {
     next: u64,
     synced: u64,
     unsynced: Unsynced,
-    /// Batches before this one were needed no more when all was synced last.
+    /// Batches before this one were no longer needed at the last successful sync.
     needed: u64,
-    /// The system lost the files; by their names it may find them.
+    /// The file handles are stale; the files must be reopened by name.
     is_stale: bool,
     has_ended: bool,
 }
@@ -116,7 +116,7 @@ fn draw_key() -> Result<u64, LogError> {
     key.map_err(LogError::disk("drawing a key"))
 }
 
-/// The files of batches, and whether there is a state.
+/// Opens the batch files, and says whether there is a state file.
 pub(crate) fn files_of(disk: &dyn Disk) -> Result<(Files, bool), LogError> {
     let names = disk.names().map_err(LogError::disk("listing the files"))?;
     let mut files = Files::new();
@@ -127,7 +127,7 @@ pub(crate) fn files_of(disk: &dyn Disk) -> Result<(Files, bool), LogError> {
     Ok((files, names.iter().any(|name| name == state::NAME)))
 }
 
-/// Reads what is on disk.
+/// Reads the state file and recovers the chain of batches.
 fn read(disk: &dyn Disk, params: &Params) -> Result<(StateFile, Files, Chain, bool), LogError> {
     assert!(params.file_bytes.is_multiple_of(4096), "{} bytes a file", params.file_bytes);
     let damaged = |file| LogError::Damaged { file, offset: 0, last_good: 0 };
@@ -146,7 +146,7 @@ fn read(disk: &dyn Disk, params: &Params) -> Result<(StateFile, Files, Chain, bo
     Ok((state, files, chain, was_cut))
 }
 
-/// What the system still has of a batch that it may not have stored.
+/// Reads back a batch that the system may have in its cache but not on disk.
 fn find_again(file: &dyn File, key: u64, batch: &Written) -> Result<Vec<u8>, LogError> {
     let mut bytes = vec![0; batch.length];
     file.read(batch.place.offset, &mut bytes).map_err(LogError::disk("reading a batch"))?;
@@ -158,18 +158,18 @@ fn find_again(file: &dyn File, key: u64, batch: &Written) -> Result<Vec<u8>, Log
     if is_it {
         return Ok(bytes);
     }
-    let error = io::Error::other("the system dropped what it could not write");
+    let error = io::Error::other("the system dropped data that it could not write");
     Err(LogError::disk("writing a batch again")(error))
 }
 
 impl Log {
-    /// Opens the log in a folder, or begins one if the folder is empty. Reads all of it; blocks for
-    /// as long as that takes.
+    /// Opens the log in a folder, or creates one if the folder is empty. Blocks while it reads the
+    /// whole log.
     ///
     /// # Errors
     ///
-    /// [`LogError::Damaged`]: something that was synced is gone. Nothing was changed on disk.
-    /// Others: the system failed.
+    /// [`LogError::Damaged`]: synced data is gone. Nothing was changed on disk. Other errors: the
+    /// system failed.
     pub fn open(disk: Arc<dyn Disk>, params: Params) -> Result<(Log, Recovered), LogError> {
         let (state, files, mut chain, was_cut) = read(&*disk, &params)?;
         let recovered = Recovered { state: state.bytes.clone(), was_cut };
@@ -183,19 +183,19 @@ impl Log {
         Ok((log, recovered))
     }
 
-    /// Stores what was found, of which nothing says that it was synced. It may be in the system's
-    /// memory only: if the process was killed; or if a sync failed, and then the system believes
-    /// that it need not write it. So it is written again.
+    /// Rewrites the recovered batches that are not known to be synced. They may be only in the
+    /// system's cache: the process may have been killed, or a sync may have failed, after which the
+    /// system no longer tries to write them.
     fn store_found(&mut self, unsure: &[(u64, Place, usize)], synced: u64) -> Result<(), LogError> {
         self.files.values_mut().for_each(|used| used.is_dirty = true);
         let written = unsure.iter().try_for_each(|(_, place, length)| {
             let bytes = self.read_at(*place, *length)?;
             let file = &mut self.files.get_mut(&place.file).expect("it was read from there").file;
-            file.write(place.offset, &bytes).map_err(LogError::disk("writing again what was found"))
+            file.write(place.offset, &bytes).map_err(LogError::disk("rewriting a recovered batch"))
         });
         match written.and_then(|()| self.sync_files()) {
             Ok(()) => Ok(()),
-            // A full disk must not keep anybody from what is on it.
+            // A full disk must not prevent reading the log.
             Err(LogError::Full { .. }) => {
                 for (sequence, place, length) in unsure {
                     self.unsynced.push(*sequence, *place, self.read_at(*place, *length)?);
@@ -214,8 +214,8 @@ impl Log {
         read.map(|()| bytes).map_err(LogError::disk("reading a batch"))
     }
 
-    /// As [`Log::open`], but a log that is damaged is given up, and an empty one begins in its
-    /// place: for what is to be written anew.
+    /// Like [`Log::open`], but replaces a damaged log with an empty one. For data that is about to
+    /// be rewritten anyway.
     ///
     /// # Errors
     ///
@@ -225,7 +225,7 @@ impl Log {
             Err(LogError::Damaged { .. }) => {}
             opened => return opened.map(|(log, _)| log),
         }
-        // With another key nothing that is there is of this log.
+        // With a new key, no existing batch belongs to this log.
         let (state, files) = (StateFile::create(&*disk, draw_key()?)?, files_of(&*disk)?.0);
         Log::of(disk, params, state, files, Chain::default())
     }
@@ -264,7 +264,7 @@ impl Log {
         })
     }
 
-    /// The first entry there is, and the one behind the last; equal if there is none.
+    /// The log index of the first entry, and one past the last; equal if the log is empty.
     pub fn range(&self) -> (u64, u64) {
         let first = self.spans.front().map_or(1, |span| span.first);
         (first, self.spans.back().map_or(first, Span::end))
@@ -275,14 +275,14 @@ impl Log {
         &self.state.bytes
     }
 
-    /// Writes entries from index `first` on, instead of those there are from there on. They may be
-    /// lost until [`Log::sync`] returns.
+    /// Writes entries from log index `first` on, replacing any existing entries from there on. They
+    /// may be lost until [`Log::sync`] returns.
     ///
     /// # Errors
     ///
-    /// [`LogError::Unsure`]: the log has them, as if this had succeeded, and the next [`Log::sync`]
-    /// writes them again. After any other they are nowhere, and never will be; [`LogError::Disk`]
-    /// ends the log.
+    /// [`LogError::Unsure`]: the log has the entries, as if this had succeeded, and the next
+    /// [`Log::sync`] writes them again. After any other error the entries are not stored and never
+    /// will be; [`LogError::Disk`] ends the log.
     pub fn append(&mut self, first: u64, entries: &[Entry<'_>]) -> Result<(), LogError> {
         let (_, end) = self.range();
         if first > end && !self.spans.is_empty() {
@@ -291,8 +291,8 @@ impl Log {
         self.write(first, entries, self.spans.is_empty())
     }
 
-    /// As [`Log::append`], and forgets all entries before `first`: what they led to came from
-    /// elsewhere.
+    /// Like [`Log::append`], and forgets all entries before `first`: the caller got the state up to
+    /// there from elsewhere.
     ///
     /// # Errors
     ///
@@ -301,13 +301,13 @@ impl Log {
         self.write(first, entries, true)
     }
 
-    /// Notes where the newest synced entry is, so that damage to it will be told from a write that
-    /// was torn, and what was released. For when nothing else is to be written, and before the log
-    /// is closed; blocks for two syncs of a small file.
+    /// Records the newest synced batch, so that damage to it is not mistaken for a torn write, and
+    /// records which batches were released. Call it when there is nothing else to write, and before
+    /// closing the log. Blocks for two syncs of a small file.
     ///
     /// # Errors
     ///
-    /// Those that pass leave the older note there. [`LogError::Disk`] ends the log.
+    /// A temporary error leaves the previous mark in place. [`LogError::Disk`] ends the log.
     pub fn mark(&mut self) -> Result<(), LogError> {
         if self.state.marks == self.marks() { Ok(()) } else { self.save() }
     }
@@ -327,7 +327,7 @@ impl Log {
         bytes.resize(HEADER_BYTES, 0);
         entries.iter().for_each(|entry| put_entry(&mut bytes, entry.term, entry.bytes));
         let length = bytes.len().next_multiple_of(4096);
-        // With all before it a batch is void that may not be there: this one must not name it.
+        // A restart discards the earlier batches, which may be torn: this one must not name them.
         let is_void = anew && self.unsynced.is_torn();
         let place = self.make_way(length as u64, is_void);
         let place = self.noting(place)?;
@@ -343,7 +343,7 @@ impl Log {
         };
         let used = bytes.len();
         let header = seal(self.state.key, place, header, &mut bytes);
-        self.next = header.sequence + 1; // never given again, whatever becomes of this one
+        self.next = header.sequence + 1; // never reused, even if this write fails
         let file = self.files.get_mut(&place.file).expect("there is room in a file there is");
         let written = match put(&mut *file.file, place.offset, &bytes, used) {
             Ok(()) => Ok(()),
@@ -365,7 +365,7 @@ impl Log {
         self.noting(written)
     }
 
-    /// Notes what an error means for what comes next.
+    /// Records whether an error ends the log or makes its file handles stale.
     fn noting<T>(&mut self, result: Result<T, LogError>) -> Result<T, LogError> {
         match &result {
             Err(LogError::Disk { .. }) => self.has_ended = true,
@@ -377,7 +377,7 @@ impl Log {
         result
     }
 
-    /// Sees to what earlier errors left, unless that is void, and finds a place for so many bytes.
+    /// Rewrites torn batches, unless `is_void` discards them, and finds a place for `bytes` bytes.
     fn make_way(&mut self, bytes: u64, is_void: bool) -> Result<Place, LogError> {
         self.go_on()?;
         if !is_void {
@@ -386,7 +386,7 @@ impl Log {
         self.room_for(bytes)
     }
 
-    /// Opens files again that the system lost.
+    /// Fails if the log has ended, and reopens stale files.
     fn go_on(&mut self) -> Result<(), LogError> {
         if self.has_ended {
             return Err(LogError::Ended);
@@ -418,28 +418,28 @@ impl Log {
         })
     }
 
-    /// Where a batch of so many bytes goes.
+    /// Finds the place for a batch of `bytes` bytes.
     fn room_for(&mut self, bytes: u64) -> Result<Place, LogError> {
         if let Some(end) = self.end
             && end.offset + bytes <= self.files[&end.file].bytes
         {
             return Ok(end);
         }
-        // Before a file is used again it must be known that what is in it is not missed.
+        // Before a file is reused, the state file must record that its batches are not needed.
         self.save_marks()?;
         let needed = if self.reuses_early() { self.first_needed() } else { self.needed };
         let current = self.end.map(|end| end.file);
         let is_free = |(number, used): &(&u32, &Used)| {
             Some(**number) != current && used.newest < needed.max(1) && used.bytes >= bytes
         };
-        // The longest one: to go on in another file takes some syncs.
+        // Take the longest free file: each switch of files costs several syncs.
         let free = self.files.iter().filter(is_free).max_by_key(|(_, used)| used.bytes);
         let free = free.map(|(number, _)| *number);
         let file = match free {
             Some(file) => file,
             None => self.add_file(bytes)?,
         };
-        // A file that is lost as a whole is missed by that.
+        // The mark lets recovery notice if the whole file is lost.
         (self.state.marks.file, self.state.marks.file_bytes) = (file, self.files[&file].bytes);
         self.save_marks()?;
         Ok(Place { file, offset: 0 })
@@ -455,8 +455,8 @@ impl Log {
         self.params.bug == Some(crate::Bug::ReusedEarly)
     }
 
-    /// A new file for `least` bytes at least. Where there is no room for one as long as it should
-    /// be, a short one does.
+    /// Adds a file of at least `least` bytes. If the disk has no room for the usual length, a
+    /// shorter file will do.
     fn add_file(&mut self, least: u64) -> Result<u32, LogError> {
         let wanted = self.all_bytes().next_multiple_of(4096).max(FIRST_FILE_BYTES);
         let mut bytes = least.max(wanted.min(self.params.file_bytes));
@@ -487,12 +487,13 @@ impl Log {
         Ok(number)
     }
 
-    /// Blocks until all that was appended is on stable storage.
+    /// Blocks until all appended entries are on stable storage.
     ///
     /// # Errors
     ///
-    /// [`LogError::Unsure`]: it may be there or not; the next call writes it again. The log goes
-    /// on. [`LogError::Disk`]: nobody knows what is on disk, and the log has ended.
+    /// [`LogError::Unsure`]: the entries may or may not be stored; the next call writes them again,
+    /// and the log continues. [`LogError::Disk`]: the state of the disk is unknown, and the log has
+    /// ended.
     pub fn sync(&mut self) -> Result<(), LogError> {
         let ready = self.go_on();
         let synced = ready.and_then(|()| self.sync_files().map_err(LogError::unsure));
@@ -522,8 +523,8 @@ impl Log {
         Ok(())
     }
 
-    /// Entries up to `index` are needed no more: their files are used again after the next
-    /// [`Log::sync`]. The newest batch stays.
+    /// Declares that entries up to log index `index` are no longer needed: their files can be
+    /// reused after the next [`Log::sync`]. The newest batch stays.
     pub fn release(&mut self, index: u64) {
         while self.spans.len() > 1 && self.spans[0].end() <= index.saturating_add(1) {
             self.spans.pop_front();
@@ -534,12 +535,13 @@ impl Log {
         self.spans.front().map_or(0, |span| span.sequence)
     }
 
-    /// Blocks until `state` is on stable storage instead of the one before; at most
+    /// Replaces the saved state, and blocks until it is on stable storage. `state` has at most
     /// [`Log::STATE_MAX_BYTES`].
     ///
     /// # Errors
     ///
-    /// One of the two is there. If the error passes, save again; [`LogError::Disk`] ends the log.
+    /// After an error the disk has the old or the new state. If the error is temporary, save again;
+    /// [`LogError::Disk`] ends the log.
     pub fn save_state(&mut self, state: &[u8]) -> Result<(), LogError> {
         assert!(state.len() <= Self::STATE_MAX_BYTES, "{} bytes of state", state.len());
         self.state.bytes = state.to_vec();
@@ -560,12 +562,12 @@ impl Log {
         self.state.save()
     }
 
-    /// The entries from index `from` on, read from disk one batch at a time.
+    /// The entries from log index `from` on, read from disk one batch at a time.
     pub fn entries(&self, from: u64) -> Entries<'_> {
         Entries { log: self, from, body: Vec::new(), at: 0, index: 0, end: 0 }
     }
 
-    /// That the batch with this entry is.
+    /// The error for damage to the batch that holds this entry.
     pub(crate) fn damaged_at(&self, index: u64) -> LogError {
         let span = self.spans.iter().find(|span| span.end() > index);
         let place = span.map_or(Place { file: 0, offset: 0 }, |span| span.place);

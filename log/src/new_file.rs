@@ -18,11 +18,11 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Makes it.
+    /// Creates the file.
     ///
     /// # Errors
     ///
-    /// Those of the file system; `AlreadyExists` if there is anything with this name.
+    /// File system errors; `AlreadyExists` if the name is taken.
     pub fn create(path: impl AsRef<Path>) -> io::Result<NewFile> {
         let path = path.as_ref();
         let name = path.file_name().ok_or(io::ErrorKind::InvalidFilename)?.to_owned();
@@ -32,11 +32,11 @@ impl NewFile {
         Ok(NewFile { folder, name, file, is_kept: false })
     }
 
-    /// Blocks until it is there also after a power cut.
+    /// Keeps the file. Blocks until the file and its name are on stable storage.
     ///
     /// # Errors
     ///
-    /// Those of the file system; the file is removed then.
+    /// File system errors; the file is then removed.
     pub fn keep(mut self) -> io::Result<()> {
         sync(&self.file)?;
         self.folder.sync()?;
@@ -58,7 +58,7 @@ impl Write for NewFile {
 impl Drop for NewFile {
     fn drop(&mut self) {
         if !self.is_kept {
-            // A part of it is of no use, and in the way of the next one.
+            // A partial file is useless, and would block the next attempt.
             let _ = self.folder.remove_file(&self.name);
         }
     }

@@ -1,42 +1,42 @@
 //! Pieces that belong together: either all of them are there, or none.
 //!
-//! They are the entries of a log of their own, so they are written, checked and read as that is.
-//! Their label is the log's state. It is saved last, and taken away first when others are written
-//! in their place; without it there are none.
+//! The pieces are the entries of a log of their own, and are written, checked and read like any
+//! entries. Their label is that log's state. The label is saved last, and cleared first when new
+//! pieces replace the old ones. Without a label there are no pieces.
 //!
-//! A disk may take nothing for now when some are written. Then the others can follow later: for
-//! what is read from somewhere once only, and for what is large.
+//! A temporary disk error may interrupt the writing, which can then be resumed. That matters for
+//! data that can be read only once, and for large data.
 
 use std::sync::Arc;
 
 use crate::log::{Entry, Log, Params};
 use crate::{Disk, LogError};
 
-/// See the module.
+/// A labelled set of pieces on disk, which is either complete or absent.
 #[derive(Debug)]
 pub struct Pieces {
     disk: Arc<dyn Disk>,
     params: Params,
-    /// None if it is damaged, or since an error that lasts: the next pieces begin it again.
+    /// `None` after damage or a permanent error: the next write reopens or recreates the log.
     log: Option<Log>,
     label: Vec<u8>,
     damage: Option<LogError>,
-    /// Those that are being written.
+    /// The write in progress.
     half: Option<Half>,
 }
 
-/// How far pieces are written.
+/// The progress of a write.
 #[derive(Debug, Default)]
 struct Half {
-    /// Those that were there before are gone.
+    /// The previous label has been cleared.
     has_begun: bool,
     written: u64,
-    /// One that the disk did not take.
+    /// A piece that the disk refused.
     refused: Option<Vec<u8>>,
 }
 
 impl Pieces {
-    /// Opens what is there. What is damaged counts as none, and stays as it is until others are
+    /// Opens the stored pieces. Damaged pieces count as absent, and stay on disk until new ones are
     /// written.
     ///
     /// # Errors
@@ -51,23 +51,23 @@ impl Pieces {
         Ok(Pieces { disk, params, log, label, damage, half: None })
     }
 
-    /// What was wrong with those that were there when this was opened.
+    /// The damage that was found on opening, if any.
     pub fn damage(&self) -> Option<&LogError> {
         self.damage.as_ref()
     }
 
-    /// What they were labelled with; empty if there are none.
+    /// The label of the pieces; empty if there are none.
     pub fn label(&self) -> &[u8] {
         &self.label
     }
 
-    /// Writes others in their place, with a label that is not empty. Blocks until all of them are
-    /// on stable storage.
+    /// Replaces the pieces. The label must not be empty. Blocks until all pieces are on stable
+    /// storage.
     ///
     /// # Errors
     ///
-    /// As [`Log::append`] and [`Log::sync`]. There are none then, and others can be written. If the
-    /// error [passes](LogError::passes), [`Pieces::go_on`] writes the rest of these.
+    /// As [`Log::append`] and [`Log::sync`]. There are then no pieces, and new ones can be written.
+    /// If the error [passes](LogError::passes), [`Pieces::go_on`] writes the remaining pieces.
     pub fn write<P: AsRef<[u8]>>(
         &mut self,
         label: &[u8],
@@ -77,12 +77,12 @@ impl Pieces {
         self.go_on(label, pieces)
     }
 
-    /// Goes on where [`Pieces::write`], or this, had an error that passes: with the same label, and
-    /// the pieces that were not taken from the iterator yet.
+    /// Resumes after a temporary error of [`Pieces::write`] or of this method. Pass the same label,
+    /// and the pieces that were not yet taken from the iterator.
     ///
     /// # Errors
     ///
-    /// As [`Pieces::write`]; [`LogError::Ended`] if there is nothing to go on with.
+    /// As [`Pieces::write`]; [`LogError::Ended`] if there is no write to resume.
     pub fn go_on<P: AsRef<[u8]>>(
         &mut self,
         label: &[u8],
@@ -130,7 +130,7 @@ impl Half {
         }
         for piece in pieces {
             self.append(log, piece.as_ref())?;
-            // Not all at once in the end: whoever syncs something else would wait for it.
+            // Sync each piece: one large sync at the end would delay the syncs of other files.
             log.sync()?;
         }
         log.sync()?; // if it failed for the last one

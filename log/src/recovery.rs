@@ -1,15 +1,15 @@
 //! Reading a log that was closed, killed or cut off from its power.
 //!
-//! Every file is searched for batches at each block. They form chains by the batch that each names
-//! before it; the newest one whose chain is whole is the end of the log:
+//! Every block of every file is searched for a batch. Each batch names its predecessor, so the
+//! batches form chains. The newest batch with a complete chain is the end of the log:
 //!
 //! ```text
 //!   on disk:   4 <- 5 <- 6 <- 7    (8 was torn)    9, which names 8
 //!   the log:   4 .. 7              9 was never synced: nothing says that 8 was
 //! ```
 //!
-//! Each batch says which one was on stable storage before it was written. If the chain ends before
-//! the newest such, something that was synced is gone, and that is damage, not an end.
+//! Each batch also names the newest batch that was on stable storage when it was written. If the
+//! chain ends before the newest batch named in this way, synced data is gone: the log is damaged.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,17 +20,17 @@ use crate::error::may_be_damage;
 use crate::log::{Log, Params};
 use crate::state::Marks;
 
-/// What a log held when it was opened.
+/// The findings of [`Log::open`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
     /// The newest state that was saved; empty if none ever was.
     pub state: Vec<u8>,
-    /// True if something behind the last entry was cut: a write that never ended. It was not
-    /// synced, unless it was damaged since and was the newest of all.
+    /// True if an incomplete write after the last entry was cut off. That write was never synced,
+    /// unless it was the newest of all and was damaged later.
     pub was_cut: bool,
 }
 
-/// Entries of one batch that count.
+/// The live entries of one batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
     pub(crate) sequence: u64,
@@ -40,7 +40,7 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// The index behind its last entry.
+    /// The log index after its last entry.
     pub(crate) fn end(&self) -> u64 {
         self.first + self.entries
     }
@@ -56,31 +56,31 @@ struct Found {
 /// All batches of all files, by their numbers.
 #[derive(Debug, Default)]
 struct Batches {
-    /// Those before this one are not: at least 1.
+    /// Batches before this one are not needed. At least 1.
     needed: u64,
     whole: BTreeMap<u64, Found>,
-    /// Their headers can be read, the rest cannot.
+    /// Batches with a valid header and an invalid body.
     broken: BTreeMap<u64, Found>,
 }
 
-/// The part of a log that counts.
+/// The live part of a log.
 #[derive(Default)]
 pub(crate) struct Chain {
     pub(crate) spans: VecDeque<Span>,
-    /// By file: its newest batch that counts.
+    /// The newest live batch of each file.
     pub(crate) files: BTreeMap<u32, u64>,
-    /// Batches of which nothing says that they were synced: number, place and length.
+    /// Batches that are not known to be synced: number, place and length.
     pub(crate) unsure: Vec<(u64, Place, usize)>,
-    /// The newest batch that was, or 0.
+    /// The newest batch known to be synced, or 0.
     pub(crate) synced: u64,
     /// Where the newest batch ends; none if there is none.
     pub(crate) end: Option<Place>,
     pub(crate) newest: u64,
-    /// The newest of all, whether it counts or not: the next ones are newer.
+    /// The highest number of any batch, live or not. New batches get higher numbers.
     pub(crate) highest: u64,
 }
 
-/// Reads what can be read, instead of what `bytes` held; other blocks are zeros.
+/// Reads the whole file into `bytes`. Unreadable blocks become zeros.
 fn read_all(file: &dyn File, bytes: &mut Vec<u8>) -> Result<(), LogError> {
     const PIECE: usize = 1 << 20;
     let length = file.bytes().map_err(LogError::disk("reading a file's length"))?;
@@ -101,7 +101,7 @@ fn read_all(file: &dyn File, bytes: &mut Vec<u8>) -> Result<(), LogError> {
         failures += 1;
         let may_be_damage = may_be_damage(&error);
         let error = LogError::disk("reading a file")(error);
-        // Of a disk that is away nothing can be read, damaged or not.
+        // If no block can be read and the error is temporary, the disk is away, not damaged.
         let is_nothing_read = failures * BLOCK_BYTES >= length as usize && error.passes();
         if is_nothing_read || !may_be_damage {
             return Err(error);
@@ -111,7 +111,7 @@ fn read_all(file: &dyn File, bytes: &mut Vec<u8>) -> Result<(), LogError> {
 }
 
 impl Batches {
-    /// Those in the files with these numbers.
+    /// Finds all batches in these files.
     fn find(
         key: u64,
         files: &BTreeMap<u32, Box<dyn File>>,
@@ -202,8 +202,8 @@ pub(crate) fn recover(
     Ok((chain, missing.is_some() || batches.broken.keys().any(|broken| *broken > newest)))
 }
 
-/// All that hangs together of a log that may be damaged, the newest first. Each begins behind
-/// something that is missing, but the last.
+/// All unbroken chains of a possibly damaged log, newest first. Each but the last begins after a
+/// missing batch.
 pub(crate) fn parts(
     key: u64,
     files: &BTreeMap<u32, Box<dyn File>>,
@@ -237,7 +237,7 @@ fn is_damage_cut(params: &Params) -> bool {
 }
 
 impl Batches {
-    /// What the chain that ends with `head` says, from its start on.
+    /// Replays the chain that ends with `head`, from its start.
     fn chain(&self, head: Option<Found>, synced: u64) -> Result<Chain, LogError> {
         let highest = self.whole.keys().chain(self.broken.keys()).max().copied().unwrap_or(0);
         let mut chain = Chain { highest, synced, ..Chain::default() };
@@ -272,7 +272,7 @@ impl Batches {
     fn damaged(&self, missing: Option<u64>, newest: u64, chain: &Chain) -> LogError {
         let last_good = chain.spans.back().map_or(0, |last| last.end() - 1);
         let missing = missing.unwrap_or(newest + 1);
-        // What is not even found is where the batch before it ends, or in a file that is gone.
+        // A batch without a valid header was where its predecessor ends, or in a lost file.
         let place = self.broken.get(&missing).map(|found| found.place).or(chain.end);
         damaged_at(place.unwrap_or(Place { file: 0, offset: 0 }), last_good)
     }
@@ -282,7 +282,7 @@ fn damaged_at(place: Place, last_good: u64) -> LogError {
     LogError::Damaged { file: crate::log::name_of(place.file), offset: place.offset, last_good }
 }
 
-/// Lets a newer batch follow: it may replace the end of what is there. False if it leaves a gap.
+/// Adds a newer batch, which may replace the last entries. False if it leaves a gap.
 pub(crate) fn add(spans: &mut VecDeque<Span>, span: Span, is_anew: bool) -> bool {
     if is_anew {
         spans.clear();
@@ -300,12 +300,12 @@ pub(crate) fn add(spans: &mut VecDeque<Span>, span: Span, is_anew: bool) -> bool
     true
 }
 
-/// Entries as they stand on disk, each checked again: see [`Log::entries`].
+/// An iterator that reads entries from disk and checks them again: see [`Log::entries`].
 #[derive(Debug)]
 pub struct Entries<'l> {
     pub(crate) log: &'l Log,
     pub(crate) from: u64,
-    /// The body that is being read, the place in it, and the index there.
+    /// The current batch's body, the offset in it, and the log index at that offset.
     pub(crate) body: Vec<u8>,
     pub(crate) at: usize,
     pub(crate) index: u64,
@@ -313,7 +313,7 @@ pub struct Entries<'l> {
 }
 
 impl Iterator for Entries<'_> {
-    /// Index, term and bytes.
+    /// Log index, term and bytes.
     type Item = Result<(u64, u64, Vec<u8>), LogError>;
 
     fn next(&mut self) -> Option<Self::Item> {

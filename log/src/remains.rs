@@ -1,4 +1,4 @@
-//! Looking at a log without changing anything on its disk, also at one that is damaged.
+//! Reading a log, even a damaged one, without changing anything on its disk.
 
 use std::io;
 use std::sync::Arc;
@@ -9,8 +9,7 @@ use crate::recovery::parts;
 use crate::state::StateFile;
 use crate::{LogError, state};
 
-/// A disk on which nothing is changed: what is written to it is forgotten. A log on it can be
-/// opened and read.
+/// A disk that discards all writes. A log on it can be opened and read.
 #[derive(Debug)]
 pub struct Untouched(pub Arc<dyn Disk>);
 
@@ -58,7 +57,7 @@ impl File for UntouchedFile {
 }
 
 impl Log {
-    /// True if there is a log on `disk`, or something that is left of one.
+    /// True if `disk` holds a log, or the remains of one.
     ///
     /// # Errors
     ///
@@ -68,7 +67,7 @@ impl Log {
         Ok(has_state || !files.is_empty())
     }
 
-    /// Copies the files that stand beside a log in its folder and are not its own.
+    /// Copies the files in a log's folder that do not belong to the log.
     ///
     /// # Errors
     ///
@@ -87,16 +86,16 @@ impl Log {
         Ok(())
     }
 
-    /// What can be read of a log, whatever is missing: parts without a gap, the newest first, each
-    /// to be read only. Nothing is changed on disk.
+    /// The readable parts of a possibly damaged log, newest first. Each part has no gap and is
+    /// read-only. Nothing is changed on disk.
     ///
-    /// A part that ends before damage may hold entries of writes that never ended, too, which a log
-    /// that can be opened does not give: whoever uses it must know where it goes on from.
+    /// A part that ends before damage may also hold entries of incomplete writes, which
+    /// [`Log::open`] would never return. The caller must know from which entry to continue.
     ///
     /// # Errors
     ///
-    /// [`LogError::Damaged`] if the state file cannot be read: without it nobody knows what belongs
-    /// to the log. [`LogError::Disk`].
+    /// [`LogError::Damaged`] if the state file cannot be read: without its key no batch can be
+    /// recognised. [`LogError::Disk`].
     pub fn remains(disk: Arc<dyn Disk>, params: Params) -> Result<Vec<Log>, LogError> {
         let disk: Arc<dyn Disk> = Arc::new(Untouched(disk));
         let open = || {

@@ -3,8 +3,9 @@
 //! Two copies, each in a block of its own. Both are written for every change, the second when the
 //! first is on stable storage. So one is always whole, and damage to either loses nothing.
 //!
-//! If that fails half-way, either copy may be torn. The same bytes are then written again to both
-//! before there is another change: writing the bytes that stand there already tears nothing.
+//! If that fails half-way, either copy may be torn. The same bytes are then written to both copies
+//! again before the next change: rewriting a copy with the bytes that it already has cannot tear
+//! it.
 
 use crate::batch::BLOCK_BYTES;
 use crate::disk::{Disk, File};
@@ -28,27 +29,27 @@ pub(crate) struct StateFile {
     sequence: u64,
     pub(crate) bytes: Vec<u8>,
     pub(crate) marks: Marks,
-    /// What both copies are to be.
+    /// The intended content of both copies.
     block: Vec<u8>,
-    /// Both copies are that on stable storage.
+    /// Both copies have that content on stable storage.
     is_stored: bool,
 }
 
-/// What is noted each time the log goes on in another file.
+/// The marks, which are saved at least each time the log switches to another file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Marks {
     /// Every batch up to this one was on stable storage.
     pub(crate) synced: u64,
-    /// Batches before this one are not needed any more: files with nothing else are used again.
+    /// Batches before this one are no longer needed: files without later batches can be reused.
     pub(crate) needed: u64,
     /// The file that is written, by its number; 0 if there is none yet.
     pub(crate) file: u32,
-    /// How long that is.
+    /// The length of that file.
     pub(crate) file_bytes: u64,
 }
 
 impl StateFile {
-    /// A new one with a key by which the log knows its own batches.
+    /// Creates the state file, with the key by which the log recognises its own batches.
     pub(crate) fn create(disk: &dyn Disk, key: u64) -> Result<StateFile, LogError> {
         let first = Copy { sequence: 1, key, marks: Marks::default(), bytes: Vec::new() };
         let block = encode(&first);
@@ -64,7 +65,8 @@ impl StateFile {
         StateFile { file, key, sequence, bytes, marks, block, is_stored }
     }
 
-    /// Opens it; none if no copy is whole. One that a newer release wrote is not damaged.
+    /// Opens the state file; `None` if no copy is whole. A file from a newer release is an error of
+    /// its own, not damage.
     pub(crate) fn open(disk: &dyn Disk) -> Result<Option<StateFile>, LogError> {
         let file = disk.open(NAME).map_err(LogError::disk("opening the state file"))?;
         let (mut newest, mut unread): (Option<Copy>, _) = (None, None);
@@ -86,20 +88,20 @@ impl StateFile {
                 return Err(LogError::Newer);
             }
             let unread = unread.map(LogError::disk("reading the state file"));
-            // What could not be read for the moment is not damaged.
+            // A temporary read error is not damage.
             return unread.filter(LogError::passes).map_or(Ok(None), Err);
         };
         let mut state = StateFile::of(file, newest, false);
-        // What the last one did not finish is finished now, so that both are whole again. On a full
-        // disk that may have to wait, as all other changes have.
+        // Finish any interrupted save, so that both copies are whole again. On a full disk this may
+        // have to wait, like all other changes.
         match state.store() {
             Ok(()) | Err(LogError::Full { .. }) => Ok(Some(state)),
             Err(error) => Err(error),
         }
     }
 
-    /// Blocks until it is on stable storage as it is now. If that fails, it is there as it was
-    /// before or as it is now.
+    /// Blocks until the current state is on stable storage. After an error the disk has the old or
+    /// the new state.
     pub(crate) fn save(&mut self) -> Result<(), LogError> {
         self.store()?;
         self.sequence += 1;
@@ -109,7 +111,7 @@ impl StateFile {
         self.store()
     }
 
-    /// Makes both copies what they are to be.
+    /// Writes and syncs both copies, unless they are stored already.
     fn store(&mut self) -> Result<(), LogError> {
         if self.is_stored {
             return Ok(());
@@ -122,7 +124,7 @@ impl StateFile {
         Ok(())
     }
 
-    /// Goes on with the file as it is found by its name.
+    /// Reopens the file by its name.
     pub(crate) fn reopen(&mut self, disk: &dyn Disk) -> Result<(), LogError> {
         self.file = disk.open(NAME).map_err(LogError::disk("opening the state file again"))?;
         self.is_stored = false;
@@ -130,7 +132,7 @@ impl StateFile {
     }
 }
 
-/// What a copy says.
+/// The content of one copy.
 struct Copy {
     sequence: u64,
     key: u64,
@@ -154,8 +156,8 @@ fn encode(state: &Copy) -> Vec<u8> {
     block
 }
 
-/// True if the block is of a version that this release does not know. A later release raises the
-/// version here also if it writes anything else of a log in another way.
+/// True if the block has a version that this release does not know. A later release raises this
+/// version whenever it changes any part of the log's format.
 fn is_newer(block: &[u8]) -> bool {
     let (name, version) = MAGIC.split_at(3);
     block.starts_with(name) && block[3].is_ascii_alphanumeric() && block[3] > version[0]

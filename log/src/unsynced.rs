@@ -1,28 +1,28 @@
 //! Batches that are not known to be on stable storage.
 //!
-//! A system that could not write something says so once, to the next sync, and counts it as written
-//! from then on: the sync after that succeeds, though nothing was stored, and what is read may be
-//! what stood there before. So the bytes stay here until a sync succeeded. After one that failed
-//! all of them are written again, in the same places, before another one counts.
+//! The system reports a failed write once, to the next sync, and then treats the data as written.
+//! The following sync succeeds although nothing was stored, and a read may return the old content.
+//! So the bytes stay here until a sync succeeds. After a failed sync all of them are written again,
+//! in the same places, before another sync counts.
 //!
-//! Who syncs seldom writes more than memory should hold. Beyond [`KEPT_BYTES_MAX`] older batches
-//! are left to the system. They can be read from it and checked; if it has dropped one, nobody can
-//! write that again, and the log has to end.
+//! A caller that seldom syncs writes more than memory should hold. Beyond [`KEPT_BYTES_MAX`], older
+//! batches are left to the system's cache, from which they can be read back and checked. If the
+//! system has dropped one, it cannot be rewritten, and the log has to end.
 
 use crate::LogError;
 use crate::batch::{BLOCK_BYTES, Place};
 use crate::disk::File;
 
-/// The most bytes that wait in memory, if it is more than one batch.
+/// The most bytes kept in memory, unless a single batch is larger.
 const KEPT_BYTES_MAX: usize = 16 << 20;
 
-/// See the module.
+/// The batches written since the last successful sync.
 #[derive(Debug, Default)]
 pub(crate) struct Unsynced {
     batches: Vec<Written>,
-    /// Those of all that are kept.
+    /// The total size of the batches kept in memory.
     bytes: usize,
-    /// Something of them failed since they were written last.
+    /// A write or a sync has failed since the batches were last written.
     is_torn: bool,
 }
 
@@ -32,20 +32,20 @@ pub(crate) struct Written {
     pub(crate) sequence: u64,
     pub(crate) place: Place,
     pub(crate) length: usize,
-    /// None if only the system has them.
+    /// `None` if only the system's cache has the bytes.
     pub(crate) bytes: Option<Vec<u8>>,
 }
 
 /// Why a batch was not written.
 pub(crate) enum Unwritten {
-    /// It will not be found by whoever opens the log.
+    /// Recovery will not find the batch.
     Surely(LogError),
-    /// It may be.
+    /// Recovery may find the batch.
     Maybe(LogError),
 }
 
-/// Writes a batch, of which the first `used` bytes are no padding. Its first block goes last:
-/// without that nobody finds the rest.
+/// Writes a batch; the bytes after the first `used` are padding. The first block is written last,
+/// because recovery cannot find the rest without it.
 pub(crate) fn put(
     file: &mut dyn File,
     offset: u64,
@@ -61,8 +61,8 @@ pub(crate) fn put(
         let error = LogError::disk("writing a batch")(error);
         let used = &first[..used.min(BLOCK_BYTES)];
         let mut found = vec![0; used.len()];
-        // A disk that is away may have taken it, and one that is full too: a system may speak of an
-        // earlier write.
+        // An unreachable disk may have stored the block. So may a full one: the error can belong to
+        // an earlier write.
         let is_absent = !matches!(error, LogError::Away { .. })
             && file.read(offset, &mut found).is_ok()
             && found != used;
@@ -86,7 +86,7 @@ impl Unsynced {
         self.batches.push(Written { sequence, place, length, bytes: Some(bytes) });
     }
 
-    /// All is on stable storage, or not needed.
+    /// Forgets all batches: they are on stable storage, or not needed.
     pub(crate) fn clear(&mut self) {
         *self = Unsynced::default();
     }
@@ -99,7 +99,8 @@ impl Unsynced {
         self.is_torn
     }
 
-    /// Those that may be torn; they count as written again once each was given to `write`.
+    /// If the batches may be torn, passes each to `write`. They count as rewritten once all calls
+    /// have succeeded.
     pub(crate) fn write_again(
         &mut self,
         write: impl FnMut(&Written) -> Result<(), LogError>,
@@ -111,7 +112,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// The bytes of a batch whose file may not have them.
+    /// The bytes of a batch that its file may not hold.
     pub(crate) fn torn_batch(&self, place: Place) -> Option<&[u8]> {
         let mut batches = self.batches.iter().rev().filter(|_| self.is_torn);
         batches.find(|batch| batch.place == place)?.bytes.as_deref()

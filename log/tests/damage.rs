@@ -1,5 +1,5 @@
-//! What was on disk and is not any more: never taken for the end of the log, never for another log,
-//! and no reason to panic.
+//! Lost or damaged data is never mistaken for the end of the log or for another log, and never
+//! causes a panic.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -35,7 +35,7 @@ fn damage_is_told_or_does_not_matter() {
     assert!(told > all / 5 && told < all, "{told} of {all} told");
 }
 
-/// So much that anything may be missing; but nothing panics, and nothing takes for ever.
+/// With this much damage anything may be missing; but nothing panics or hangs.
 #[test]
 fn any_bytes_are_a_log_or_an_error() {
     for seed in 0..100 {
@@ -85,7 +85,7 @@ fn a_real_folder_holds_a_log() {
     }
 }
 
-/// A node that took it for damaged would put it aside, and all that is in it.
+/// A node that mistook such a log for damaged would set it aside, with all its data.
 #[test]
 fn a_log_of_a_newer_release_is_not_damaged_and_stays_as_it_is() {
     let place = tempfile::tempdir().unwrap();

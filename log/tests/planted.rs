@@ -53,7 +53,7 @@ fn a_planted_number_given_again_is_found() {
 }
 
 #[test]
-fn a_planted_trust_in_what_was_found_is_found() {
+fn a_planted_trust_in_recovered_batches_is_found() {
     assert!(!keeps_what_it_found(params(Bug::FoundUnstored)));
 }
 

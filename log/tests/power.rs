@@ -1,5 +1,5 @@
-//! Power cuts at any moment, writes torn in any way: what was synced is there, and nothing that the
-//! log never was.
+//! Power cuts at any moment, writes torn in any way: synced entries survive, and the log comes back
+//! only in a state that it once had.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -19,7 +19,7 @@ fn run(seed: u64, params: Params, acts: u64) -> Counts {
 }
 
 #[test]
-fn what_was_synced_survives_and_nothing_else_appears() {
+fn synced_entries_survive_and_nothing_else_appears() {
     let mut all = Counts::default();
     for seed in 0..400 {
         let params =
@@ -47,9 +47,9 @@ fn a_log_that_was_cut_off_while_it_began_begins_again() {
     }
 }
 
-/// The system keeps showing what it could not write.
+/// The system's cache keeps showing data that it could not write.
 #[test]
-fn after_a_failed_sync_what_is_found_is_written_again() {
+fn after_a_failed_sync_recovered_batches_are_written_again() {
     let disk = Simulated::default();
     let params = Params { file_bytes: 1 << 14, ..Params::default() };
     let open = || Log::open(Arc::new(disk.clone()), params).unwrap().0;
@@ -67,6 +67,6 @@ fn after_a_failed_sync_what_is_found_is_written_again() {
 }
 
 #[test]
-fn what_a_killed_process_wrote_is_stored_by_the_next() {
+fn writes_of_a_killed_process_are_stored_by_the_next() {
     assert!(keeps_what_it_found(Params { file_bytes: 1 << 14, ..Params::default() }));
 }

@@ -33,9 +33,9 @@ fn a_log_goes_on_after_trouble_and_keeps_its_promises() {
     assert!(all.refused > 1_000 && all.unsure > 1_000 && all.power_cuts > 2_000, "{all:?}");
 }
 
-/// Each kind of error at each operation: who tries again and again comes through.
+/// Each kind of error at each operation: a caller that keeps retrying succeeds.
 #[test]
-fn who_tries_again_comes_through_without_opening_anew() {
+fn retries_succeed_without_reopening() {
     for (error, after) in Passing::ALL.iter().flat_map(|error| (0..40).map(move |at| (*error, at)))
     {
         let (disk, params) =
@@ -70,7 +70,7 @@ fn who_tries_again_comes_through_without_opening_anew() {
     }
 }
 
-/// A full disk keeps nobody from what is on it.
+/// A full disk does not prevent reading the log.
 #[test]
 fn a_log_on_a_full_disk_can_be_opened_and_read() {
     let (disk, params) =
@@ -97,7 +97,8 @@ fn a_log_on_a_full_disk_can_be_opened_and_read() {
     assert_eq!(open().range(), (1, 10));
 }
 
-/// What is too much to be kept in memory is asked back from the system, which may have dropped it.
+/// Batches too large to be kept in memory are read back from the system, which may have dropped
+/// them.
 #[test]
 fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
     let entry = [Entry { term: 1, bytes: &vec![7; 9 << 20] }];

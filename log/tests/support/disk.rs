@@ -1,5 +1,5 @@
-//! A disk in memory that forgets what was not synced, tears writes and fails. Tests of crates above
-//! include this file, too.
+//! A disk in memory that loses unsynced data, tears writes and fails. Tests of higher crates
+//! include this file too.
 #![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 #![allow(clippy::unwrap_used)]
 
@@ -20,15 +20,15 @@ impl Chance {
     }
 }
 
-/// What the hardware writes at once.
+/// The hardware's atomic unit of writing, in bytes.
 const SECTOR: usize = 512;
 
-/// What a system takes at once, or does not.
+/// The unit that the system accepts or refuses as a whole, in bytes.
 const PAGE: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
 struct Content {
-    /// No other file has it, but what [`Simulated::copy`] made of this one.
+    /// Unique, except for the copies that [`Simulated::copy`] makes of this file.
     place: u128,
     on_disk: Vec<u8>,
     /// Sectors written since the last sync, with their places.
@@ -39,7 +39,7 @@ struct Content {
 }
 
 impl Content {
-    /// What a process reads.
+    /// The content as a process reads it.
     fn seen(&self) -> Vec<u8> {
         let mut seen = self.on_disk.clone();
         let newer = self.forgotten.iter().chain(&self.unsynced);
@@ -52,20 +52,20 @@ fn put(to: &mut [u8], at: usize, bytes: &[u8]) {
     to[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// Trouble that passes: for a while each operation fails, and may have done a part of its work.
+/// A temporary fault: for a while each operation fails, and may have done a part of its work.
 #[derive(Debug)]
 pub struct Trouble {
-    /// What the system says.
+    /// The system's error.
     pub error: Passing,
-    /// So many operations still succeed before it begins.
+    /// The number of operations that succeed before the fault begins.
     pub after: u64,
-    /// So many fail then.
+    /// The number of operations that then fail.
     pub lasts: u64,
     /// How much the operations that fail do all the same.
     pub chance: Chance,
 }
 
-/// Errors of a system that are over after a while.
+/// Temporary errors of a system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Passing {
     /// One with a name.
@@ -96,7 +96,7 @@ impl Passing {
         }
     }
 
-    /// A write that fails so has certainly not written all.
+    /// A write that fails with this error has certainly not written everything.
     pub fn is_for_want_of_room(self) -> bool {
         matches!(self, Passing::Kind(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
     }
@@ -105,7 +105,7 @@ impl Passing {
 #[derive(Debug, Default)]
 struct Machine {
     files: BTreeMap<String, Content>,
-    /// How many were ever made.
+    /// How many files were ever created.
     made: u128,
     /// After so many more operations all fail, if any limit is set.
     left: Option<u64>,
@@ -135,7 +135,7 @@ impl Machine {
         Some(trouble)
     }
 
-    /// For what writes nothing: fails if it is in trouble.
+    /// For operations that write nothing: fails during a fault, unless the fault is a lack of room.
     fn avoid_trouble(&mut self) -> io::Result<()> {
         let needs_no_room = self.trouble.as_ref().is_some_and(|t| t.error.is_for_want_of_room());
         if needs_no_room {
@@ -145,7 +145,7 @@ impl Machine {
     }
 }
 
-/// See the module. All copies are the same disk.
+/// The simulated disk. All clones are the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct Simulated(Arc<Mutex<Machine>>);
 
@@ -162,12 +162,12 @@ impl Simulated {
         self.machine().left = operations;
     }
 
-    /// How many files there are whose names end so.
+    /// The number of files with names that end in `end`.
     pub fn names_of(&self, end: &str) -> usize {
         self.machine().files.keys().filter(|name| name.ends_with(end)).count()
     }
 
-    /// The next sync fails, and what it was to write will never be written.
+    /// The next sync fails, and its data will never be written.
     pub fn fail_sync(&self) {
         self.machine().fails_sync = true;
     }
@@ -181,7 +181,7 @@ impl Simulated {
         self.machine().trouble = Some(trouble);
     }
 
-    /// True until as many operations failed as were to.
+    /// True until the fault's last operation has failed.
     pub fn is_in_trouble(&self) -> bool {
         self.machine().trouble.as_ref().is_some_and(|trouble| trouble.lasts > 0)
     }
@@ -193,7 +193,7 @@ impl Simulated {
         machine.trouble = None;
     }
 
-    /// Of what was not synced any sectors are there.
+    /// Cuts the power: a random subset of the unsynced sectors survives.
     pub fn lose_power(&self, chance: &mut Chance) {
         let mut machine = self.machine();
         (machine.left, machine.trouble) = (None, None);
@@ -227,7 +227,7 @@ impl Simulated {
         self.machine().files.values().map(|content| content.on_disk.len()).sum()
     }
 
-    /// What would be there after a power cut now, without anything that was not synced.
+    /// A copy of the disk as a power cut would leave it now, without any unsynced data.
     pub fn copy_cut(&self) -> Simulated {
         let mut files = self.machine().files.clone();
         for content in files.values_mut() {
@@ -257,7 +257,7 @@ impl Simulated {
         }
     }
 
-    /// Writes a block of a file to another place: what was there is gone.
+    /// Writes a block of a file to another place, overwriting the block there.
     pub fn misdirect(&self, chance: &mut Chance) -> String {
         const BLOCK: usize = 4096;
         let mut machine = self.machine();
@@ -273,7 +273,7 @@ impl Simulated {
         format!("{from:?} written to {to:?}")
     }
 
-    /// Changes a byte of a file, or some blocks; gives what it did.
+    /// Changes a byte of a file, or some blocks; returns a description.
     pub fn damage(&self, chance: &mut Chance) -> String {
         let mut machine = self.machine();
         let number = chance.below(machine.files.len() as u64) as usize;
@@ -406,7 +406,7 @@ impl File for Handle {
         // The newest of each place.
         let unsynced: BTreeMap<_, _> = std::mem::take(&mut content.unsynced).into_iter().collect();
         for (at, sector) in unsynced {
-            // In trouble each may be written or not, and is read until its memory is wanted.
+            // During a fault each sector may be stored, stay only in the cache, or be lost.
             match trouble.as_mut().map_or(0, |(_, chance)| chance.below(3)) {
                 0 => put(&mut content.on_disk, at, &sector),
                 1 => content.forgotten.push((at, sector)),

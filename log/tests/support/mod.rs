@@ -10,15 +10,15 @@ mod disk;
 
 pub use disk::{Chance, Passing, Simulated, Trouble};
 
-/// Terms and bytes by index.
+/// Terms and bytes by log index.
 pub type Entries = BTreeMap<u64, (u64, Vec<u8>)>;
 
-/// A log and all it may be after a power cut.
+/// A log, and all states that it may have after a power cut.
 pub struct World {
     pub disk: Simulated,
     pub params: Params,
     pub log: Log,
-    /// What it held after each write; the first one is on stable storage.
+    /// The entries after each write; the first state is on stable storage.
     pub history: Vec<Entries>,
     pub released: u64,
     /// States that may be found, the one that was saved first.
@@ -132,14 +132,15 @@ impl World {
             true => self.log.begin_anew(first, &entries),
             false => self.log.append(first, &entries),
         };
-        // What is refused is nowhere, and never will be.
+        // A refused append is not stored, and never will be.
         if matches!(result, Ok(()) | Err(LogError::Unsure { .. })) {
             self.history.push(after);
         }
         result
     }
 
-    /// Loses the power and opens the log: it must be one that it was, not older than synced.
+    /// Cuts the power and opens the log: it must be in an earlier state, not older than the last
+    /// sync.
     pub fn lose_power(&mut self, chance: &mut Chance) {
         self.counts.power_cuts += 1;
         self.disk.lose_power(chance);
@@ -167,7 +168,7 @@ impl World {
     }
 }
 
-/// A log of some life, all of it synced, and marked so.
+/// A log after some random use, completely synced and marked.
 pub fn grown(seed: u64, params: Params) -> World {
     let (mut world, mut chance) = (World::new(params), Chance(seed));
     (0..100).for_each(|_| world.act(&mut chance));
@@ -178,7 +179,7 @@ pub fn grown(seed: u64, params: Params) -> World {
     world
 }
 
-/// True if what is on the disk is either what the log of `world` holds, or known to be damaged.
+/// Checks that the disk holds the log of `world` (false) or is reported as damaged (true).
 pub fn is_honest(world: &World, disk: &Simulated) -> Result<bool, String> {
     let opened = Log::open(Arc::new(disk.clone()), world.params);
     let (log, _) = match opened {
@@ -205,8 +206,8 @@ pub fn is_rest(found: &Entries, state: &Entries, released: u64) -> bool {
         && found.range(released + 1..).count() == state.range(released + 1..).count()
 }
 
-/// True if a log that finds what nobody synced, since only its process had ended, still has it
-/// after a power cut: whoever saw it may rely on it.
+/// True if unsynced entries that a log finds after its process ended also survive a later power
+/// cut: a reader may already rely on them.
 pub fn keeps_what_it_found(params: Params) -> bool {
     let disk = Simulated::default();
     let open = || Log::open(Arc::new(disk.clone()), params).unwrap().0;
