@@ -1,6 +1,6 @@
-//! Checkpoints: an image of everything at one index.
+//! Checkpoints: an image of the whole database at one log index.
 //!
-//! There are two, and the older one is written over: the other stays whole meanwhile.
+//! There are two. A new checkpoint overwrites the older one, so the other stays intact meanwhile.
 
 use std::borrow::BorrowMut;
 use std::sync::Arc;
@@ -11,25 +11,26 @@ use tracing::warn;
 
 use crate::DurableError;
 
-/// How much an image is cut into at once.
+/// The size of one piece of an image.
 const PIECE_OBJECTS: usize = 1 << 14;
 const PIECE_BYTES: usize = 1 << 20;
 
-/// One of the two.
+/// One of the two checkpoints.
 #[derive(Debug)]
 pub(crate) struct Checkpoint {
     pieces: Pieces,
-    /// At which index it is; none if it is not whole.
+    /// Its log index; `None` if it is incomplete.
     pub(crate) index: Option<Index>,
 }
 
-/// The pieces in which an image is kept, from the next one on.
+/// The remaining pieces of an image, in the size in which they are stored.
 pub fn pieces_of(mut image: impl BorrowMut<ImageStream>) -> impl Iterator<Item = impl AsRef<[u8]>> {
     std::iter::from_fn(move || image.borrow_mut().next_piece(PIECE_OBJECTS, PIECE_BYTES))
 }
 
 impl Checkpoint {
-    /// Opens it. One that is damaged counts as none, and stays as it is until another is written.
+    /// Opens the checkpoint. A damaged one counts as absent, and stays on disk until it is
+    /// overwritten.
     pub(crate) fn open(disk: Arc<dyn Disk>, params: Params) -> Result<Checkpoint, LogError> {
         let pieces = Pieces::open(disk, params)?;
         if let Some(damage) = pieces.damage() {
@@ -39,8 +40,8 @@ impl Checkpoint {
         Ok(Checkpoint { pieces, index: index.map(|bytes| Index(u64::from_le_bytes(bytes))) })
     }
 
-    /// Writes another one in its place. Blocks until it is on stable storage; calls `rest` before
-    /// each piece.
+    /// Overwrites the checkpoint. Blocks until the new one is on stable storage; calls `rest`
+    /// before each piece.
     pub(crate) fn write(
         &mut self,
         index: Index,
@@ -48,20 +49,20 @@ impl Checkpoint {
         mut rest: impl FnMut(),
     ) -> Result<(), LogError> {
         self.index = None;
-        // Whoever opens it has no transactions that began before.
+        // After a restart no earlier transaction is open, so the history is not needed.
         let pieces = pieces_of(image.without_history()).inspect(|_| rest());
         self.pieces.write(&index.0.to_le_bytes(), pieces)?;
         self.index = Some(index);
         Ok(())
     }
 
-    /// Puts it into an empty database.
+    /// Loads the checkpoint into an empty database.
     pub(crate) fn install(&self, applier: &Applier) -> Result<Index, DurableError> {
         let mut builder = applier.image_builder();
         for piece in self.pieces.read() {
             builder.push(&piece?)?;
         }
-        // An older image may have stood in the same place.
+        // The files may still hold an older image.
         if builder.index() != self.index {
             return Err(DurableError::Unfit { why: "the image is of another index".into() });
         }

@@ -1,6 +1,6 @@
-//! When checkpoints are written: whenever the log has grown by so much, by a thread beside.
+//! Scheduling checkpoints: a background thread writes one whenever the log has grown enough.
 //!
-//! One that could not be written is tried again after a while, and after a longer one each time.
+//! A failed checkpoint is retried after a pause that grows with each failure.
 
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
@@ -19,22 +19,22 @@ type Written = (Checkpoint, Result<(), LogError>);
 /// The two checkpoints of a database.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
-    /// Those that are not being written.
+    /// The checkpoints that are not being written.
     idle: Vec<Checkpoint>,
     writing: Option<JoinHandle<Written>>,
-    /// Of the one that is being written.
+    /// The pace of the checkpoint that is being written.
     pace: Pace,
-    /// One is due when the log has grown by so many bytes.
+    /// A checkpoint is due when the log has grown by this many bytes.
     checkpoint_bytes: u64,
-    /// Bytes stored since the last one was begun.
+    /// Bytes stored since the last checkpoint began.
     grown_bytes: u64,
     pauses: Pauses,
-    /// None is begun before, as one failed.
+    /// After a failure, the earliest time for the next attempt.
     not_before: Option<Instant>,
 }
 
 impl Checkpoints {
-    /// `grown_bytes` of the log are newer than both.
+    /// `grown_bytes` of the log are newer than both checkpoints.
     pub(crate) fn new(both: [Checkpoint; 2], checkpoint_bytes: u64, grown_bytes: u64) -> Self {
         Checkpoints {
             idle: both.into(),
@@ -52,7 +52,7 @@ impl Checkpoints {
         self.grown_bytes += bytes;
     }
 
-    /// One is due at once: it would make room in the log.
+    /// Makes a checkpoint due at once, to free room in the log.
     pub(crate) fn hurry(&mut self) {
         self.grown_bytes = self.grown_bytes.max(self.checkpoint_bytes);
     }
@@ -63,13 +63,13 @@ impl Checkpoints {
             && self.not_before.is_none_or(|not_before| Instant::now() >= not_before)
     }
 
-    /// Begins another one, of what is applied now. The log must not lose that any more.
+    /// Begins a checkpoint of the applied state. The log must already be synced up to that state.
     pub(crate) fn begin(&mut self, applier: &Applier) {
         let older = usize::from(self.idle[1].index < self.idle[0].index);
         let (index, image) = (applier.applied(), applier.image_stream());
         self.pace = Pace::default();
         let rests = self.pace.rests();
-        // Given to the thread when there is one: else it would be lost with what could not start.
+        // Send the checkpoint only once the thread runs: a failed spawn would drop it.
         let (give, given) = mpsc::sync_channel::<Checkpoint>(1);
         let write = move || {
             let mut checkpoint = given.recv().expect("it is given as soon as this runs");
@@ -86,8 +86,9 @@ impl Checkpoints {
         }
     }
 
-    /// Takes one back that is done, or waits for it. Gives up to where the log is needed no more:
-    /// what both have. If one is damaged, the other has the log.
+    /// Collects a finished checkpoint, or with `wait` waits for it. Returns the log index up to
+    /// which the log can be released: that of the older checkpoint. So if one checkpoint is
+    /// damaged, the log still continues from the other.
     pub(crate) fn take_back(&mut self, wait: bool) -> Option<Index> {
         let share = self.grown_bytes as f64 / self.checkpoint_bytes.max(1) as f64;
         self.pace.press(if wait { 1.0 } else { share });
@@ -108,8 +109,8 @@ impl Checkpoints {
         oldest.filter(|_| self.idle.len() == 2)
     }
 
-    /// Writes an image under another dictionary, in this thread. It takes the place of the older
-    /// checkpoint, and counts only from [`Checkpoints::forget_before`] on.
+    /// Writes an image under a new schema, in this thread. It overwrites the older checkpoint, and
+    /// counts only from [`Checkpoints::forget_before`] on.
     pub(crate) fn write_aside(&mut self, index: Index, image: ImageStream) -> Result<(), LogError> {
         assert!(self.writing.is_none(), "a checkpoint is being written");
         self.idle.sort_by_key(|checkpoint| checkpoint.index);
@@ -120,20 +121,21 @@ impl Checkpoints {
         written
     }
 
-    /// The image of [`Checkpoints::write_aside`] is the only one that counts.
+    /// Makes the image of [`Checkpoints::write_aside`] the only valid checkpoint.
     pub(crate) fn forget_before(&mut self, index: Index) {
         self.idle.iter_mut().for_each(|checkpoint| checkpoint.index = None);
         self.idle[0].index = Some(index);
     }
 
-    /// False once the thread of a checkpoint has panicked, and taken it along.
+    /// False while a checkpoint is being written, and for good once a panic of its thread has lost
+    /// it.
     pub(crate) fn are_both_idle(&self) -> bool {
         self.idle.len() == 2
     }
 
     fn put_off(&mut self, error: &dyn std::error::Error) {
         let pause = self.pauses.pause();
-        warn!(%error, ?pause, "no checkpoint was written; the log keeps what it has");
+        warn!(%error, ?pause, "no checkpoint was written; the log keeps its entries");
         self.not_before = Some(Instant::now() + pause);
         self.hurry();
     }

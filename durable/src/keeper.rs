@@ -1,9 +1,9 @@
 //! The keeper: one thread that certifies, stores, applies and answers.
 //!
-//! While the disk is in trouble that passes, commits wait for it or are refused; see `trouble`.
-//! What was written and could not be synced may be on disk or not. It is *undecided*: the log
-//! writes it again until a sync succeeds, and until then nothing is stored behind it. Programs that
-//! do not wait so long hear that it is in doubt.
+//! During a temporary disk fault, commits wait or are refused; see `trouble`. A commit that was
+//! written but could not be synced may or may not be on disk. It is *undecided*: the log rewrites
+//! it until a sync succeeds, and until then no later commit is stored. A caller that does not wait
+//! that long gets [`CommitError::InDoubt`].
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -27,36 +27,37 @@ use crate::renewal::{Renewal, SchemaFile};
 use crate::trouble::{PATIENCE, Trouble};
 use crate::{Durability, Mode};
 
-/// So often it is noted how far the log is synced: see [`Log::mark`].
+/// The interval between marks of how far the log is synced: see [`Log::mark`].
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-/// The most bytes that are written at once, if it is more than one commit.
+/// The most bytes in one write, unless a single commit is larger.
 const BATCH_BYTES_MAX: usize = 64 << 20;
 
 /// About how many bytes are read from the log at once for a backup.
 const READ_BYTES: usize = 4 << 20;
 
-/// If old versions that are still read leave no memory for a stored commit, they are waited for.
+/// A stored commit may lack memory because readers still hold old versions. The keeper waits for
+/// them this many times.
 const MEMORY_WAITS: u32 = 200;
 const MEMORY_WAIT: Duration = Duration::from_millis(50);
 
-/// The number of the only node there is.
+/// The node id of a standalone database.
 const ALONE: u32 = 0;
 
 /// The longest reservation for a transaction that lost often, ms.
 const RESERVE_MS: u64 = 5_000;
 
-/// What is on disk.
+/// The log and the checkpoints.
 #[derive(Debug)]
 pub(crate) struct Files {
     pub(crate) log: Log,
     pub(crate) checkpoints: [Checkpoint; 2],
-    /// Bytes of the log that the newest checkpoint does not have.
+    /// Bytes of the log that are newer than the newest checkpoint.
     pub(crate) grown_bytes: u64,
 }
 
-/// Stores the commits of a database. When it is dropped, what was submitted is stored, and nothing
-/// more is taken; that blocks until it is done.
+/// Stores the commits of a database. Dropping the keeper refuses new commits, and blocks until the
+/// submitted ones are stored.
 #[derive(Debug)]
 pub struct Keeper {
     path: Arc<Path>,
@@ -101,19 +102,19 @@ impl Keeper {
 }
 
 impl Keeper {
-    /// What is known of a transaction. Blocks until one that is being stored has an outcome; not
-    /// much longer than a commit waits for a disk in trouble.
+    /// The outcome of a transaction, as far as the keeper knows it. Blocks while the transaction is
+    /// being stored, but not much longer than a commit waits for a failing disk.
     pub fn fate(&self, id: TransactionId) -> Fate {
         self.path.fate(id, PATIENCE)
     }
 
-    /// Why nothing can be stored now, or could not when it was tried last; none if all is well.
+    /// Why the last attempt to store failed; `None` if the disk works.
     pub fn trouble(&self) -> Option<String> {
         self.path.trouble()
     }
 
-    /// Takes the data over to `to`, between two commits, if its dictionary has the digest `from`.
-    /// Blocks until that is on stable storage and visible.
+    /// Changes the schema to `to`, between two commits, if the current schema has the digest
+    /// `from`. Blocks until the change is on stable storage and visible.
     pub fn renew(&self, from: u128, to: Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
         let (answer, answered) = mpsc::sync_channel(1);
         self.path.ask_renewal(Renewal { from, to, answer });
@@ -123,19 +124,19 @@ impl Keeper {
         })
     }
 
-    /// Blocks until all that is visible now is on stable storage.
+    /// Blocks until all commits that are visible now are on stable storage.
     pub(crate) fn sync_log(&self) -> Result<(), LogError> {
         self.log.lock().sync()
     }
 
-    /// The first transaction in the log, and the one behind the last.
+    /// The log index of the first transaction in the log, and one past the last.
     pub(crate) fn logged(&self) -> (Index, Index) {
         let (first, end) = self.log.lock().range();
         (Index(first), Index(end))
     }
 
-    /// Some write sets from `from` on, with their indexes; none if the log does not have them. Some
-    /// may not be applied yet. Commits wait meanwhile.
+    /// Reads some write sets from `from` on, with their log indexes; empty if the log does not have
+    /// them. Some may not be applied yet. Commits wait meanwhile.
     pub(crate) fn read_log(&self, from: Index) -> Result<Vec<(u64, Vec<u8>)>, LogError> {
         let log = self.log.lock();
         let (mut found, mut bytes) = (Vec::new(), 0);
@@ -162,21 +163,22 @@ impl Drop for Keeper {
     }
 }
 
-/// The thread's own. Invariant: what is applied was stored as the mode says.
+/// The state of the keeper's thread. Invariant: every applied commit was stored as the mode
+/// requires.
 struct Storing {
     path: Arc<Path>,
     applier: Applier,
     schema: SchemaFile,
-    /// Shared with those who make backups of it; only this thread writes.
+    /// Shared with threads that make backups; only this thread appends.
     log: Arc<Mutex<Log>>,
     checkpoints: Checkpoints,
     mode: Mode,
     unsynced_since: Option<Instant>,
     undecided: Option<Undecided>,
     trouble: Trouble,
-    /// When it was noted last how far the log is synced.
+    /// The time of the last [`Log::mark`].
     marked_at: Instant,
-    /// The log cannot be written any more, or has what is not applied.
+    /// The log cannot be written any more, or holds a commit that could not be applied.
     has_failed: bool,
     reservations: Reservations,
     /// The decoded write sets of the commits that are being stored.
@@ -185,9 +187,9 @@ struct Storing {
     start: Instant,
 }
 
-/// Commits that are written, and may be on disk or not.
+/// Commits that are written, and may or may not be on disk.
 struct Undecided {
-    /// The index of the first of them.
+    /// The log index of the first of them.
     first: Index,
     waiting: Vec<Waiting>,
 }
@@ -220,7 +222,7 @@ impl Storing {
 
     fn renew(&mut self, from: u128, to: &Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
         self.look_at_checkpoint(true);
-        // The sync also decides commits in doubt, which are of the older dictionary.
+        // The sync also decides commits in doubt, which were written under the old schema.
         if self.has_failed || self.sync().is_err() || !self.checkpoints.are_both_idle() {
             let reason = self.path.trouble().unwrap_or_else(|| "a checkpoint failed".to_owned());
             return Err(SchemaChangeError::Unavailable { reason });
@@ -238,16 +240,16 @@ impl Storing {
         renewed
     }
 
-    /// When there is something to do even if nobody commits.
+    /// When to wake up even if no commit arrives.
     fn wake_at(&self) -> Option<Instant> {
         let (rest, wanted) = (after(MARK_EVERY), self.sync_at());
-        // Not sooner than it makes sense to try again.
+        // Not before the next retry is due.
         let sync = wanted.map(|at| self.trouble.next_at().map_or(at, |next| at.max(next)));
         let wake_at = rest.min(sync.or(rest));
         wake_at.min(self.losers.next_at().or(wake_at))
     }
 
-    /// When all that is written must be synced; none if it is.
+    /// The deadline for the next sync; `None` if everything is synced.
     fn sync_at(&self) -> Option<Instant> {
         match (&self.undecided, self.mode, self.unsynced_since) {
             (Some(_), ..) => Some(self.start),
@@ -260,7 +262,7 @@ impl Storing {
         self.sync_at().is_some_and(|at| Instant::now() >= at)
     }
 
-    /// Nobody waits.
+    /// Idle work, when no commit waits: syncs or marks the log.
     fn rest(&mut self) {
         if self.has_failed {
             return;
@@ -272,7 +274,7 @@ impl Storing {
         }
     }
 
-    /// Puts on stable storage what was written, and shows what waited for that.
+    /// Syncs the log, and applies the undecided commits that waited for the sync.
     fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.log.lock().sync();
         synced.inspect_err(|error| self.worry(error))?;
@@ -285,7 +287,7 @@ impl Storing {
         Ok(())
     }
 
-    /// Notes that the disk is in trouble, or has failed for good.
+    /// Records a temporary or permanent failure of the disk.
     fn worry(&mut self, error: &LogError) {
         if let LogError::Disk { .. } = error {
             return self.fail(error);
@@ -298,7 +300,7 @@ impl Storing {
         }
     }
 
-    /// Notes that something was stored.
+    /// Records that the disk works.
     fn relax(&mut self) {
         if self.trouble.ends() {
             info!("the disk works again");
@@ -306,7 +308,7 @@ impl Storing {
         }
     }
 
-    /// Stores all that may commit, or refuses it.
+    /// Stores or refuses each of the commits.
     fn store(&mut self, mut waiting: Vec<Waiting>) {
         let before = self.applier.applied();
         loop {
@@ -320,7 +322,7 @@ impl Storing {
         self.tell_losers(self.applier.applied() > before);
     }
 
-    /// Answers those who lost and can see by now to what. True if there were some.
+    /// Answers the losers that can now see the commit that they lost to. True if there were any.
     fn tell_losers(&mut self, is_something_new: bool) -> bool {
         let told = self.losers.take(is_something_new);
         let has_some = !told.is_empty();
@@ -330,8 +332,8 @@ impl Storing {
         has_some
     }
 
-    /// Stores all that may commit, with one write and as the mode says one sync, and then shows it.
-    /// Gives those that go on waiting for the disk.
+    /// Stores all commits that pass certification, with one write and, if the mode requires it, one
+    /// sync. Then applies them. Returns the commits that keep waiting for the disk.
     fn try_to_store(&mut self, waiting: Vec<Waiting>) -> Vec<Waiting> {
         if self.has_failed {
             let reason = "an earlier commit could not be stored".to_owned();
@@ -367,7 +369,8 @@ impl Storing {
         Vec::new()
     }
 
-    /// Refuses what lost against others; gives the rest, which is to get indexes from `first` on.
+    /// Refuses the commits that fail certification. Returns the rest, which get log indexes from
+    /// `first` on.
     fn certify(&mut self, first: Index, waiting: Vec<Waiting>) -> Vec<Waiting> {
         let mut tail = Tail::new(first);
         let now = self.start.elapsed().as_millis() as u64;
@@ -375,7 +378,7 @@ impl Storing {
         for waiting in waiting {
             let submission = &waiting.submission;
             let Ok(decoded) = self.applier.decode(&submission.write_set) else {
-                // It was written under an older dictionary.
+                // The write set was made under an older schema.
                 self.losers.push(submission.id.sequence, CommitError::Conflict, true);
                 continue;
             };
@@ -401,8 +404,8 @@ impl Storing {
         admitted
     }
 
-    /// Nothing of these was written. Refuses those that have waited long enough, and gives the
-    /// others.
+    /// Handles commits that could not be written: refuses each that has waited long enough, and
+    /// returns the others.
     fn put_off(&mut self, waiting: Vec<Waiting>, error: &LogError) -> Vec<Waiting> {
         let may_wait = matches!(error, LogError::Away { .. } | LogError::Unsure { .. })
             && !self.path.is_closed();
@@ -416,8 +419,8 @@ impl Storing {
         patient
     }
 
-    /// Waits until it is known whether what was written is on disk. Who has waited long enough is
-    /// told that nobody knows.
+    /// Waits until the undecided commits are known to be on disk. A commit that has waited long
+    /// enough is answered as in doubt.
     fn wait_for_decision(&mut self) {
         while let Some(Undecided { waiting, .. }) = &mut self.undecided {
             let is_closed = self.path.is_closed();
@@ -438,7 +441,7 @@ impl Storing {
         }
     }
 
-    /// Applies what is stored, publishes and answers it.
+    /// Applies, publishes and answers stored commits.
     fn show(&mut self, first: Index, mut stored: &[Waiting]) {
         let (mut next, mut waits) = (first, 0);
         while !stored.is_empty() {
@@ -461,8 +464,8 @@ impl Storing {
             if stored.is_empty() {
                 return;
             }
-            // Each was certified, so only memory can be missing, for all of them together: old
-            // versions that are still read have it.
+            // Each commit was certified, so the only possible failure is a lack of memory for all
+            // of them together. Readers of old versions hold that memory.
             waits = if applied > 0 { 0 } else { waits + 1 };
             if waits > MEMORY_WAITS {
                 error!("a stored commit cannot be applied; open the database again");
@@ -479,7 +482,7 @@ impl Storing {
         let entries: Vec<Entry<'_>> = write_sets.map(|bytes| Entry { term: 0, bytes }).collect();
         let mut log = self.log.lock();
         if log.range().1 < first.0 {
-            // A power cut took the end of the log, and a checkpoint has it.
+            // A power cut lost the end of the log, and a checkpoint covers the gap.
             log.begin_anew(first.0, &entries)?;
         } else {
             log.append(first.0, &entries)?;
@@ -525,20 +528,20 @@ impl Storing {
         waiting.for_each(|waiting| leave_in_doubt(&self.path, waiting));
     }
 
-    /// Begins a checkpoint if it is time, and takes one back that is done.
+    /// Collects a finished checkpoint, and begins a new one if it is due.
     fn look_at_checkpoint(&mut self, is_end: bool) {
         if let Some(needless) = self.checkpoints.take_back(is_end).filter(|_| !self.has_failed) {
             self.log.lock().release(needless.0);
             let _ = self.sync(); // it counts from the next sync on that succeeds
         }
-        // It must not have what the log may lose.
+        // Sync first: a checkpoint must not hold commits that the log may lose.
         if !is_end && !self.has_failed && self.checkpoints.is_due() && self.sync().is_ok() {
             self.checkpoints.begin(&self.applier);
         }
     }
 }
 
-/// It may be on disk, and be there when that is opened again.
+/// Answers a commit as in doubt: it may be on disk, and appear when the database is reopened.
 fn leave_in_doubt(path: &Path, waiting: &Waiting) {
     let id = waiting.submission.id;
     path.answer(id.sequence, Err(CommitError::InDoubt(id)));
@@ -553,13 +556,13 @@ fn planted_mode(durability: &Durability) -> Mode {
 }
 
 impl Drop for Storing {
-    /// Also if the thread panicked: nobody must wait for ever.
+    /// Also runs after a panic of the thread, so that no caller waits for ever.
     fn drop(&mut self) {
         self.path.abandon("the thread that stores commits ended".to_owned());
     }
 }
 
-/// How many of those that wait are written at once: one at least.
+/// How many of the waiting commits go into one write: at least one.
 fn batch(waiting: &[Waiting]) -> usize {
     let mut bytes = 0;
     let fits = |waiting: &&Waiting| {

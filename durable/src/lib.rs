@@ -1,4 +1,4 @@
-//! A database alone on its node that is there again after its process ended, or the power was cut.
+//! A standalone database on disk, which survives the end of its process and a power cut.
 //!
 //! ```text
 //!   transaction --> queue --> keeper's thread: certify, one write, one sync, apply, answer
@@ -6,16 +6,16 @@
 //!                                   v                              v now and then
 //!                                  log                     checkpoint 0 or 1: an image
 //!
-//!   opening: newest whole checkpoint, then the log behind it
+//!   opening: newest intact checkpoint, then the log after it
 //! ```
 //!
-//! Opened with a newer dictionary, the data is taken over to it first: see [`open`].
+//! Opening with a newer schema first performs the schema change: see [`open`].
 //!
-//! All that waits is certified, written and synced together, so many threads share one sync.
-//! Nothing is visible before it is stored as the mode says.
+//! All waiting commits are certified, written and synced together, so many threads share one sync.
+//! No commit is visible before it is stored as the [`Mode`] requires.
 //!
-//! What lives here puts the engine's commit path on a log. It must never know what is in a write
-//! set, nor how a log stands on disk.
+//! This crate puts the engine's commit path on a log. It must never know the content of a write
+//! set, nor the log's format on disk.
 
 mod backup;
 mod checkpoint;
@@ -48,22 +48,22 @@ pub use recovery::{Disks, LOG, is_of_database, open, open_on};
 pub use restore::{restore, restore_on};
 pub use trouble::Pauses;
 
-/// How a database is kept on disk. Classes that are `local` are not.
+/// How a database is kept on disk. `local` classes are not stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Durability {
-    /// Where; the folder is made if it is missing, and belongs to this database.
+    /// The folder, which belongs to this database alone. It is created if it is missing.
     pub folder: PathBuf,
     /// When a commit counts as done.
     pub mode: Mode,
-    /// A checkpoint is written whenever the log has grown by this, bytes; default 256 MiB. The log
-    /// takes a few times as much, more while checkpoints fail, and opening reads what is newer than
-    /// the checkpoint. One is written slowly, so that commits hardly notice, and faster the more
-    /// the log grows meanwhile.
+    /// A checkpoint is written whenever the log has grown by this many bytes; default 256 MiB. The
+    /// log takes a few times as much room, more while checkpoints fail, and opening replays the log
+    /// after the checkpoint. A checkpoint is written slowly, so that commits hardly notice, and
+    /// faster the more the log grows meanwhile.
     pub checkpoint_bytes: u64,
     /// The program reads no field by position; default false. See [`Durability::fields_by_name()`].
     pub fields_by_name: bool,
-    /// A mistake to make.
+    /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<Bug>,
 }
@@ -73,11 +73,11 @@ pub struct Durability {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bug {
-    /// A newer schema counts before there is a checkpoint under it.
+    /// A schema change takes effect before there is a checkpoint under the new schema.
     SchemaEarly,
     /// A commit is acknowledged when it is written, also if it should be synced.
     AnsweredEarly,
-    /// One of the log's.
+    /// A planted bug of the log.
     Log(quorate_log::Bug),
 }
 
@@ -85,13 +85,13 @@ pub enum Bug {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mode {
-    /// When it is on stable storage: a power cut loses nothing that was acknowledged. In a cluster:
-    /// on that of a quorum.
+    /// When it is on stable storage, in a cluster on that of a quorum. A power cut loses no
+    /// acknowledged commit.
     #[default]
     Sync,
-    /// When it is written. If the process is killed nothing is lost; a power cut may lose what was
-    /// acknowledged within this time, the newest first. In a cluster a node that lost power comes
-    /// back as a new one, which needs a quorum of the others.
+    /// When it is written. Killing the process loses nothing; a power cut may lose the commits
+    /// acknowledged within the last `every`, the newest first. In a cluster, a node that lost power
+    /// comes back as a new member, which needs a quorum of the other nodes.
     Async {
         /// The longest time between a commit and its sync.
         every: Duration,
@@ -111,13 +111,13 @@ impl Durability {
         }
     }
 
-    /// Keeps a database in `folder`; a power cut may lose what was acknowledged in the time `every`
-    /// before it.
+    /// Keeps a database in `folder`; a power cut may lose the commits acknowledged within the time
+    /// `every` before it.
     pub fn every(folder: impl Into<PathBuf>, every: Duration) -> Durability {
         Durability { mode: Mode::Async { every }, ..Durability::sync(folder) }
     }
 
-    /// How a log is kept that is never much longer than that.
+    /// The log's parameters, with a file length that suits `checkpoint_bytes`.
     pub fn log_params(&self) -> Params {
         let file_bytes = (self.checkpoint_bytes / 4).clamp(1 << 16, 64 << 20);
         Params {
@@ -133,14 +133,14 @@ impl Durability {
         if let Some(Bug::Log(bug)) = self.bug { Some(bug) } else { None }
     }
 
-    /// The same, with a checkpoint whenever the log has grown by so many bytes.
+    /// Writes a checkpoint whenever the log has grown by `bytes`.
     #[must_use]
     pub fn checkpoint_bytes(mut self, bytes: u64) -> Durability {
         self.checkpoint_bytes = bytes;
         self
     }
 
-    /// The same, for a program that uses fields by name only, as derived types do.
+    /// Declares that the program uses fields by name only, as derived types do.
     ///
     /// Such a program also opens a folder in which a newer schema moved its fields, which is
     /// otherwise [`DurableError::FieldMoved`]. `Record::field` and `Record::view` then have the
@@ -152,18 +152,18 @@ impl Durability {
     }
 }
 
-/// Why a database that is kept on disk was not opened. No data was changed on disk.
+/// Why a database on disk was not opened. No data was changed on disk.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DurableError {
-    /// The database parameters cannot work.
+    /// The database parameters are invalid.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The folder cannot be used: it is a file, its disk is read-only, another process has it open
     /// ([`DurableError::holder`]), and so on.
     #[error("{}", refused::told(folder, source))]
     Folder {
-        /// The one that is the reason, which may be above or in that of the database.
+        /// The folder that causes the error: that of the database, a parent or a subfolder.
         folder: PathBuf,
         /// The system's error; of the kind `WouldBlock` if a process has the folder open.
         source: std::io::Error,
@@ -171,28 +171,27 @@ pub enum DurableError {
     /// The log or a checkpoint cannot be read.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// Something that was stored cannot be read any more. [`doctor`] says what is left, and saves
-    /// it.
+    /// Stored data cannot be read any more. [`doctor`] reports the damage and salvages the rest.
     #[error(
-        "the log in {0}: {error}; `quorate doctor {0}` tells what can be saved",
+        "the log in {0}: {error}; `quorate doctor {0}` shows how much can be saved",
         folder.display()
     )]
     Damaged {
         /// The folder of the database.
         folder: PathBuf,
-        /// The file, the place, and the last transaction before it.
+        /// The file, the offset, and the last transaction before the damage.
         error: LogError,
     },
     /// The checkpoints are damaged, and the log does not reach back to the beginning.
     #[error("no checkpoint is whole, and the log begins at {first} only: {why}; restore a backup")]
     NoCheckpoint {
-        /// Its first entry.
+        /// The first log index in the log.
         first: u64,
-        /// What is wrong with the newest checkpoint.
+        /// Why the checkpoints cannot be used.
         why: String,
     },
-    /// The folder holds a database of an older schema, whose records the newer one cannot take
-    /// over; or the schema given is the older one.
+    /// The schema change from the folder's schema to the given one is impossible for the stored
+    /// records; or the given schema is the older one.
     #[error(transparent)]
     Evolve(#[from] EvolveError),
     /// The program is older than the folder's schema, which has one of its fields at another
@@ -212,36 +211,36 @@ pub enum DurableError {
         /// The field that has its position in the folder.
         behind: String,
     },
-    /// The folder is that of a cluster's node, and was to be opened as a database alone.
+    /// The folder belongs to a cluster's node, and was to be opened as a standalone database.
     #[error(
         "the folder is that of a cluster's node, not of a database alone; no data was changed, \
          open it with the parameters of its cluster, and have the data elsewhere by a backup of \
          that"
     )]
     OfNode,
-    /// The folder is that of a database alone, and was to be opened as a cluster's node.
+    /// The folder belongs to a standalone database, and was to be opened as a cluster's node.
     #[error(
         "the folder is that of a database alone, not that of a cluster's node; no data was \
          changed, give the node another folder; a cluster can begin with a backup of this one"
     )]
     OfDatabase,
-    /// A newer release wrote the folder in a way that this one does not know.
+    /// A newer release wrote the folder in a format that this release does not know.
     #[error(
-        "a newer release of Quorate wrote what is in the folder, in a form that this one does not \
+        "a newer release of Quorate wrote the data in the folder, in a form that this one does not \
          know; no data was changed, open it with that release"
     )]
     Newer,
-    /// Nothing says of what schema the data is.
+    /// The schema of the stored data is unknown.
     #[error(
         "the file log/schema is damaged or missing, and the data is not of the schema given; open \
          it with the newest one it was opened with, or put the file back from a copy"
     )]
     NoSchema,
-    /// A backup was being restored into the folder when that ended.
+    /// A restore into the folder did not finish.
     #[error("a backup was not restored to its end here; restore it again into this folder")]
     Unfinished,
-    /// What is on disk is sound, and does not fit the database: the segment may be too small.
-    #[error("what is on disk cannot be taken in: {why}")]
+    /// The data on disk is intact but does not fit into the database: the segment may be too small.
+    #[error("the data on disk cannot be taken in: {why}")]
     Unfit {
         /// Why.
         why: String,

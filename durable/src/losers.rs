@@ -1,17 +1,18 @@
-//! Transactions that lost, until who tries again has something to gain.
+//! Transactions that lost a conflict. Their answers are delayed until a retry can succeed.
 //!
-//! What they lost to is on its way to the disk. A caller that heard of it before that shows would
-//! begin again on the state that made it lose, and lose again. Some give way to one that lost often
-//! and has a reservation: they wait for the next commit, but not for long, since it may not come.
+//! The winning commit is still on its way to the disk. A caller that was answered before that
+//! commit is visible would retry on the same state, and lose again. Some losers instead give way to
+//! a transaction that lost often and has a reservation. They wait for the next commit, but only
+//! briefly, since it may never come.
 
 use std::time::{Duration, Instant};
 
 use quorate_engine::CommitError;
 
-/// How long one waits at most that gives way.
+/// The longest wait of a loser that gives way.
 const GIVE_WAY: Duration = Duration::from_millis(10);
 
-/// One that was refused, and has not been answered.
+/// A refused commit that has not been answered yet.
 #[derive(Debug)]
 pub(crate) struct Loser {
     pub(crate) sequence: u64,
@@ -20,23 +21,24 @@ pub(crate) struct Loser {
     until: Option<Instant>,
 }
 
-/// See the module.
+/// The losers that wait for their answer.
 #[derive(Debug, Default)]
 pub(crate) struct Losers(Vec<Loser>);
 
 impl Losers {
-    /// One that lost to what is being stored or, if it `gives_way`, to nothing that is there.
+    /// Adds a commit that lost to one being stored or, if it `gives_way`, to a reservation.
     pub(crate) fn push(&mut self, sequence: u64, error: CommitError, gives_way: bool) {
         let until = gives_way.then(|| Instant::now() + GIVE_WAY);
         self.0.push(Loser { sequence, error, until });
     }
 
-    /// When the first of them has given way for long enough.
+    /// When the first loser has given way for long enough.
     pub(crate) fn next_at(&self) -> Option<Instant> {
         self.0.iter().filter_map(|loser| loser.until).min()
     }
 
-    /// Those to be answered when nothing is being stored; all, if something was.
+    /// Removes the losers that are due for an answer; all of them if a new commit is visible.
+    /// Called when no commit is being stored.
     pub(crate) fn take(&mut self, is_something_new: bool) -> Vec<Loser> {
         if self.0.is_empty() {
             return Vec::new();

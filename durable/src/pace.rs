@@ -1,28 +1,28 @@
-//! How fast a checkpoint is written: slowly, so that those who commit hardly notice it.
+//! The pace of a checkpoint: it is written slowly, so that commits hardly notice it.
 //!
-//! Nobody waits for a checkpoint, but it wants a processor and the disk, as commits do. So it rests
-//! between its pieces: long at first, and less the more the log has grown since it was begun, so
-//! that it is done about when the next one is due.
+//! No caller waits for a checkpoint, but it competes with commits for a processor and the disk. So
+//! the writer rests between pieces: long at first, and less the more the log has grown since the
+//! checkpoint began. It then finishes about when the next one is due.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// At first it rests so many times as long as it works. Three nodes that write theirs on one
-/// machine with two processors take a tenth of those together.
+/// At first the writer rests this many times as long as it works. Three nodes that write
+/// checkpoints on one machine with two processors then use a tenth of the machine together.
 const REST: u32 = 15;
 
-/// The longest rest: if the disk held a piece up for long, the next one need not.
+/// The longest rest: one slow write to the disk need not delay the next piece for long.
 const REST_MAX: Duration = Duration::from_millis(100);
 
-/// What the one who writes a checkpoint shares with the one who began it.
+/// Pace control, shared by the checkpoint writer and the thread that started it.
 #[derive(Clone, Debug)]
 pub struct Pace(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// How many times as long as it works it rests.
+    /// The ratio of resting time to working time.
     rest: Mutex<u32>,
     has_changed: Condvar,
 }
@@ -34,8 +34,8 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// The log has grown by this share of what it may until the next checkpoint is due. From 1 on
-    /// there are no rests, and one that was begun ends.
+    /// Reports that the log has grown by this share of the size at which the next checkpoint is
+    /// due. From 1 on there are no rests, and a current rest ends.
     pub fn press(&self, share: f64) {
         let new = (f64::from(REST) * (1.0 - share)).max(0.0) as u32;
         let mut rest = self.0.rest.lock();
@@ -44,8 +44,7 @@ impl Pace {
         }
     }
 
-    /// What is to be called before each piece that is written; it blocks for as long as the rest
-    /// takes.
+    /// Returns a function to call before writing each piece; it blocks for the length of the rest.
     pub fn rests(&self) -> impl FnMut() + use<> {
         let (shared, mut since) = (Arc::clone(&self.0), Instant::now());
         move || {

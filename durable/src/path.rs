@@ -12,27 +12,27 @@ use quorate_engine::{
 
 use crate::renewal::Renewal;
 
-/// More than this wait for room first.
+/// The most commits in the queue; further submissions block.
 const WAITING_MAX: usize = 1 << 14;
 
-/// So many transactions that were in doubt are remembered, the newest.
+/// How many of the newest commits that were in doubt are remembered.
 const SETTLED_MAX: usize = 1 << 16;
 
 type Outcome = Result<Acknowledged, CommitError>;
 
-/// A commit on its way: what is to be stored, and who waits.
+/// A submitted commit, with the options of its caller.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) submission: Submission,
-    /// It wants to hear which nodes have it.
+    /// The caller wants the list of nodes that applied the commit.
     pub(crate) wants_nodes: bool,
-    /// Until when it waits for a disk in trouble, if its program said that.
+    /// The caller's deadline for a failing disk, if it set one.
     pub(crate) until: Option<Instant>,
-    /// It has been told that nobody knows whether it is stored.
+    /// The caller has been answered that the commit is in doubt.
     pub(crate) is_in_doubt: bool,
 }
 
-/// Where the outcome will be.
+/// The slot for a commit's outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Ticket {
     outcome: Mutex<Option<Outcome>>,
@@ -50,38 +50,39 @@ struct Queue {
     trouble: Option<String>,
 }
 
-/// The ids of this life of the database.
+/// The transaction ids issued since the database was opened.
 #[derive(Debug, Default)]
 struct Ids {
     last: u64,
-    /// Given out and not answered, with who waits if it was submitted.
+    /// Issued and not answered; with its ticket once the commit was submitted.
     open: BTreeMap<u64, Option<Arc<Ticket>>>,
-    /// Those that may be on disk or not, as long as that is tried.
+    /// Commits that may or may not be on disk, while the keeper retries the sync.
     in_doubt: BTreeSet<u64>,
-    /// Those that were in doubt and committed: the engine forgets what was answered.
+    /// Commits that were in doubt and then succeeded: the engine forgets answered commits.
     settled: BTreeMap<u64, Index>,
-    /// Nobody will find out what is in doubt.
+    /// The keeper has stopped, so commits in doubt will stay in doubt.
     has_given_up: bool,
 }
 
-/// What is known of a transaction of this life of the database.
+/// The keeper's knowledge of a transaction's outcome, since the database was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Fate {
-    /// It was in doubt, and committed.
+    /// The transaction was in doubt, and then committed.
     Committed(Index),
-    /// It was answered, or is of another life: the engine knows what there is to know.
+    /// The transaction was answered, or predates this opening: the engine knows its outcome, if it
+    /// is known at all.
     Answered,
-    /// The disk is in trouble, and will tell when that is over.
+    /// The disk has a temporary fault. The outcome will be known when the fault is over.
     Open {
-        /// What it says.
+        /// The disk's error.
         trouble: String,
     },
-    /// The disk failed: only opening the database again can tell.
+    /// The disk failed: only reopening the database can show the outcome.
     Lost,
 }
 
-/// See the module.
+/// The queue between committing threads and the keeper.
 #[derive(Debug)]
 pub(crate) struct Path {
     origin: u128,
@@ -93,7 +94,7 @@ pub(crate) struct Path {
 }
 
 impl Path {
-    /// `origin` names this life of the database: no other has the same.
+    /// `origin` identifies this opening of the database, and must be unique.
     pub(crate) fn new(origin: u128) -> Path {
         Path {
             origin,
@@ -105,8 +106,8 @@ impl Path {
         }
     }
 
-    /// All that waits, if need be after waiting for it until `until`; None once it is closed and
-    /// nothing is left.
+    /// Takes all waiting commits, blocking until there is work or until `until`. `None` once the
+    /// path is closed and empty.
     pub(crate) fn take(&self, until: Option<Instant>) -> Option<Vec<Waiting>> {
         let mut queue = self.queue.lock();
         while queue.waiting.is_empty() && queue.renewals.is_empty() && !queue.is_closed {
@@ -121,7 +122,7 @@ impl Path {
         (!is_over).then(|| std::mem::take(&mut queue.waiting))
     }
 
-    /// Hands a change of the dictionary to the keeper. It is dropped if nothing can be stored.
+    /// Hands a schema change to the keeper. It is dropped if nothing can be stored.
     pub(crate) fn ask_renewal(&self, renewal: Renewal) {
         let mut queue = self.queue.lock();
         if queue.failure.is_none() && !queue.is_closed {
@@ -134,7 +135,7 @@ impl Path {
         std::mem::take(&mut self.queue.lock().renewals)
     }
 
-    /// Waits for so long, or until the database is closed.
+    /// Waits for `time`, or until the database is closed.
     pub(crate) fn pause(&self, time: Duration) {
         self.pause_until(after(time));
     }
@@ -169,7 +170,7 @@ impl Path {
         }
     }
 
-    /// Nobody stores anything any more: all who wait hear that they may be on disk or not.
+    /// The keeper has stopped: answers all waiting commits as in doubt.
     pub(crate) fn abandon(&self, reason: String) {
         self.fail(reason);
         self.queue.lock().waiting.clear();
@@ -183,8 +184,7 @@ impl Path {
         }
     }
 
-    /// Waits until a transaction of this life has an outcome; for one that is in doubt not longer
-    /// than `limit`.
+    /// Waits until a transaction of this opening has an outcome; for one in doubt, at most `limit`.
     pub(crate) fn fate(&self, id: TransactionId, limit: Duration) -> Fate {
         if id.origin != self.origin {
             return Fate::Answered;
@@ -238,7 +238,7 @@ impl Path {
         self.has_room.notify_all();
     }
 
-    /// No transaction begins from now on; what waits is still stored.
+    /// No write transaction begins from now on; waiting commits are still stored.
     pub(crate) fn close(&self) {
         self.queue.lock().is_closed = true;
         self.has_work.notify_all();
@@ -285,7 +285,7 @@ impl CommitPath for Path {
         ids.last += 1;
         let sequence = ids.last;
         ids.open.insert(sequence, None);
-        // What is in doubt is not settled.
+        // A commit in doubt is not settled.
         let open = ids.open.first_key_value().map_or(sequence, |(first, _)| *first);
         let low_water = ids.in_doubt.first().map_or(open, |first| open.min(*first));
         (TransactionId { origin: self.origin, sequence }, low_water)
@@ -324,7 +324,7 @@ impl CommitTicket for Ticket {
     }
 }
 
-/// When something that is due after `wait` is.
+/// The instant `wait` from now; `None` on overflow.
 pub(crate) fn after(wait: Duration) -> Option<Instant> {
     Instant::now().checked_add(wait)
 }

@@ -1,4 +1,4 @@
-//! Opening: the newest whole checkpoint, and the log behind it.
+//! Opening a database: loads the newest intact checkpoint, and replays the log after it.
 
 use std::io;
 use std::sync::Arc;
@@ -25,35 +25,36 @@ pub struct Disks {
     pub checkpoints: [Arc<dyn Disk>; 2],
 }
 
-/// The folder of the log, in that of the database.
+/// The name of the log's folder inside the database's folder.
 pub const LOG: &str = "log";
 
-/// How much of the log is applied at once: so much that the processor waits for the memory of many
-/// entries side by side, and not so much that it is no longer in its cache when it is needed.
+/// How much of the log is applied at once: enough to prefetch the records of many entries in
+/// parallel, and little enough for them to stay in the processor's cache until they are used.
 const AT_ONCE: usize = 32;
 const BYTES_AT_ONCE: usize = 1 << 18;
 
-/// Opens the database in a folder, or begins an empty one there. Reads all that is there; blocks
-/// for as long as that takes. The database takes commits for as long as the [`Keeper`] lives.
+/// Opens the database in a folder, or creates an empty one there. Blocks while it reads all the
+/// data. The database accepts commits for as long as the [`Keeper`] lives.
 ///
-/// The dictionary may be a newer one than the data was opened with before. What it changes is
-/// applied to the records, if [`Dictionary::diff`] says that it can be: classes, indexes and fields
-/// with a default or null may be new, indexes may be gone, types may be wider. From then on the
-/// folder is of the newer dictionary. That takes memory for all records twice while it lasts, and
-/// writes them to disk once before it returns. A power cut at any moment leaves the data as it was,
-/// or all of it taken over.
+/// The schema may be newer than the one that the data was last opened with. The schema change is
+/// then applied to the records, if [`Dictionary::diff`] allows it: classes, indexes, and fields
+/// that have a default or are nullable may be added, indexes may be removed, types may be widened.
+/// From then on the folder has the newer schema. The change needs memory for two copies of all
+/// records, and writes the records to disk once before this returns. A power cut at any moment
+/// leaves the data either unchanged or completely converted.
 ///
-/// It may also be an older one, of a release that is taken back: then the database keeps that of
-/// the folder, in which the program finds all that it declares. See [`Dictionary::for_program`].
-/// If its fields have other positions there, it needs [`Durability::fields_by_name()`].
+/// The schema may also be older, as when a release is rolled back. The database then keeps the
+/// folder's schema, in which the program finds everything that it declares. See
+/// [`Dictionary::for_program`]. If the program's fields have other positions there, it needs
+/// [`Durability::fields_by_name()`].
 ///
-/// The dictionary may drop classes and fields (`drop`), whose values are lost then. Renamed ones
-/// (`was`) stay as they are on disk: only this program sees them under other names.
+/// The schema may drop classes and fields (`drop`), which loses their values. Renamed classes and
+/// fields (`was`) stay as they are on disk: only this program sees them under the new names.
 ///
 /// # Errors
 ///
-/// [`DurableError`]. Nothing on disk is lost. [`DurableError::Evolve`] says what a newer dictionary
-/// changes, and why that cannot be; the data is as it was then.
+/// [`DurableError`]. Nothing on disk is lost. [`DurableError::Evolve`] lists the differences of a
+/// newer schema and says why the change is impossible; the data is then unchanged.
 pub fn open(
     name: &str,
     dictionary: Dictionary,
@@ -70,7 +71,8 @@ pub fn open(
 }
 
 impl Disks {
-    /// Those in the folder of `durability`, which belong to this process until they are dropped.
+    /// Opens the disks in the folder of `durability`. They are locked by this process until they
+    /// are dropped.
     ///
     /// # Errors
     ///
@@ -143,7 +145,7 @@ pub fn open_on(
         .opened_by(&program, schema.as_ref().filter(|_| has_data));
     now.keep(schema.as_ref(), &*disk, &mut files.log, &recovered.state)?;
     if since > Index(0) && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none()) {
-        // The log does not reach back behind the change of dictionary: two checkpoints must.
+        // The log is useless before the schema change, so both checkpoints must be newer.
         files.grown_bytes = durability.checkpoint_bytes;
     }
     info!(name, index = applier.applied().0, cut = recovered.was_cut, "opened from disk");
@@ -156,13 +158,14 @@ pub fn open_on(
     Ok((database, keeper))
 }
 
-/// True if a log with this state is that of a database alone: it has a digest there, and perhaps
-/// something about it, or what a restore says. A node's state is longer.
+/// True if a log with this state belongs to a standalone database. Its state is a schema digest
+/// with an optional log index, or the mark of a restore. A node's state is longer.
 pub fn is_of_database(state: &[u8]) -> bool {
     state.len() <= 24
 }
 
-/// Puts what is on disk into an empty database; gives since when all of it is of that dictionary.
+/// Loads the data on disk into an empty database. Returns the log index from which all data has the
+/// database's schema.
 fn take_in(
     database: &Database,
     files: &mut Files,
@@ -184,8 +187,8 @@ fn is_empty(files: &Files) -> bool {
     files.log.range() == (1, 1) && files.checkpoints.iter().all(|one| one.index.is_none())
 }
 
-/// Takes what is on disk over to the newer dictionary of `database`, as one more change behind all
-/// others; gives its index.
+/// Converts the data on disk to the newer schema of `database`. The schema change takes the next
+/// log index, which is returned.
 fn evolve(database: &Database, files: &mut Files, schema: &Schema) -> Result<Index, DurableError> {
     let diff = schema.dictionary.diff(database.dictionary());
     if !diff.is_applicable() {
@@ -200,12 +203,12 @@ fn evolve(database: &Database, files: &mut Files, schema: &Schema) -> Result<Ind
     let evolved = applier.evolve(&older.image_stream(), index)?;
     drop(older); // its memory is wanted
     applier.install_built(evolved)?;
-    info!(index = index.0, "the data is taken over to a newer schema");
+    info!(index = index.0, "the schema change is applied to the data");
     Ok(index)
 }
 
-/// Writes the first checkpoint under a newer dictionary. Nobody reads it before the schema says so:
-/// until then the other one and the log have everything under the older dictionary.
+/// Writes the first checkpoint under a newer schema. It is not used until the schema file is
+/// replaced: until then the other checkpoint and the log hold everything under the older schema.
 fn write_checkpoint(applier: &Applier, files: &mut Files) -> Result<(), LogError> {
     let [a, b] = &mut files.checkpoints;
     let (oldest, newest) = if b.index < a.index { (b, a) } else { (a, b) };
@@ -214,14 +217,14 @@ fn write_checkpoint(applier: &Applier, files: &mut Files) -> Result<(), LogError
     Ok(())
 }
 
-/// Puts the newest checkpoint in, and then the log. Nothing before `since` is of this dictionary.
+/// Loads the newest checkpoint, and then the log. Data before `since` has another schema.
 fn recover(applier: &Applier, files: &mut Files, since: Index) -> Result<(), DurableError> {
     install(applier, &mut files.checkpoints, (files.log.range().0, since))?;
     files.grown_bytes = apply(applier, &files.log)?;
     Ok(())
 }
 
-/// Puts the newest checkpoint in that is whole and from which the log goes on.
+/// Loads the newest intact checkpoint from which the log continues.
 fn install(
     applier: &Applier,
     checkpoints: &mut [Checkpoint; 2],
@@ -253,7 +256,7 @@ fn install(
     }
 }
 
-/// Applies what the log has behind the checkpoint; gives how many bytes that is.
+/// Applies the log's entries after the checkpoint; returns their size in bytes.
 fn apply(applier: &Applier, log: &Log) -> Result<u64, DurableError> {
     let mut bytes = 0;
     let mut next = applier.applied().next();
@@ -274,7 +277,7 @@ fn apply(applier: &Applier, log: &Log) -> Result<u64, DurableError> {
         next = Index(next.0 + write_sets.len() as u64);
         bytes += taken as u64;
         if is_over {
-            // Not before: what a version shows is copied before it is changed.
+            // Publish only now: published data would be copied before each change.
             applier.publish();
             return Ok(bytes);
         }

@@ -1,7 +1,7 @@
-//! Why a folder cannot be used, in words: the cause, what became of the data, and what to do.
+//! Messages for a folder that cannot be used: the cause, the state of the data, and the remedy.
 //!
-//! The system's errors are about the last step that was tried. Here they are led back to the part
-//! of the path that is the reason, and to the process that has the folder open.
+//! A system error describes only the last step that was tried. This module traces it back to the
+//! part of the path that causes it, or to the process that has the folder open.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -19,7 +19,7 @@ use crate::DurableError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{}", in_use(*process).0)]
 struct InUse {
-    /// Which one, if the system tells.
+    /// The process id, if the system reveals it.
     process: Option<u32>,
 }
 
@@ -38,13 +38,14 @@ impl DurableError {
         }
     }
 
-    /// The process that has the folder open, if that is the reason and the system tells which.
+    /// The id of the process that has the folder open, if that is the cause and the system reveals
+    /// it.
     pub fn holder(&self) -> Option<u32> {
         let DurableError::Folder { source, .. } = self else { return None };
         source.get_ref()?.downcast_ref::<InUse>()?.process
     }
 
-    /// Names the folder in an error of its disk, as the user has to find it.
+    /// Adds the folder's path to a disk error, so that the user can find it.
     #[must_use]
     pub fn in_folder(self, folder: &Path) -> DurableError {
         let named = |error: &io::Error| {
@@ -69,7 +70,7 @@ impl DurableError {
     }
 }
 
-/// True if the error is about the folder or this process, whatever was tried there.
+/// True if the error concerns the folder or this process, rather than one operation.
 fn is_told(error: &io::Error) -> bool {
     let is_limit = matches!(number_of(error), Some(Errno::EMFILE | Errno::ENFILE));
     let kinds = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
@@ -87,7 +88,7 @@ fn reason_in<'a>(path: &'a Path, error: &io::Error) -> Option<&'a Path> {
         io::ErrorKind::NotADirectory => {
             parts.find(|part| fs::metadata(part).is_ok_and(|found| !found.is_dir()))
         }
-        // A missing part was to be made in the one above.
+        // A missing folder had to be created in its parent.
         io::ErrorKind::PermissionDenied
         | io::ErrorKind::ReadOnlyFilesystem
         | io::ErrorKind::StorageFull
@@ -96,7 +97,7 @@ fn reason_in<'a>(path: &'a Path, error: &io::Error) -> Option<&'a Path> {
     }
 }
 
-/// The process that has this file locked, as far as Linux tells this one.
+/// The process that has this file locked, if Linux reveals it to this process.
 fn holder(path: &Path) -> Option<u32> {
     let file = fs::metadata(path).ok()?;
     let device = format!("{:02x}:{:02x}", major(file.dev()), minor(file.dev()));
@@ -112,7 +113,7 @@ fn holder(path: &Path) -> Option<u32> {
         let process = words.nth(2)?.parse().ok().filter(|process| *process > 0)?;
         let (on, number) = words.next()?.rsplit_once(':')?;
         let is_number = is_of_files && number.parse() == Ok(file.ino());
-        // Some file systems, such as btrfs, have another device there than files say.
+        // On some file systems, such as btrfs, `/proc/locks` and `stat` report different devices.
         (is_number && (on == device || has_it_open(process))).then_some(process)
     })
 }
@@ -143,7 +144,7 @@ fn in_use(holder: Option<u32>) -> (String, &'static str) {
     }
 }
 
-/// The cause, and the cure.
+/// The cause and the remedy.
 fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
     if let Some(InUse { process }) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
         return in_use(*process);
@@ -162,11 +163,11 @@ fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
         ),
         (_, Some(Errno::ELOOP)) => ("links in its name lead in a circle", "mend them"),
         (io::ErrorKind::NotADirectory, _) => {
-            ("it is no folder", "name another one, or move away what is there")
+            ("it is no folder", "name another one, or move that file away")
         }
         (io::ErrorKind::PermissionDenied, _) => (
             "the user of this program may not read and write there",
-            "run it as the owner of the folder, or change who may use it",
+            "run it as the owner of the folder, or change its permissions",
         ),
         (io::ErrorKind::ReadOnlyFilesystem, _) => {
             ("its disk is mounted read-only", "mount it for writing, or use another disk")
@@ -175,8 +176,8 @@ fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
             ("its name is longer than the system allows", "take a shorter one")
         }
         (io::ErrorKind::NotFound, _) => (
-            "its name leads to nothing: a link to what is missing, or a directory that was removed \
-             while the program ran in it",
+            "its name leads to nothing: a link to a missing target, or a directory that was \
+             removed while the program ran in it",
             "mend that, or name another folder",
         ),
         (io::ErrorKind::StorageFull, _) => ("its disk is full", "make room and open it again"),

@@ -1,8 +1,8 @@
-//! A newer dictionary for a database that is open.
+//! A schema change while the database is open.
 //!
-//! The steps are those of an opening with a newer dictionary: a checkpoint under it, then the
-//! schema file, from which moment it counts. The open database changes last, so a disk that takes
-//! no checkpoint leaves everything as it was.
+//! The steps are the same as when opening with a newer schema: first a checkpoint under the new
+//! schema, then the schema file, which makes the change take effect. The open database changes
+//! last, so a failed checkpoint leaves everything as it was.
 
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -16,10 +16,10 @@ use crate::checkpoints::Checkpoints;
 use crate::path::Path;
 use crate::schema::Schema;
 
-/// A request to the keeper's thread.
+/// A request for a schema change, sent to the keeper's thread.
 #[derive(Debug)]
 pub(crate) struct Renewal {
-    /// The digest of the dictionary that is to be changed.
+    /// The digest of the schema that is to be changed.
     pub(crate) from: u128,
     pub(crate) to: Arc<Dictionary>,
     pub(crate) answer: SyncSender<Result<Index, SchemaChangeError>>,
@@ -33,8 +33,8 @@ pub(crate) struct SchemaFile {
 }
 
 impl SchemaFile {
-    /// Changes the dictionary on disk and in memory. The log is synced, and no checkpoint is being
-    /// written. After [`SchemaChangeError::InDoubt`] nothing more may be stored.
+    /// Changes the schema on disk and in memory. The log must be synced, and no checkpoint may be
+    /// in progress. After [`SchemaChangeError::InDoubt`] nothing more may be stored.
     pub(crate) fn renew(
         &mut self,
         (applier, log, checkpoints): (&Applier, &mut Log, &mut Checkpoints),
@@ -52,12 +52,12 @@ impl SchemaFile {
         checkpoints.forget_before(index);
         applier.renew(index, to).map_err(|error| in_doubt(&error))?;
         applier.publish();
-        info!(index = index.0, "the data is taken over to a newer schema");
+        info!(index = index.0, "the schema change is applied to the data");
         Ok(index)
     }
 }
 
-/// Takes a copy of the data over to `to`, and writes that.
+/// Converts a copy of the data to the schema `to`, and writes the copy as a checkpoint.
 fn write_checkpoint(
     applier: &Applier,
     checkpoints: &mut Checkpoints,

@@ -1,7 +1,7 @@
-//! Restoring a backup into a folder: as the first checkpoint of a database that is new otherwise.
+//! Restoring a backup into a folder, as the first checkpoint of an otherwise new database.
 //!
-//! While it is written the log's state says so, and nobody can open what is there: half a database
-//! must not be taken for a whole one, nor an empty one for what was to be restored.
+//! While the checkpoint is written, a mark in the log's state prevents opening the folder: a
+//! partial or empty database must not be mistaken for the restored one.
 
 use std::sync::Arc;
 
@@ -14,16 +14,16 @@ use crate::checkpoint::Checkpoint;
 use crate::recovery::Disks;
 use crate::schema::Schema;
 
-/// The log's state while a backup is being written: no schema has a digest as short.
+/// The log's state during a restore. It is shorter than any schema digest.
 pub(crate) const UNFINISHED: &[u8] = b"restoring";
 
-/// Puts a backup into an empty folder, to be opened with [`open`](crate::open) and the schema of
-/// the backup or a newer one. Blocks until it is on stable storage. The data is in memory once
-/// meanwhile, for which `params` must have room.
+/// Restores a backup into an empty folder, to be opened with [`open`](crate::open) and the backup's
+/// schema or a newer one. Blocks until the data is on stable storage. One copy of the data is in
+/// memory meanwhile, for which `params` must have room.
 ///
 /// # Errors
 ///
-/// [`RestoreError`]. The folder is as it was, or if its disk failed, refuses to be opened until a
+/// [`RestoreError`]. The folder is unchanged or, if its disk failed, cannot be opened until a
 /// backup is restored into it.
 pub fn restore(
     name: &str,
@@ -58,7 +58,7 @@ pub fn restore_on(
     if !is_empty && !was_restoring {
         return Err(RestoreError::NotEmpty);
     }
-    // All of it is read before anything is written: a damaged backup changes nothing.
+    // Read the whole backup before writing anything, so that a damaged one changes nothing.
     let schema = Schema::new(backup.dictionary(), Index(0));
     let database = Database::open(name, backup.dictionary().clone(), params)?;
     let applier = database.applier();
@@ -66,7 +66,7 @@ pub fn restore_on(
     log.save_state(UNFINISHED)?;
     first.write(index, applier.image_stream(), || {})?;
     if index > Index(0) {
-        // The log begins here, so nobody takes it for one that has everything.
+        // Start the log here, so that it is not mistaken for a log with the whole history.
         log.begin_anew(index.0, &[Entry { term: 0, bytes: &[] }])?;
         log.sync()?;
     }

@@ -1,6 +1,6 @@
-//! Under which dictionary the data on disk is, and since when.
+//! The schema of the data on disk, and the log index from which it applies.
 //!
-//! It stands in a file of its own beside the log, as schema text that people can read and compare:
+//! Both are kept in a file beside the log, as schema text that people can read and compare:
 //!
 //! ```text
 //! // Kept by the database: do not change. Since 4711, checksum 5f0e2a91.
@@ -8,15 +8,15 @@
 //! ...
 //! ```
 //!
-//! Behind it a comment may have the names that the newest program has for what the data keeps under
-//! others ([`Dictionary::to_kept_ddl`]). Another one says which programs were here (`programs`).
+//! After the schema, a comment may list the newest program's names for renamed classes and fields
+//! ([`Dictionary::to_kept_ddl`]). Another comment lists the programs that have opened the data
+//! (`programs`).
 //!
-//! The file is replaced as a whole or not at all, and that is the moment from which a newer
-//! dictionary counts: a checkpoint under it is there by then, and nothing older than `since` is
-//! read any more.
+//! The file is replaced atomically, and a schema change takes effect at that moment. A checkpoint
+//! under the new schema exists by then, and nothing older than `since` is read any more.
 //!
-//! The state of the log has a digest of the same. If the file is damaged, whoever comes with that
-//! dictionary can still open the data.
+//! The log's state holds a digest of the same schema. If the file is damaged, a program with that
+//! schema can still open the data.
 
 mod positions;
 mod programs;
@@ -41,20 +41,20 @@ const CHECKSUM: &str = ", checksum ";
 /// The longest file: the text, and the line before it.
 const MAX_BYTES: u64 = MAX_DDL_BYTES as u64 + 128;
 
-/// See the module.
+/// The content of the schema file.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Schema {
     pub(crate) dictionary: Dictionary,
-    /// Data from here on is under this dictionary; 0 if all is.
+    /// Data from this log index on has this schema; 0 if all data has.
     pub(crate) since: Index,
     programs: Programs,
-    /// False if only the log remembers it.
+    /// False if the file is lost and only the log's digest confirms the schema.
     is_in_file: bool,
 }
 
 impl Schema {
-    /// That of what is on disk; none if nothing says it. `state` is that of the log, `wanted` the
-    /// dictionary that the data is to be opened with.
+    /// The schema of the data on disk, if known. `state` is the log's state, and `wanted` the
+    /// schema that the data is to be opened with.
     pub(crate) fn find(
         disk: &dyn Disk,
         state: &[u8],
@@ -63,14 +63,14 @@ impl Schema {
         Ok(Schema::kept(disk)?.or_else(|| remembered(state, wanted)))
     }
 
-    /// Why nothing says of what schema the data is.
+    /// The error for data of an unknown schema.
     pub(crate) fn missing(disk: &dyn Disk) -> DurableError {
         let text = read(disk).ok().flatten();
         let is_whole = text.as_deref().and_then(parts).is_some();
         if is_whole { DurableError::Newer } else { DurableError::NoSchema }
     }
 
-    /// That which the file says; none if there is no whole one.
+    /// The schema in the file; `None` if the file is missing or unreadable.
     pub(crate) fn kept(disk: &dyn Disk) -> Result<Option<Schema>, LogError> {
         let text = read(disk).map_err(LogError::disk("reading the schema file"))?;
         let kept = text.as_deref().and_then(parse);
@@ -80,20 +80,21 @@ impl Schema {
         Ok(kept)
     }
 
-    /// Since when the data is of one dictionary, by the file or, without it, the log's `state`.
+    /// The log index of the last schema change, from the file or else from the log's `state`.
     pub(crate) fn since(disk: &dyn Disk, state: &[u8]) -> Result<Index, LogError> {
         let kept = Schema::kept(disk)?;
         Ok(kept.map_or_else(|| since_of(state.get(16..).unwrap_or(&[])), |schema| schema.since))
     }
 
-    /// `dictionary`, since an index.
+    /// The schema `dictionary`, which applies from log index `since` on.
     pub(crate) fn new(dictionary: &Dictionary, since: Index) -> Schema {
         let programs = Programs::only(dictionary);
         Schema { dictionary: dictionary.clone(), since, programs, is_in_file: true }
     }
 
-    /// The dictionary with which a program opens the data: see [`Dictionary::for_program`]. A
-    /// program that was here before gets back, empty, what was dropped since.
+    /// The schema with which a program opens the data: see [`Dictionary::for_program`]. A program
+    /// that opened the data before gets back the classes and fields dropped since, without their
+    /// values.
     pub(crate) fn dictionary_for(&mut self, program: &Dictionary) -> Dictionary {
         if let Some(opened) = self.dictionary.beside_changes(program) {
             return opened;
@@ -105,12 +106,12 @@ impl Schema {
         let Some(older) = self.programs.taken_back(program, &self.dictionary) else {
             return opened;
         };
-        // The names are those of the newer program. One of them may mean another field to this one.
+        // Forget the newer program's names: one may mean another field to this program.
         self.dictionary = self.dictionary.as_stored().into_owned();
         older
     }
 
-    /// The same, opened by a program; `before` is what was found.
+    /// Records that `program` opened the data; `before` is the schema that was found on disk.
     pub(crate) fn opened_by(self, program: &Dictionary, before: Option<&Schema>) -> Schema {
         let programs = before.map(|before| before.programs.and(program));
         Schema { programs: programs.unwrap_or_else(|| Programs::only(program)), ..self }
@@ -127,8 +128,8 @@ impl Schema {
         self.programs.named_in(self.dictionary.to_kept_ddl(), &self.dictionary)
     }
 
-    /// Makes this the one, instead of the one that was found. Blocks until it is on stable storage;
-    /// after a power cut it is there, or the other one is.
+    /// Stores this schema in place of `found`. Blocks until it is on stable storage; a power cut
+    /// leaves either this schema or the previous one.
     pub(crate) fn keep(
         &self,
         found: Option<&Schema>,
@@ -147,7 +148,7 @@ impl Schema {
         }
         let digest = dictionary_digest(&self.dictionary).to_le_bytes();
         let remembered = [&digest[..], &self.since.0.to_le_bytes()].concat();
-        // A power cut may have come between the two.
+        // A power cut may have come between writing the file and saving the state.
         if remembered == state { Ok(()) } else { log.save_state(&remembered) }
     }
 }
@@ -170,7 +171,7 @@ fn parse(file: &[u8]) -> Option<Schema> {
     Some(Schema { dictionary, since, programs, is_in_file: true })
 }
 
-/// Since when the schema counts, and its text; none if the file is damaged.
+/// The file's `since` and its schema text; `None` if the file is damaged.
 fn parts(file: &[u8]) -> Option<(Index, &str)> {
     let (head, text) = std::str::from_utf8(file).ok()?.split_once('\n')?;
     let (since, sum) = head.strip_prefix(HEAD)?.strip_suffix('.')?.split_once(CHECKSUM)?;
@@ -178,7 +179,8 @@ fn parts(file: &[u8]) -> Option<(Index, &str)> {
     (u32::from_str_radix(sum, 16).ok()? == checksum(since, text)).then_some((since, text))
 }
 
-/// `wanted`, if the log remembers that. Before there were schema files it had a digest only.
+/// `wanted`, if the log's state has its digest. Before there were schema files, the state held only
+/// the digest.
 fn remembered(state: &[u8], wanted: &Dictionary) -> Option<Schema> {
     let (digest, since) = state.split_first_chunk::<16>()?;
     let since = since_of(since);
@@ -186,7 +188,7 @@ fn remembered(state: &[u8], wanted: &Dictionary) -> Option<Schema> {
     is_wanted.then(|| Schema { is_in_file: false, ..Schema::new(wanted, since) })
 }
 
-/// As it stands behind the digest, or does not.
+/// Decodes the log index after the digest; 0 if it is absent.
 fn since_of(bytes: &[u8]) -> Index {
     <[u8; 8]>::try_from(bytes).map_or(Index(0), |bytes| Index(u64::from_le_bytes(bytes)))
 }

@@ -1,16 +1,16 @@
-//! Trouble with the disk that passes: how long commits wait for it, and how often it is tried.
+//! Temporary disk faults: how long commits wait, and how often the disk is retried.
 //!
-//! A bad moment shorter than [`PATIENCE`] is not seen by programs, their commits only take longer.
-//! After that a commit is refused as soon as it was tried once. So each new one asks the disk, and
-//! the first that comes when the trouble is over goes through. Nobody waits for room: that can take
-//! days.
+//! A fault shorter than [`PATIENCE`] is invisible to programs; their commits only take longer.
+//! After that a commit is refused once a single attempt has failed. So each new commit tries the
+//! disk, and the first one after the fault succeeds. No commit waits for a full disk: making room
+//! can take days.
 
 use std::time::{Duration, Instant};
 
-/// So long a commit waits if its program did not say how long it may take.
+/// How long a commit waits if its caller set no limit.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
-/// Between two tries there is a pause, twice as long each time.
+/// Exponential backoff: each pause between two attempts is twice as long as the previous one.
 #[derive(Clone, Copy, Debug)]
 pub struct Pauses {
     shortest: Duration,
@@ -24,25 +24,25 @@ impl Pauses {
         Pauses { shortest, longest, next: shortest }
     }
 
-    /// The next one.
+    /// The next pause.
     pub fn pause(&mut self) -> Duration {
         let pause = self.next;
         self.next = (2 * pause).min(self.longest);
         pause
     }
 
-    /// All is well: the next one is short again.
+    /// Starts again with the shortest pause, after a success.
     pub fn reset(&mut self) {
         self.next = self.shortest;
     }
 }
 
-/// The trouble that a disk is in.
+/// The state of a temporary disk fault.
 #[derive(Debug)]
 pub(crate) struct Trouble {
     since: Option<Instant>,
     pauses: Pauses,
-    /// When it is tried next if no commit does.
+    /// When to retry the disk if no commit does.
     next_at: Instant,
 }
 
@@ -54,25 +54,25 @@ impl Default for Trouble {
 }
 
 impl Trouble {
-    /// Something failed that passes. True if all was well before.
+    /// Records a temporary failure. True if the disk worked before.
     pub(crate) fn begins(&mut self) -> bool {
         let now = Instant::now();
         self.next_at = now + self.pauses.pause();
         self.since.replace(self.since.unwrap_or(now)).is_none()
     }
 
-    /// Something was stored. True if there was any trouble.
+    /// Records a success. True if that ends a fault.
     pub(crate) fn ends(&mut self) -> bool {
         self.pauses.reset();
         self.since.take().is_some()
     }
 
-    /// When to try again, if there is any.
+    /// When to retry; `None` without a fault.
     pub(crate) fn next_at(&self) -> Option<Instant> {
         self.since.map(|_| self.next_at)
     }
 
-    /// True if a commit that may wait `until` then need not wait any longer.
+    /// True if a commit with the deadline `until` has waited long enough.
     pub(crate) fn is_too_long(&self, until: Option<Instant>) -> bool {
         let patient = self.since.map(|since| since + PATIENCE);
         until.or(patient).is_none_or(|until| Instant::now() >= until)

@@ -1,14 +1,14 @@
-//! The frames of a backup: how its parts stand in a file, and how damage and cuts are noticed.
+//! The frames of a backup: the layout of the file, and how damage and truncation are detected.
 //!
 //! ```text
 //!   start:  "QuorBak\n" 8 | version 4 | random id 16
 //!   frame:  kind 4 | body bytes 4 | body checksum 4 | head checksum 4 | body
 //! ```
 //!
-//! Numbers are little-endian, checksums crc32c. The head checksum goes on from that of the frame
-//! before, and the first from the start: so frames of another backup, and frames that are missing
-//! or swapped, are damage, too. It stands before the body, so a wrong length is noticed before it
-//! is believed.
+//! Numbers are little-endian, checksums crc32c. Each head checksum continues that of the previous
+//! frame, and the first continues the checksum of the start. So frames of another backup, and
+//! missing or swapped frames, also show as damage. The head checksum precedes the body, so a wrong
+//! length is detected before it is used.
 
 use std::io::{self, Read, Write};
 
@@ -21,20 +21,20 @@ const VERSION: u32 = 1;
 const START_BYTES: usize = 8 + 4 + 16;
 const HEAD_BYTES: usize = 4 + 4 + 4 + 4;
 
-/// The longest body. A write set has 128 MiB at most, a piece of an image hardly more than one
-/// record.
+/// The longest body. A write set has at most 128 MiB, and a piece of an image is at most slightly
+/// longer than the longest record.
 const BODY_BYTES_MAX: u32 = 256 << 20;
 
-/// What a frame holds.
+/// The kind of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Whose backup it is.
+    /// The database's name and schema, the log indexes and the state hash.
     Head = 1,
     /// A piece of an image.
     Piece = 2,
-    /// An index, and the write set at it.
+    /// A log index and its write set.
     WriteSet = 3,
-    /// Nothing: all frames were written.
+    /// The end mark, without a body: all frames were written.
     End = 4,
 }
 
@@ -83,7 +83,7 @@ impl<W: Write> FrameWriter<W> {
     }
 }
 
-/// Reads them. Takes memory for one frame, and never more than there are bytes.
+/// Reads frames. Holds one frame in memory, and never allocates for more bytes than arrive.
 #[derive(Debug)]
 pub(super) struct FrameReader<R> {
     from: R,
@@ -112,7 +112,7 @@ impl<R: Read> FrameReader<R> {
         Ok(reader)
     }
 
-    /// The next frame. There is always one before the end mark, and none behind it is asked for.
+    /// The next frame. Must not be called after the end mark.
     pub(super) fn next(&mut self) -> Result<(Kind, &[u8]), RestoreError> {
         let at = self.offset;
         let damaged = |why| RestoreError::Damaged { offset: at, why };
@@ -122,7 +122,7 @@ impl<R: Read> FrameReader<R> {
             [0, 4, 8, 12].map(|at| u32::from_le_bytes([0, 1, 2, 3].map(|byte| head[at + byte])));
         self.checksum = crc32c_append(self.checksum, &head[..12]);
         if self.checksum != of_head {
-            return Err(damaged("the head of a frame is not what was written"));
+            return Err(damaged("the head of a frame fails its checksum"));
         }
         let kind = Kind::of(kind).ok_or(damaged("a frame of an unknown kind"))?;
         if length > BODY_BYTES_MAX {
@@ -135,7 +135,7 @@ impl<R: Read> FrameReader<R> {
             return Err(RestoreError::Cut { offset: self.offset });
         }
         if crc32c(&self.body) != checksum {
-            return Err(damaged("the body of a frame is not what was written"));
+            return Err(damaged("the body of a frame fails its checksum"));
         }
         Ok((kind, &self.body))
     }

@@ -1,4 +1,4 @@
-//! Reading backups, and making a database of them.
+//! Reading backups, and loading them into a database.
 
 use std::fmt;
 use std::io::{BufReader, Read};
@@ -12,10 +12,10 @@ use quorate_schema::bytes::Reader;
 use super::frame::{FrameReader, Kind};
 use super::{BackupInfo, RestoreError};
 
-/// How many write sets are applied before they are shown, while nobody reads.
+/// How many write sets are applied between two publications; the database has no readers yet.
 const PUBLISH_EVERY: u64 = 4096;
 
-/// A backup that is to be restored: a full one, and the increments behind it.
+/// A backup that is to be restored: a full backup and the increments that follow it.
 pub struct Backup<'r> {
     info: BackupInfo,
     dictionary: Dictionary,
@@ -25,12 +25,12 @@ pub struct Backup<'r> {
 }
 
 impl<'r> Backup<'r> {
-    /// Reads the head of a backup; the rest is read when it is restored. Something may be read of
-    /// what follows the backup in `from`.
+    /// Reads the head of a backup; the rest is read when it is restored. Buffering may consume
+    /// bytes that follow the backup in `from`.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`], if it is none that this program reads.
+    /// [`RestoreError`], if this is not a backup that this program can read.
     pub fn read(from: impl Read + 'r) -> Result<Backup<'r>, RestoreError> {
         let from: Box<dyn Read + 'r> = Box::new(from);
         let mut frames = FrameReader::begin(BufReader::with_capacity(1 << 16, from))?;
@@ -44,7 +44,7 @@ impl<'r> Backup<'r> {
         Ok(Backup { info, dictionary, frames, increments: Vec::new(), up_to: None })
     }
 
-    /// Restores an increment behind this one, too.
+    /// Adds an increment, to be restored after this backup and the increments added earlier.
     ///
     /// # Errors
     ///
@@ -64,14 +64,14 @@ impl<'r> Backup<'r> {
         Ok(self)
     }
 
-    /// Restores the state after transaction `index`, not the newest one.
+    /// Restores the state at log index `index` instead of the newest state.
     #[must_use]
     pub fn up_to(mut self, index: Index) -> Backup<'r> {
         self.up_to = Some(index);
         self
     }
 
-    /// What its head says.
+    /// The contents of the backup's head.
     pub fn info(&self) -> &BackupInfo {
         &self.info
     }
@@ -87,11 +87,11 @@ impl<'r> Backup<'r> {
         all.fold(self.info.index, Index::max)
     }
 
-    /// Puts it into an empty database with the same schema. Takes time linear in the data.
+    /// Loads the backup into an empty database with the same schema. Takes time linear in the data.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`]; the database may hold a part of it then, and is of no use.
+    /// [`RestoreError`]; the database may then hold a part of the backup, and must be discarded.
     pub fn load(mut self, applier: &Applier) -> Result<Index, RestoreError> {
         let (first, last) = (self.info.index, self.last());
         let wanted = self.up_to.unwrap_or(last);
@@ -103,8 +103,8 @@ impl<'r> Backup<'r> {
         }
         self.load_image(applier)?;
         for (number, increment) in (1..).zip(self.increments) {
-            // Also one that ends before what is reached: it may be of another history, and was
-            // given because of what is in it.
+            // Check even an increment that ends before the state already reached: it may belong to
+            // another history, and the caller expects its transactions to be restored.
             if increment.info.since <= Some(wanted) {
                 let applied = increment.apply(applier, wanted);
                 let in_it = |error| RestoreError::Increment { number, error: Box::new(error) };
@@ -128,15 +128,15 @@ impl<'r> Backup<'r> {
         applier.install_built(builder)?;
         let is_same = applier.applied() == self.info.index;
         if !is_same || applier.state_hash() != self.info.state_hash {
-            let why = "what it holds is not the state that its head names";
+            let why = "its image is not the state that its head names";
             return Err(RestoreError::Damaged { offset: self.frames.offset(), why });
         }
         Ok(())
     }
 
-    /// Applies an increment up to `wanted`, which is not before what is applied. Histories that
-    /// parted have no later transaction in common, so those that are applied already tell whether
-    /// the increment is of the same one.
+    /// Applies an increment up to `wanted`, which is not before the applied log index. Histories
+    /// that diverged have no later transaction in common, so the transactions already applied show
+    /// whether the increment belongs to the same history.
     fn apply(mut self, applier: &Applier, wanted: Index) -> Result<(), RestoreError> {
         while let Some((index, write_set)) = self.next_write_set()? {
             let applied = applier.applied();
@@ -146,7 +146,7 @@ impl<'r> Backup<'r> {
             let refused = |error| RestoreError::WriteSet { index, error };
             if index <= applied {
                 let id = WriteSet::peek_id(write_set).map_err(refused)?;
-                // The newest one cannot be forgotten yet.
+                // The newest transaction cannot have been forgotten yet.
                 if !applier.committed_at(id, index).unwrap_or(index < applied) {
                     return Err(RestoreError::OtherHistory { index });
                 }
@@ -166,7 +166,7 @@ impl<'r> Backup<'r> {
         Ok(())
     }
 
-    /// The next one of an increment, none behind the last.
+    /// The next write set of an increment; `None` after the last.
     fn next_write_set(&mut self) -> Result<Option<(Index, &[u8])>, RestoreError> {
         let offset = self.frames.offset();
         match self.frames.next()? {
@@ -181,13 +181,13 @@ impl<'r> Backup<'r> {
         }
     }
 
-    /// Reads all of it, and verifies what it can: of a full backup (with its increments) that it
-    /// makes a sound database, for which `params` must have the memory; of an increment alone that
-    /// it is whole.
+    /// Reads and verifies the whole backup. A full backup, with its increments, must load into a
+    /// sound database, for which `params` must provide the memory. An increment alone is only
+    /// checked for being complete and readable.
     ///
     /// # Errors
     ///
-    /// [`RestoreError`]: it cannot be restored.
+    /// [`RestoreError`]: the backup cannot be restored.
     pub fn verify(mut self, params: DatabaseParams) -> Result<BackupInfo, RestoreError> {
         let info = self.info.clone();
         if info.since.is_none() {
@@ -200,7 +200,7 @@ impl<'r> Backup<'r> {
         let mut next = None;
         while let Some((index, write_set)) = self.next_write_set()? {
             let read = if Some(index) == info.since {
-                // It is there for its id, and may have no more.
+                // This write set is only there for its id, and may hold nothing else.
                 WriteSet::peek_id(write_set).map(drop)
             } else {
                 WriteSet::decode(write_set, &dictionary).map(drop)

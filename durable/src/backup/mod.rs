@@ -1,28 +1,29 @@
-//! Backups: one file or stream that holds a database at one index, or what was committed behind an
-//! earlier backup.
+//! Backups: one file or stream that holds either a database at one log index, or the transactions
+//! committed after an earlier backup.
 //!
 //! ```text
-//!   full:       head | pieces of an image ...             | end     all records at index n
-//!   increment:  head | write sets n, n+1, n+2 ... up to m | end     what was committed since
+//!   full:       head | pieces of an image ...             | end     all records at log index n
+//!   increment:  head | write sets n, n+1, n+2 ... up to m | end     the commits since then
 //! ```
 //!
-//! A full backup is the image that nodes send each other, so it goes on exactly as the original:
-//! same ids, same outcomes, same decisions. Increments are the log's own write sets.
+//! A full backup is the image that nodes send each other, so a restored database continues exactly
+//! like the original: same ids, same outcomes, same decisions. Increments are the log's own write
+//! sets.
 //!
-//! Several databases can have one past: one was restored to an earlier state, or lost its newest
-//! commits to a power cut, and went on from there. From the index on where two histories part they
-//! have no transaction in common. Therefore an increment tells its history by the ids of its
-//! transactions, and it begins with the one *at* the index behind which it goes on. If the log does
-//! not have that any more, its id alone stands there. A restore refuses an increment of another
-//! history at the index where the two part, also if all of it lies before what is reached already.
+//! Several databases can share a past: one was restored to an earlier state, or lost its newest
+//! commits to a power cut, and continued from there. From the log index where two histories diverge
+//! they have no transaction in common. So an increment identifies its history by the ids of its
+//! transactions, and it begins with the transaction *at* the log index after which it continues. If
+//! the log no longer has that transaction, only its id is stored. A restore refuses an increment of
+//! another history at the log index where the two diverge, even if the whole increment lies before
+//! the state already reached.
 //!
-//! Some increments begin without that id: where the state at their beginning is not a
-//! transaction's but came from a newer schema, and those that older programs made of a database
-//! right behind the backup it was restored from. They are known by their end, where the state hash
-//! of what was restored is compared with that of the original.
+//! Two kinds of increments begin without that id: one that starts at a schema change rather than at
+//! a transaction, and one that an older program made of a database directly after restoring it.
+//! Their history is checked at their end, by comparing the restored state hash with the original's.
 //!
-//! What lives here knows what is in a backup and in which order. It must never know where the
-//! backup is kept, nor hold more of it in memory than one frame.
+//! This module knows the contents of a backup and their order. It must never know where the backup
+//! is kept, nor hold more than one frame of it in memory.
 
 mod frame;
 mod load;
@@ -40,45 +41,44 @@ use crate::DurableError;
 pub use load::Backup;
 pub use save::{backup, backup_since};
 
-/// What a backup holds.
+/// A description of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupInfo {
     /// The name of the database it was made from.
     pub name: String,
-    /// For an increment, the index behind which it goes on; none for a full backup.
+    /// For an increment, the log index after which it continues; `None` for a full backup.
     pub since: Option<Index>,
     /// The newest transaction in it.
     pub index: Index,
-    /// The state hash of the database at that index.
+    /// The state hash of the database at that log index.
     pub state_hash: u128,
 }
 
-/// Why no backup was made. What was written until then is no backup, and is refused as one; the
-/// database is untouched.
+/// Why no backup was made. Any partial output is refused by a restore; the database is untouched.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// The file or stream did not take it.
-    #[error("the backup could not be written: {0}; what was written of it cannot be restored")]
+    /// Writing to the file or stream failed.
+    #[error("the backup could not be written: {0}; the partial output cannot be restored")]
     Write(#[from] io::Error),
     /// The database keeps no log.
     #[error("only a database on disk has a log to make increments from; make a full backup")]
     NoLog,
-    /// What was committed behind the index is not all in the log any more.
-    #[error("the log begins at {first}, behind what follows {since}; make a full backup")]
+    /// The log no longer has all transactions after the given log index.
+    #[error("the log begins at {first}, too late to continue after {since}; make a full backup")]
     TooOld {
-        /// Behind which index the backup was to begin.
+        /// The log index after which the increment was to begin.
         since: Index,
         /// The first transaction that the log still has.
         first: Index,
     },
-    /// The database does not have that index.
+    /// The database has not reached the given log index.
     #[error("the database is at {newest} only, it knows nothing of {since}; make a full backup")]
     Ahead {
-        /// Behind which index the backup was to begin.
+        /// The log index after which the increment was to begin.
         since: Index,
-        /// The newest transaction there is.
+        /// The newest transaction of the database.
         newest: Index,
     },
     /// The log cannot be read or synced.
@@ -86,102 +86,103 @@ pub enum BackupError {
     Log(#[from] LogError),
 }
 
-/// Why a backup was not restored. No database was made of it.
+/// Why a backup was not restored. No database was created.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RestoreError {
     /// The file or stream cannot be read.
     #[error("the backup cannot be read: {0}")]
     Read(#[from] io::Error),
-    /// It is something else.
+    /// The input is not a backup.
     #[error("this is no backup of a database")]
     NoBackup,
-    /// A newer program wrote it.
+    /// A newer program wrote the backup.
     #[error("the backup has version {0}, which this program does not read; use a newer one")]
     Version(u32),
-    /// It ends too early: it was cut, or never finished.
+    /// The backup ends too early: it was truncated, or never finished.
     #[error("the backup ends at byte {offset}, before its end mark: it was cut or never finished")]
     Cut {
-        /// How long it is, bytes.
+        /// Its length in bytes.
         offset: u64,
     },
-    /// Its bytes are not those that were written.
+    /// The backup's bytes have changed since it was written.
     #[error("the backup is damaged at byte {offset}: {why}; take another copy of it")]
     Damaged {
-        /// Where the frame begins that is wrong.
+        /// The offset of the damaged frame.
         offset: u64,
-        /// What is wrong.
+        /// The kind of damage.
         why: &'static str,
     },
-    /// The schema text in it is none that this program reads.
+    /// This program cannot parse the schema text in the backup.
     #[error("the schema in the backup cannot be read:\n{0}")]
     Schema(#[from] SchemaErrors),
-    /// The image in it cannot be taken in; the segment may be too small.
+    /// The backup's image cannot be loaded; the segment may be too small.
     #[error("the backup cannot be taken in: {0}")]
     Image(#[from] ImageError),
-    /// A write set in it cannot be applied; the segment may be too small.
+    /// A write set in the backup cannot be applied; the segment may be too small.
     #[error("transaction {index} of the backup cannot be applied: {error}")]
     WriteSet {
-        /// Which one.
+        /// The log index of the write set.
         index: Index,
         /// Why.
         error: Malformed,
     },
-    /// It was read as it was written, and what it holds contradicts itself.
+    /// The backup is undamaged, but the database in it is inconsistent.
     #[error("the backup holds a database that is not sound: {0}; use another backup")]
     Unsound(#[from] Damage),
     /// Something is wrong with an increment.
     #[error("increment {number}: {error}")]
     Increment {
-        /// Which one behind the full backup, from 1.
+        /// Its position after the full backup, from 1.
         number: usize,
-        /// What.
+        /// The error in that increment.
         error: Box<RestoreError>,
     },
     /// An increment was given where a full backup is needed first, or the other way round.
     #[error("restoring begins with one full backup, and increments follow it in their order")]
     Order,
-    /// Something between two backups is missing.
+    /// Transactions are missing between two backups.
     #[error(
         "the increment goes on behind {since}, and the backups before it end at {index}; restore \
          the one between them, too"
     )]
     Gap {
-        /// Up to where the backups before it go.
+        /// The log index at which the earlier backups end.
         index: Index,
-        /// Behind which index it goes on.
+        /// The log index after which the increment continues.
         since: Index,
     },
     /// The schema was changed between two backups.
     #[error("the increment was made with another schema; begin with a full backup of that one")]
     OtherSchema,
-    /// An increment belongs to another past.
+    /// An increment belongs to another history.
     #[error(
         "at {index} the increment has another transaction than the backups before it: it is of \
          another database, or of one that went on from an earlier state; restore up to an index \
          before that, or use the increments of one history"
     )]
     OtherHistory {
-        /// The index at which they differ.
+        /// The log index at which the histories differ.
         index: Index,
     },
-    /// The backups do not hold the index that was asked for.
+    /// The backups do not hold the requested log index.
     #[error("the backups hold {first} to {last}, not {wanted}")]
     NotThere {
-        /// What was asked for.
+        /// The requested log index.
         wanted: Index,
-        /// The index of the full backup.
+        /// The log index of the full backup.
         first: Index,
-        /// The newest index.
+        /// The newest log index in the backups.
         last: Index,
     },
     /// The folder is not empty. Nothing was changed in it.
     #[error("there is a database in the folder already; restore into an empty one")]
     NotEmpty,
-    /// The folder cannot be used. If something was written, opening it says so.
+    /// The folder cannot be used. If the restore had begun to write, opening the folder reports
+    /// that.
     #[error(transparent)]
     Durable(#[from] DurableError),
-    /// The database parameters cannot work.
+    /// The database parameters are invalid.
     #[error(transparent)]
     Open(#[from] OpenError),
 }

@@ -15,11 +15,11 @@ use crate::Keeper;
 const PIECE_OBJECTS: usize = 1 << 14;
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Writes a full backup of `database` at its newest index, without its `local` classes. `keeper` is
-/// that of a database on disk.
+/// Writes a full backup of `database` at its newest log index, without its `local` classes. Pass
+/// the `keeper` if the database is on disk.
 ///
-/// Blocks until all is written, and flushes; a file is not synced. Commits go on meanwhile, and
-/// what they replace stays in memory as long.
+/// Blocks until everything is written, and flushes `to`; a file is not synced. Commits continue
+/// meanwhile, and the versions that they replace stay in memory until the backup is done.
 ///
 /// # Errors
 ///
@@ -30,8 +30,8 @@ pub fn backup(
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
     let mut image = database.applier().image_stream();
-    // An increment will go on from here, so a power cut must not take what is in the image. If the
-    // disk has failed, a backup is wanted all the more.
+    // An increment will continue from here, so a power cut must not lose commits that are in the
+    // image. If the disk has failed, the backup is needed all the more.
     if let Some(Err(error)) = keeper.map(Keeper::sync_log) {
         warn!(%error, "the backup may hold commits that the disk does not");
     }
@@ -49,10 +49,11 @@ pub fn backup(
     Ok(info)
 }
 
-/// Writes an increment: all that was committed behind index `since`, up to now. The log has what is
-/// newer than the older of the two checkpoints.
+/// Writes an increment: all transactions committed after log index `since`, up to now. The log has
+/// every transaction that is newer than the older of the two checkpoints.
 ///
-/// Blocks as [`backup`] does; commits wait while a part of the log is read, some milliseconds.
+/// Blocks as [`backup`] does. Commits wait for a few milliseconds while each part of the log is
+/// read.
 ///
 /// # Errors
 ///
@@ -66,7 +67,7 @@ pub fn backup_since(
     let image = database.applier().image_stream();
     let (index, state_hash) = (image.index(), image.state_hash());
     let dictionary = image.dictionary().clone(); // the database's may change meanwhile
-    drop(image); // only its numbers are wanted, not what it keeps in memory
+    drop(image); // only its numbers are needed; it would keep old versions in memory
     if since > index {
         return Err(BackupError::Ahead { since, newest: index });
     }
@@ -76,7 +77,7 @@ pub fn backup_since(
     let info =
         BackupInfo { name: database.name().to_owned(), since: Some(since), index, state_hash };
     let mut frames = begin(&dictionary, &info, to)?;
-    // The transaction at `since` goes along: by it a restore knows the history.
+    // Include the transaction at `since`: a restore identifies the history by it.
     let mut next = since;
     if !(first..end).contains(&since) {
         put_id(&mut frames, database, since)?;
@@ -94,7 +95,7 @@ pub fn backup_since(
             } else if Index(found) == since {
                 put_id(&mut frames, database, since)?;
             } else {
-                // It stands for the backup from which the database was restored.
+                // An empty entry stands for the backup from which the database was restored.
                 return Err(BackupError::TooOld { since, first: next });
             }
         }
@@ -114,7 +115,7 @@ fn put_write_set<W: Write>(
     frames.put(Kind::WriteSet, body.as_slice())
 }
 
-/// What is left of a transaction that the log does not have: its id, if that is still known.
+/// Writes the id of a transaction that is no longer in the log, if the id is still known.
 fn put_id<W: Write>(
     frames: &mut FrameWriter<W>,
     database: &Database,

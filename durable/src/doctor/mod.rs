@@ -1,5 +1,5 @@
-//! The doctor: says what is whole and what is damaged in the folder of a database that cannot be
-//! opened, and saves what can be saved if it is told to.
+//! The doctor: reports the intact and the damaged parts in the folder of a database that cannot be
+//! opened, and on request salvages as much as possible.
 //!
 //! ```text
 //!   log           1 .............. 499   (damage)   521 ................ 1000
@@ -9,13 +9,14 @@
 //!   saved:        checkpoint-1, then 701 to 1000: nothing is lost
 //! ```
 //!
-//! Opening refuses any damage to the log that could hide a loss, and never guesses. Here a way is
-//! looked for that leads furthest: from a whole checkpoint, or from the beginning, along a part of
-//! the log that hangs together. What is behind its end is given up. Examining changes nothing on
-//! disk; saving writes a new log and keeps the old one under another name.
+//! Opening refuses any damage to the log that could hide a loss, and never guesses. The doctor
+//! instead looks for the path that reaches furthest: from an intact checkpoint, or from the
+//! beginning, along an unbroken part of the log. Transactions after the end of that path are given
+//! up. Examining changes nothing on disk; salvaging writes a new log and keeps the old one under
+//! another name.
 //!
-//! It reads batches and pieces by their checksums, not what is in them: that needs the schema, and
-//! is checked when the database is opened.
+//! The doctor checks batches and pieces only by their checksums. Checking their content needs the
+//! schema, and happens when the database is opened.
 
 mod salvage;
 
@@ -34,58 +35,57 @@ use crate::{Durability, DurableError};
 
 pub use salvage::{Salvaged, salvage, salvage_on};
 
-/// What is in the folder of a database.
+/// The findings about the folder of a database.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Examination {
-    /// What is wrong with the log, if anything: the file, the place, and the last transaction
-    /// before it.
+    /// The damage to the log, if any: the file, the offset, and the last transaction before it.
     pub log_damage: Option<LogError>,
     /// The first and the last transaction of each part of the log that can be read, oldest first.
     pub logged: Vec<(Index, Index)>,
     /// The two checkpoints.
     pub checkpoints: [CheckpointFound; 2],
-    /// What it comes to.
+    /// The conclusion.
     pub verdict: Verdict,
 }
 
-/// What there is of a checkpoint.
+/// The findings about one checkpoint.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct CheckpointFound {
     /// The newest transaction in it; none if it cannot be used, or was not written yet.
     pub index: Option<Index>,
-    /// What is wrong with it, if anything.
+    /// The damage to it, if any.
     pub damage: Option<LogError>,
 }
 
-/// What can be made of the folder of a database.
+/// Whether the folder of a database can be opened or salvaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// Everything is whole, up to this index.
+    /// Everything is intact, up to this log index.
     Whole(Index),
-    /// A checkpoint is damaged. The database can be opened at this index all the same, and will
-    /// write another one.
+    /// A checkpoint is damaged. The database can still be opened at this log index, and will write
+    /// a new checkpoint.
     Usable(Index),
-    /// It cannot be opened. [`salvage`] leads to this index.
+    /// The database cannot be opened. [`salvage`] recovers it up to this log index.
     Salvageable(Index),
-    /// It cannot be opened, and nothing in it leads to a state: only a backup helps.
+    /// The database cannot be opened, and no state can be recovered: only a backup helps.
     Lost,
-    /// A backup was being restored into it, and that did not end: it is to be restored again.
+    /// A restore into the folder did not finish. The backup must be restored again.
     Unfinished,
 }
 
-/// Why a folder was not examined, or nothing saved. It is as it was.
+/// Why a folder was not examined or salvaged. The folder is unchanged.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DoctorError {
     /// There is no database.
     #[error("there is no database in the folder {}", .0.display())]
     NoDatabase(PathBuf),
-    /// What is in the folder is something else.
+    /// The folder does not belong to a standalone database.
     #[error(
-        "the folder is not that of a database alone; a node of a cluster takes what it lacks from \
+        "the folder is not that of a database alone; a node of a cluster gets missing data from \
          the other nodes"
     )]
     OtherKind,
@@ -95,20 +95,20 @@ pub enum DoctorError {
     /// The disk failed.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// Nothing in it leads to a state.
+    /// No state can be recovered from the folder.
     #[error("nothing in the folder leads to a state of the database; restore a backup")]
     NothingLeft,
-    /// The new log is there and could not be put in place.
+    /// The new log was written but could not be put in place.
     #[error("the folder {folder}: {source}; nothing was given up, try again")]
     Replace {
-        /// Which one.
+        /// The folder of the database.
         folder: PathBuf,
-        /// What the system said.
+        /// The system's error.
         source: std::io::Error,
     },
 }
 
-/// Looks at the folder of a database that is closed. Reads all of it; blocks as long as that takes.
+/// Examines the folder of a closed database. Blocks while it reads the whole folder.
 ///
 /// # Errors
 ///
@@ -126,7 +126,7 @@ pub fn examine_on(disks: &Disks) -> Result<Examination, DoctorError> {
     Ok(Survey::of(disks)?.examination())
 }
 
-/// The folder and the disks of a database that exists and that nobody has open.
+/// Opens the folder and the disks of a database that exists and is not open elsewhere.
 fn closed(folder: &Path) -> Result<(Home, Disks), DoctorError> {
     let parts = [LOG, "checkpoint-0", "checkpoint-1"];
     let home = Home::existing(folder).ok();
@@ -136,22 +136,23 @@ fn closed(folder: &Path) -> Result<(Home, Disks), DoctorError> {
     Ok((home, disks))
 }
 
-/// All that can be read.
+/// The readable parts of a folder.
 struct Survey {
     log_damage: Option<LogError>,
-    /// Parts of the log that hang together, the newest first.
+    /// Unbroken parts of the log, the newest first.
     parts: Vec<Log>,
     checkpoints: [CheckpointFound; 2],
-    /// What is older is of another schema, so nothing leads from there to a state of this one.
+    /// The log index of the last schema change. Older data has another schema and cannot serve as a
+    /// start.
     since: Index,
 }
 
-/// From a checkpoint, or from the beginning, along a part of the log.
+/// A path from a checkpoint, or from the beginning, along a part of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Way {
-    /// Where it leads.
+    /// The log index that it reaches.
     index: Index,
-    /// Along which part, if any.
+    /// The part of the log, if any.
     part: Option<usize>,
 }
 
@@ -208,7 +209,7 @@ impl Survey {
         }
     }
 
-    /// The way that leads furthest; of two the one along the newer part.
+    /// The path that reaches furthest; in a tie, the one along the newer part.
     fn furthest(&self) -> Option<Way> {
         let whole = self.checkpoints.iter().filter_map(|checkpoint| checkpoint.index);
         let along = |from: Index| {
@@ -225,10 +226,10 @@ impl Survey {
     }
 }
 
-/// Its first and last transaction, if it has any.
+/// The first and the last transaction of a log, if it has any.
 fn logged(log: &Log) -> Option<(Index, Index)> {
     let (mut first, end) = log.range();
-    // One without bytes stands for the backup from which the database was restored.
+    // An empty entry stands for the backup from which the database was restored.
     if let Some(Ok((_, _, bytes))) = log.entries(first).next() {
         first += u64::from(bytes.is_empty());
     }

@@ -1,4 +1,4 @@
-//! Saving what can be saved: a new log of what still hangs together.
+//! Salvaging a damaged database: writes a new log from an unbroken part of the old one.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,32 +9,33 @@ use quorate_log::{Disk, Entry, Log, LogError, Params};
 use super::{DoctorError, Survey, Verdict, Way, closed, logged};
 use crate::recovery::{Disks, LOG};
 
-/// The new log, until it is in place.
+/// The folder of the new log, until it is in place.
 const NEW: &str = "log.salvaged";
 
 /// How much is written at once.
 const WRITE_BYTES: usize = 4 << 20;
 
-/// How long the files of the new log are: small, as nobody knows how much will be written.
+/// The length of the new log's files: small, as the total to be written is unknown.
 const FILE_BYTES: u64 = 4 << 20;
 
-/// What was saved.
+/// The result of [`salvage`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Salvaged {
     /// The newest transaction that is left.
     pub index: Index,
-    /// Transactions that could be read and are given up, because something before them is missing:
-    /// the first and the last of each part. What could not be read is lost, too.
+    /// The first and the last transaction of each readable part that was given up because an
+    /// earlier transaction is missing. Unreadable transactions are lost too.
     pub given_up: Vec<(Index, Index)>,
     /// Where the damaged parts are now.
     pub aside: Vec<PathBuf>,
 }
 
-/// Makes a damaged database one that can be opened, without what is behind the damage. The damaged
-/// log and checkpoints are renamed, not deleted. If it can be opened as it is, nothing is done.
+/// Repairs a damaged database so that it can be opened, without the transactions after the damage.
+/// The damaged log and checkpoints are renamed, not deleted. Does nothing if the database can be
+/// opened as it is.
 ///
-/// Blocks until all is on stable storage; takes as much room as the log has entries.
+/// Blocks until the new log is on stable storage. Needs as much room as the log's entries take.
 ///
 /// # Errors
 ///
@@ -47,7 +48,7 @@ pub fn salvage(folder: &Path) -> Result<Salvaged, DoctorError> {
         return Ok(Salvaged { index, given_up: Vec::new(), aside: Vec::new() });
     }
     if home.has_folder(NEW) {
-        // Left by one that did not end. It may hold what was damaged then.
+        // Left by an interrupted salvage. It may hold the log that was damaged then.
         home.set_aside(NEW).map_err(failed)?;
     }
     let disk = Arc::new(home.folder(NEW).map_err(failed)?);
@@ -62,7 +63,7 @@ pub fn salvage(folder: &Path) -> Result<Salvaged, DoctorError> {
     Ok(salvaged)
 }
 
-/// [`salvage`] of any disks: writes a log to `new` that is to take the place of theirs.
+/// [`salvage`] on any disks: writes a log to `new` that is meant to replace the log of `disks`.
 ///
 /// # Errors
 ///
@@ -78,7 +79,7 @@ fn save(survey: &Survey, old: &Disks, new: Arc<dyn Disk>) -> Result<Salvaged, Do
     let mut log = Log::open_or_begin(new, Params { file_bytes: FILE_BYTES, ..Params::default() })?;
     match part.map(|part| &survey.parts[part]).filter(|part| part.range().1 > index.0) {
         Some(part) => copy(part, &mut log)?,
-        // The checkpoint is all there is, and the log must not look like one from the beginning.
+        // Only the checkpoint is left, and the log must not look as if it began at the start.
         None => log.begin_anew(index.0, &[Entry { term: 0, bytes: &[] }])?,
     }
     log.sync()?;

@@ -1,7 +1,7 @@
 //! Whether an older program finds its fields at the positions that it declares.
 //!
-//! An older program gets the folder's dictionary. If a field has another position there, a read by
-//! position gives the value of another field, and no error.
+//! An older program gets the folder's schema. If a field has another position there, a read by
+//! position returns the value of another field, without an error.
 
 use quorate_schema::{Dictionary, FieldDef};
 

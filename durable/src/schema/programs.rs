@@ -1,10 +1,10 @@
 //! Which programs have opened the data, by the digests of their schemas.
 //!
-//! A release can be taken back: the older program finds all that it declares, and what the newer
-//! one added stays. If the newer one has dropped something as well, the two schemas do not tell
-//! which is the older one: each has something that the other lacks, as if somebody had changed one
-//! by mistake. So those that were here before are remembered, as in a cluster. They stand in a
-//! comment of the schema file, which all releases can read:
+//! A release can be rolled back: the older program finds everything that it declares, and the newer
+//! program's additions stay. If the newer program has also dropped something, the two schemas do
+//! not show which is older: each has something that the other lacks, just as after a mistaken edit.
+//! So earlier programs are remembered, as in a cluster. They are listed in a comment of the schema
+//! file, which all releases can read:
 //!
 //! ```text
 //! // Opened with: 5f0e2a915f0e2a915f0e2a915f0e2a91, 01c4...
@@ -15,20 +15,20 @@ use quorate_schema::{Dictionary, Effect, MAX_DDL_BYTES, SchemaChange};
 
 const HEAD: &str = "\n// Opened with: ";
 
-/// How many are remembered. One that is forgotten is judged by what it declares.
+/// How many programs are remembered. A forgotten program is judged by its schema alone.
 const PROGRAMS_MAX: usize = 64;
 
-/// See the module. The newest comes last.
+/// The schema digests of the programs, the newest last.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Programs(Vec<u128>);
 
 impl Programs {
-    /// The only one so far.
+    /// A list of only this program.
     pub(crate) fn only(program: &Dictionary) -> Programs {
         Programs(vec![dictionary_digest(program)])
     }
 
-    /// Those that a schema file names; where it names none, the one whose schema it is.
+    /// The programs that a schema file lists; without a list, the program with the file's schema.
     pub(crate) fn read(text: &str, dictionary: &Dictionary) -> Programs {
         let named = text.rsplit_once(HEAD).and_then(|(_, named)| named.lines().next());
         let digests = named.into_iter().flat_map(|named| named.split(", "));
@@ -37,7 +37,7 @@ impl Programs {
         if digests.is_empty() { Programs::only(dictionary) } else { Programs(digests) }
     }
 
-    /// The text of a schema file that names them, if there is room.
+    /// Appends the list to the text of a schema file, if there is room.
     pub(crate) fn named_in(&self, text: String, dictionary: &Dictionary) -> String {
         if *self == Programs::only(dictionary) {
             return text;
@@ -47,7 +47,7 @@ impl Programs {
         if named.len() <= MAX_DDL_BYTES { named } else { text }
     }
 
-    /// These and one more.
+    /// This list with `program` added.
     pub(crate) fn and(&self, program: &Dictionary) -> Programs {
         let mut all = self.0.clone();
         if !self.know(program) {
@@ -61,8 +61,8 @@ impl Programs {
         self.0.contains(&dictionary_digest(program))
     }
 
-    /// The dictionary of the data, `kept`, with what a program declares besides that was here
-    /// before. None if it was not, or if records cannot have that.
+    /// The data's schema `kept`, extended by the declarations of a remembered program. `None` if
+    /// the program is not remembered, or if the records cannot be extended in that way.
     pub(crate) fn taken_back(&self, program: &Dictionary, kept: &Dictionary) -> Option<Dictionary> {
         let data = kept.as_stored();
         let words = program.in_words_of(&data);

@@ -1,5 +1,5 @@
-//! Backups hold what the database held at their index, whatever goes on beside them; and whatever
-//! happens to them, nothing else is restored than what they held.
+//! A backup holds the database's state at its log index, despite concurrent commits. A damaged
+//! backup never restores any other state.
 
 mod histories;
 
@@ -126,7 +126,7 @@ fn increments_of_another_history_are_refused() {
     let refused = load(chain(of_other.leak()).up_to(Index(35))).map(drop);
     let Err(RestoreError::Increment { number: 2, error }) = refused else { panic!("{refused:?}") };
     assert!(matches!(*error, RestoreError::OtherHistory { index: Index(30) }), "{error:?}");
-    // Its log has nothing at index 20 but the place of the backup.
+    // At log index 20 its log has only the placeholder of the backup.
     let from_there = since(&db, &keeper, 20);
     let both = |end| Backup::read(&early[..]).unwrap().then(Backup::read(end).unwrap()).unwrap();
     assert_eq!(load(both(&from_there[..])).unwrap().state_hash(), db.state_hash());
@@ -136,7 +136,7 @@ fn increments_of_another_history_are_refused() {
 }
 
 #[test]
-fn what_the_log_does_not_have_is_said() {
+fn an_increment_outside_the_log_is_refused() {
     let machine = Machine::default();
     let durability = Durability::sync("").checkpoint_bytes(1 << 16);
     let (db, keeper) = machine.open(&durability).unwrap();
@@ -151,7 +151,8 @@ fn what_the_log_does_not_have_is_said() {
     ask(number).unwrap();
 }
 
-/// One after the other, as they are made every night, while the log goes on and is released.
+/// Increments are made one after the other, as nightly backups are, while the log grows and is
+/// released.
 #[test]
 fn a_chain_of_increments_has_all_that_was_committed_meanwhile() {
     const ALL: u64 = 3000;
@@ -221,7 +222,7 @@ fn damaged_and_cut_backups_are_refused() {
     }
 }
 
-/// Whoever can forge checksums cannot do harm either: lengths are not believed.
+/// A forged checksum does no harm either: lengths are not trusted.
 #[test]
 fn a_length_of_four_gib_takes_no_memory() {
     let mut bytes = full(&in_memory(), None);
@@ -285,9 +286,9 @@ fn a_restore_that_does_not_end_is_not_taken_for_a_database() {
     assert!(refused > 5 && whole > 5, "{refused} refused, {whole} whole");
 }
 
-/// The one checkpoint of a restored database is all there is of it.
+/// A restored database exists only in its single checkpoint.
 #[test]
-fn damage_to_what_was_restored_is_told() {
+fn damage_to_a_restored_checkpoint_is_reported() {
     let db = in_memory();
     (0..50).for_each(|number| insert(&db, number).unwrap());
     let machine = Machine::default();

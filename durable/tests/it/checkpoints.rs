@@ -1,5 +1,5 @@
-//! Checkpoints that are damaged, cut off, ahead of the log or without room: the database is there,
-//! and goes on.
+//! Checkpoints that are damaged, truncated, ahead of the log or without room: the database survives
+//! and continues.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quorate_durable::{Durability, DurableError};
 use quorate_engine::{Access, Acknowledge, CommitOptions, Database, Isolation};
 use quorate_schema::Value;
 
-/// Long enough for a thread beside to write something small.
+/// Long enough for a background thread to write something small.
 fn give_way() {
     sleep(Duration::from_millis(1));
 }
@@ -22,7 +22,7 @@ fn fill(db: &Database, numbers: std::ops::Range<u64>, bytes: usize) {
 }
 
 #[test]
-fn a_checkpoint_never_has_what_the_log_may_lose() {
+fn a_checkpoint_never_holds_commits_that_the_log_may_lose() {
     let machine = Machine::default();
     let durability = Durability::every("", Duration::from_secs(3600)).checkpoint_bytes(50_000);
     let (db, keeper) = machine.open(&durability).unwrap();
@@ -37,7 +37,7 @@ fn a_checkpoint_never_has_what_the_log_may_lose() {
     }
 }
 
-/// Both checkpoints are there, and the log behind the older one.
+/// Both checkpoints exist, and the log continues from the older one.
 #[test]
 fn damage_to_one_checkpoint_costs_nothing() {
     let machine = Machine::default();

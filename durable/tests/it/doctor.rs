@@ -1,5 +1,5 @@
-//! The doctor sees what opening sees, changes nothing by looking, and what it saves is a state that
-//! the database had.
+//! The doctor agrees with opening, changes nothing when it examines, and salvages only a state that
+//! the database once had.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,8 +16,8 @@ fn durability() -> Durability {
     Durability::sync("").checkpoint_bytes(40_000)
 }
 
-/// A database that lived some lives, most of them cut off, and the numbers in it in the order in
-/// which they came.
+/// A database that was opened several times, mostly ending in a power cut, and its numbers in order
+/// of insertion.
 fn grown(seed: u64) -> (Machine, Vec<u64>) {
     let (machine, mut chance, mut next) = (Machine::default(), Chance(seed), 0);
     for _ in 0..4 {
@@ -43,7 +43,7 @@ fn content(disk: &Simulated) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn what_is_saved_is_a_state_that_there_was() {
+fn a_salvaged_state_is_one_that_the_database_had() {
     let (mut saved, mut lost, mut usable, mut unhurt) = (0, 0, 0, 0);
     for seed in 0..25 {
         let (machine, history) = grown(seed);
@@ -85,7 +85,7 @@ fn what_is_saved_is_a_state_that_there_was() {
 }
 
 #[test]
-fn what_is_no_damaged_database_is_left_alone() {
+fn anything_but_a_damaged_database_is_left_alone() {
     let machine = Machine::default();
     machine.0[0].fail_after(Some(0));
     assert!(matches!(examine_on(&machine.disks()), Err(DoctorError::Log(_))), "the disk failed");
@@ -107,7 +107,7 @@ fn folder_with(path: &Path, numbers: u64) {
 }
 
 #[test]
-fn a_folder_is_saved_and_what_was_damaged_is_kept() {
+fn a_folder_is_salvaged_and_its_damaged_files_are_kept() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     assert!(matches!(examine(folder), Err(DoctorError::NoDatabase(_))));

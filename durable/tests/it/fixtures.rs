@@ -2,10 +2,10 @@
 //! an increment behind it, each with the content that it had.
 //!
 //! `fixtures/` has a folder for each release that changed a format. They are text, so that the
-//! history of the repository shows what changed: a line for each file with its length, and then its
+//! history of the repository shows each change: a line for each file with its length, and then its
 //! bytes in hexadecimal by rows of 32, without rows of zeros. A release that changes a format adds
-//! a folder: `QUORATE_FIXTURES=0.2 cargo nextest run -p quorate-durable fixtures`. What is there
-//! must not be written again, nor may `live` or the schema be changed.
+//! a folder: `QUORATE_FIXTURES=0.2 cargo nextest run -p quorate-durable fixtures`. Existing folders
+//! must not be rewritten, nor may `live` or the schema be changed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -76,7 +76,7 @@ fn thing(number: u64, owner: Handle) -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// What transaction `number`, from 1, does. Every kind of change is among them.
+/// Runs transaction `number`, counted from 1. The transactions cover every kind of change.
 fn live(db: &Database, number: u64) {
     let body = |tx: &Transaction<'_>| {
         let name = format!("owner {}", number % 4);
@@ -119,7 +119,7 @@ fn content(db: &Database) -> BTreeMap<String, Vec<Vec<Value>>> {
     classes.map(|class| (class.name.clone(), records(class))).collect()
 }
 
-/// What must be there after so many transactions.
+/// The expected content after this many transactions.
 fn expected(transactions: u64) -> BTreeMap<String, Vec<Vec<Value>>> {
     let db = Database::open("expected", dictionary(), DatabaseParams::default()).unwrap();
     (1..=transactions).for_each(|number| live(&db, number));
@@ -203,7 +203,7 @@ fn writer_of_fixtures() {
 }
 
 #[test]
-fn what_earlier_releases_wrote_is_read() {
+fn files_of_earlier_releases_are_read() {
     let mut releases = 0;
     for release in fs::read_dir(fixtures()).unwrap() {
         let release = release.unwrap().path();

@@ -1,4 +1,4 @@
-//! A database stays in the folder that was opened, whatever becomes of its name.
+//! A database stays in the folder that was opened, even if the folder is renamed.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
@@ -17,7 +17,7 @@ fn opened(folder: impl Into<PathBuf>) -> (Database, Keeper) {
     open("d", dictionary(), DatabaseParams::default(), &durability).unwrap()
 }
 
-/// So much that there are checkpoints, and files of the log behind them.
+/// Writes enough for checkpoints, and for log files after them.
 fn fill(db: &Database, first: u64) {
     (first..first + 100).for_each(|number| insert_sized(db, number, 3000).unwrap());
 }
@@ -126,10 +126,10 @@ fn mounted() -> Option<PathBuf> {
     env::var_os(MOUNTED).map(PathBuf::from)
 }
 
-/// Damages a log that has to stay where it is, and saves what is left; twice.
+/// Damages a log that cannot be renamed, and salvages it; twice.
 fn save_in_place(folder: &Path) {
     let log = folder.join("log");
-    // Each transaction has a block, but for those that were saved before: they have one together.
+    // Each transaction has a block, except that the ones salvaged earlier share one.
     for (round, block, left) in [(1, 7, 7), (2, 3, 9)] {
         let (db, keeper) = opened(folder);
         (0..10).for_each(|number| insert_sized(&db, 100 * round + number, 100).unwrap());
@@ -169,7 +169,7 @@ fn a_log_on_a_disk_of_its_own_is_saved_there() {
 }
 
 /// As on devices whose system is a read-only image: the folder above cannot be synced. Here that is
-/// `/proc`, which says the same as squashfs.
+/// `/proc`, which fails in the same way as squashfs.
 #[test]
 fn a_disk_in_a_folder_that_cannot_be_synced_holds_databases() {
     if let Some(disk) = mounted() {

@@ -1,5 +1,5 @@
-//! The tests of what is on disk: one program, because each more would be compiled with all of the
-//! engine.
+//! The tests of databases on disk. They form one program, because each further program would be
+//! compiled with the whole engine.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,5 +1,5 @@
-//! A database on a simulated disk: what was acknowledged is there after a power cut, whatever that
-//! interrupted; and after a real process was killed.
+//! A database on a simulated disk: acknowledged commits survive a power cut at any moment. They
+//! also survive the killing of a real process.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
                 "seed {seed}: {acknowledged:?} in {found:?}"
             );
             let known = |number: &u64| acknowledged.contains(number) || in_doubt.contains(number);
-            assert!(found.iter().all(known), "seed {seed}: what was never committed in {found:?}");
+            assert!(found.iter().all(known), "seed {seed}: an uncommitted number in {found:?}");
             acknowledged = found;
             let limit = chance.below(200);
             let which = chance.below(3) as usize;
@@ -46,7 +46,7 @@ fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
 }
 
 #[test]
-fn what_was_acknowledged_survives_power_cuts() {
+fn acknowledged_commits_survive_power_cuts() {
     let (cuts, checkpoints) = cut_again_and_again(&Durability::sync("").checkpoint_bytes(40_000));
     assert!(cuts == 480 && checkpoints > 20, "{cuts} cuts, {checkpoints} checkpoints");
 }
@@ -75,7 +75,7 @@ fn a_disk_that_fails_ends_the_writing_and_not_the_reading() {
         assert_eq!(numbers(&db), there);
         drop(keeper);
         assert_eq!(numbers(&db), there);
-        // What is refused is nowhere; what is in doubt may be there.
+        // A refused commit is absent; a commit in doubt may be present.
         machine.0[0].heal();
         let (db, _keeper) = machine.open(&durability).unwrap();
         let may_be_there =
@@ -111,7 +111,7 @@ fn a_real_folder_keeps_a_database() {
 
 const WORKER: &str = "QUORATE_TEST_FOLDER";
 
-/// Not a test by itself: what the next one runs and kills.
+/// Not a test by itself: the next test runs and kills it.
 #[test]
 fn worker() {
     let Ok(folder) = std::env::var(WORKER) else { return };
@@ -144,7 +144,7 @@ fn a_killed_process_loses_nothing() {
         let mut stored = lines.filter_map(stored);
         newest = stored.by_ref().take(100 + 70 * round).last().max(newest);
         process.kill().unwrap();
-        newest = stored.last().max(newest); // what was said before it died
+        newest = stored.last().max(newest); // the lines printed before it died
         process.wait().unwrap();
     }
     let durability = Durability::sync(folder.path());

@@ -1,4 +1,4 @@
-//! Folders that cannot be used: each error has the reason, the state of the data, and what to do.
+//! Folders that cannot be used: each error gives the cause, the state of the data, and the remedy.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::fs::symlink;
@@ -60,7 +60,7 @@ fn a_folder_that_is_open_is_refused_with_the_process_that_has_it() {
     let error = refused(place.path());
     assert!(matches!(&error, DurableError::Folder { folder, source }
         if folder == place.path() && source.kind() == std::io::ErrorKind::WouldBlock));
-    // Other systems do not tell it.
+    // Other systems do not reveal the process.
     let is_told = Path::new("/proc/locks").exists();
     assert_eq!(error.holder(), is_told.then(process::id));
     assert!(!is_told || error.to_string().contains("this program has it open"), "{error}");

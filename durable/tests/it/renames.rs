@@ -1,4 +1,4 @@
-//! A newer schema with other names, and one that drops something: alone on disk.
+//! Schema changes that rename or drop classes and fields, in a standalone database on disk.
 
 use crate::support::{Chance, DDL, Machine, insert, numbers};
 use quorate_durable::{Backup, Durability, Keeper, backup, backup_since, restore_on};
@@ -70,7 +70,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
         drop((db, keeper));
         let file = schema_file(&machine);
         assert!(file.contains("unsigned<8> id was number;"), "the names are kept: {file}");
-        // All that says what is stored is as it was, for older versions of the library, too.
+        // The description of the stored data is unchanged, for older versions of the library too.
         let stored = |file: &str| Dictionary::parse(file).unwrap().as_stored().into_owned();
         assert_eq!(stored(&file), stored(&before));
         let since = |file: &str| file.split_once(", checksum").unwrap().0.to_owned();
@@ -84,7 +84,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
 }
 
 #[test]
-fn what_is_dropped_is_gone_once_and_its_name_is_free() {
+fn a_field_is_dropped_once_and_its_name_is_free() {
     let machine = filled(50);
     for life in 0..3 {
         let (db, _keeper) = machine.open_as(DROPPED, &durability()).unwrap();
@@ -143,7 +143,7 @@ fn a_release_that_dropped_and_added_can_be_taken_back() {
     assert_eq!(use_release(&machine, old, "old", 11), signed(&[0; 9]));
     assert_eq!(use_release(&machine, again, "old", 12)[..9], signed(&[10; 9]));
     assert_eq!(use_release(&machine, newest, "newest", 13), signed(&[0; 11]));
-    // One that was never here may have been changed by mistake.
+    // A schema that never opened this folder may be a mistaken edit.
     let text = "declare database d; class A { list; signed<4> odd = 0; };";
     let refused = machine.open_as(text, &durability()).map(drop).unwrap_err().to_string();
     assert!(refused.contains("drop field newest"), "{refused}");

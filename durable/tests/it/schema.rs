@@ -1,5 +1,5 @@
-//! Opening with a newer schema: every record is there, whenever the power goes; and what cannot be
-//! taken over is refused and left as it is.
+//! Opening with a newer schema: every record survives a power cut at any moment, and an impossible
+//! schema change is refused and changes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use quorate_engine::{
 use quorate_log::{Log, Params};
 use quorate_schema::Value;
 
-/// What the others add to the class of [`DDL`].
+/// The members that the newer schemas add to the class of [`DDL`].
 const NEWER: [&str; 3] = [
     "nullable date seen; hash<seen> by_seen;",
     "nullable date seen; string kind = \"item\"; unique tree<kind, number> by_kind;",
@@ -63,9 +63,9 @@ fn newer_schemas_are_applied_one_after_the_other() {
     }
 }
 
-/// Lets the power go at each operation of each disk while a newer schema is opened, and for some
-/// operations longer. Whatever is there then, all records are, under the older schema or the newer
-/// one; and the newer one can be opened. Gives how often that was before and after the switch.
+/// Cuts the power at each operation of each disk while a newer schema is opened, and for some
+/// operations longer. All records must then be there, under the older schema or the newer one, and
+/// the newer one must open. Returns how many cuts came before and after the switch.
 fn cut_everywhere(durability: &Durability, count: u64) -> (u32, u32) {
     let (machine, text) = (filled(durability, count), newer(NEWER[1]));
     let all: Vec<u64> = (0..count).collect();
@@ -84,7 +84,7 @@ fn cut_everywhere(durability: &Durability, count: u64) -> (u32, u32) {
             let (db, _keeper) = cut.copy().open(durability).unwrap();
             assert_eq!(numbers(&db), all, "{at}");
             let is_newer = db.dictionary().classes()[0].field("kind").is_some();
-            assert!(is_newer || !is_open, "{at}: what was taken over is gone");
+            assert!(is_newer || !is_open, "{at}: the schema change is lost");
             *(if is_newer { &mut after } else { &mut before }) += 1;
             let (db, keeper) = cut.open_as(&text, durability).unwrap();
             db.check().unwrap();
@@ -121,7 +121,7 @@ fn a_planted_early_schema_is_found() {
 
 /// After a cut the older program goes on, and later the newer one comes again.
 #[test]
-fn what_a_cut_left_behind_is_never_taken_for_newer_data() {
+fn leftovers_of_a_power_cut_are_never_taken_for_newer_data() {
     let modes = [Durability::sync(""), Durability::every("", Duration::from_secs(3600))];
     let modes = modes.map(|durability| durability.checkpoint_bytes(20_000));
     for seed in 0..60 {
@@ -139,8 +139,8 @@ fn what_a_cut_left_behind_is_never_taken_for_newer_data() {
             machine.lose_power(&mut chance);
             let (db, _keeper) = machine.open_as(&text(schema), durability).unwrap();
             db.check().unwrap();
-            // Each schema has one field more. The older program works with the newer one, if that
-            // came to be.
+            // Each schema has one more field. The older program works with the newer schema, if the
+            // change took effect.
             let now = db.dictionary().classes()[0].fields.len() - 2;
             assert!((schema..=schema + 1).contains(&now), "seed {seed}: {schema}, {now}");
             schema = now;
@@ -187,7 +187,8 @@ fn a_change_while_open_is_whole_or_absent_after_a_failing_disk_and_a_cut() {
     assert!(outcomes.iter().all(|count| *count > 5), "{outcomes:?}");
 }
 
-/// The log begins anew behind the change. If that is lost, the end of the old one is no part of it.
+/// The log restarts after the schema change. If that restart is lost, the end of the old log must
+/// not count.
 #[test]
 fn a_power_cut_after_the_change_takes_newer_commits_only() {
     let durability = Durability::every("", Duration::from_secs(3600)).checkpoint_bytes(1 << 20);
@@ -208,9 +209,9 @@ fn a_power_cut_after_the_change_takes_newer_commits_only() {
     }
 }
 
-/// A release is taken back: the older program works with the schema of the folder.
+/// A release is rolled back: the older program works with the schema of the folder.
 #[test]
-fn an_older_program_opens_what_a_newer_one_added_to() {
+fn an_older_program_opens_a_folder_that_a_newer_one_extended() {
     let durability = Durability::sync("").checkpoint_bytes(30_000);
     let machine = filled(&durability, 50);
     let text = newer("string kind = \"item\"; nullable date seen; tree<kind, number> by_kind;");
@@ -221,7 +222,7 @@ fn an_older_program_opens_what_a_newer_one_added_to() {
             let (db, _keeper) = machine.open_as(text, &durability).unwrap();
             db.check().unwrap();
             assert_eq!(numbers(&db), (0..next).collect::<Vec<_>>());
-            assert_eq!(kinds(&db), next as usize, "what is new has its default");
+            assert_eq!(kinds(&db), next as usize, "a new field has its default");
             assert_eq!(db.dictionary().classes().len(), 2);
             (next..next + 10).for_each(|number| insert(&db, number).unwrap());
             next += 10;
@@ -247,7 +248,7 @@ fn an_older_program_gets_its_index_back() {
 }
 
 #[test]
-fn what_is_refused_stays_as_it_is() {
+fn a_refused_schema_change_leaves_the_data_unchanged() {
     let durability = Durability::sync("").checkpoint_bytes(30_000);
     let machine = filled(&durability, 100);
     let unique = newer("string kind = \"item\"; unique hash<kind> by_kind;");
@@ -270,7 +271,7 @@ fn an_empty_database_takes_any_schema() {
 }
 
 #[test]
-fn a_damaged_schema_file_is_mended_by_who_has_the_schema() {
+fn a_damaged_schema_file_is_repaired_by_a_program_with_that_schema() {
     let durability = Durability::sync("").checkpoint_bytes(30_000);
     let machine = filled(&durability, 100);
     let newer = newer(NEWER[0]);
@@ -280,7 +281,7 @@ fn a_damaged_schema_file_is_mended_by_who_has_the_schema() {
         machine.0[0].edit(|files| text.clone_from(&files["schema"]));
         String::from_utf8(text).unwrap()
     };
-    // Which programs were here before goes with the file.
+    // The list of earlier programs is lost with the file.
     let kept = |text: String| {
         let (since, rest) = text.split_once(", checksum ").unwrap();
         let (schema, _) = rest.split_once("\n// Opened with: ").unwrap_or((rest, ""));
@@ -319,7 +320,8 @@ fn a_folder_from_before_there_was_a_schema_file_can_be_opened() {
     machine.open_as(&newer(NEWER[0]), &durability).unwrap();
 }
 
-/// The first checkpoint under a newer schema is all there is: so the second comes at once.
+/// The first checkpoint under a newer schema is the only copy of the data, so the second follows at
+/// once.
 #[test]
 fn damage_to_one_checkpoint_costs_nothing_soon_after() {
     let durability = Durability::sync("").checkpoint_bytes(1 << 20);

@@ -1,6 +1,6 @@
-//! Disks that are full, away or out of file handles for a while: commits wait or are refused, and
-//! go on without opening anew. What was acknowledged is there in the end, and what was refused is
-//! not.
+//! Disks that are full, unreachable or out of file handles for a while: commits wait or are
+//! refused, and resume without reopening. In the end acknowledged commits are present, and refused
+//! ones are not.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn insert_within(db: &Database, number: u64, limit: Duration) -> Result<(), Comm
     tx.commit_with(CommitOptions::default().limit(limit)).map(drop)
 }
 
-/// Asks until the disk tells.
+/// Asks until the outcome is known.
 fn settled(keeper: &Keeper, id: TransactionId) -> Fate {
     let fates = std::iter::repeat_with(|| keeper.fate(id));
     fates.take(100).find(|fate| !matches!(fate, Fate::Open { .. })).expect("the trouble is over")
@@ -115,7 +115,7 @@ fn a_bad_moment_is_not_noticed() {
 }
 
 #[test]
-fn a_refusal_says_what_the_system_said_and_leaves_the_data_as_it_was() {
+fn a_refusal_quotes_the_system_error_and_leaves_the_data_as_it_was() {
     let machine = Machine::default();
     let (db, keeper) = machine.open(&durability()).unwrap();
     insert(&db, 1).unwrap();
@@ -136,7 +136,7 @@ fn a_refusal_says_what_the_system_said_and_leaves_the_data_as_it_was() {
     assert_eq!((numbers(&db), keeper.trouble()), (vec![1, 7], None));
 }
 
-/// What is in doubt meanwhile has its outcome when the disk works again, also if nobody commits.
+/// A commit in doubt gets its outcome when the disk works again, even without further commits.
 #[test]
 fn a_commit_in_doubt_is_decided_when_the_disk_works_again() {
     let machine = Machine::default();

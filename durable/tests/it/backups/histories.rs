@@ -1,12 +1,12 @@
-//! Backups of databases that went on from each other's past, mixed at random: a restore gives the
-//! past of one of them, or says which increment is not of it.
+//! Backups of databases that branched from each other, mixed at random: a restore yields the
+//! history of one database, or names the increment that does not belong to it.
 
 use quorate_durable::{Backup, Durability, Keeper, RestoreError, backup, backup_since, restore_on};
 use quorate_engine::{Database, DatabaseParams, Index};
 
 use crate::support::{Chance, Machine, dictionary, insert, numbers};
 
-/// What a database held after each transaction: the number that each inserted.
+/// The number that each transaction of a database inserted, in order.
 type History = Vec<u64>;
 
 struct Saved {
@@ -44,8 +44,8 @@ impl Running {
 }
 
 impl World {
-    /// A few databases, each of which but the first went on from a backup of another one, and the
-    /// backups that were made of them.
+    /// A few databases and their backups. Each database but the first was restored from a backup of
+    /// another.
     fn new(chance: &mut Chance) -> World {
         let mut world = World::default();
         world.running.push(Running::new(Machine::default(), History::new()));
@@ -127,7 +127,7 @@ fn expected(chain: &[&Saved], up_to: Option<usize>) -> Result<History, usize> {
     Ok(state)
 }
 
-/// Full, then increments, such that none leaves a gap; and at times an index to stop at.
+/// A full backup and increments without a gap, and sometimes a log index to stop at.
 fn chain<'w>(world: &'w World, chance: &mut Chance) -> Option<(Vec<&'w Saved>, Option<usize>)> {
     let mut pick = |fits: &dyn Fn(&&Saved) -> bool| {
         let all: Vec<&Saved> = world.saved.iter().filter(fits).collect();
