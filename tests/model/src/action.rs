@@ -1,23 +1,23 @@
-//! What can happen next. Must never change anything: that is `world`'s.
+//! The actions that can happen next. Must never change any state: `world` does that.
 
 use std::sync::Arc;
 
 use crate::network::Packet;
 
-/// One thing that happens to a cluster. Nodes are named by their place.
+/// One event in a cluster. Nodes are named by their position in the node list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A message arrives; it can arrive again.
     Deliver(Arc<Packet>),
-    /// A node loses patience with its leader, or with its own campaign.
+    /// A node's timeout for its leader, or for its own campaign, expires.
     Campaign(usize),
-    /// A leader gives a sign of life.
+    /// A leader sends a heartbeat.
     Heartbeat(usize),
-    /// A leader has heard nobody for an election timeout.
+    /// A leader has heard from no follower for an election timeout.
     FindSilence(usize),
     /// A client's window reaches a leader.
     Propose(usize),
-    /// A leader is asked to make the target of this number the members.
+    /// A leader is asked to change the members to the target with this number.
     Change(usize, usize),
     /// A leader is asked to hand over to another node.
     Transfer(usize, usize),
@@ -27,8 +27,8 @@ pub enum Action {
     Compact(usize),
     /// The oldest write of a node becomes durable.
     Sync(usize),
-    /// A node dies and restarts. Of the writes under way so many had reached the disk.
+    /// A node dies and restarts. This many of its pending writes had reached the disk.
     Crash(usize, usize),
-    /// A node dies and returns with nothing, as somebody else.
+    /// A node dies and returns without state, as a new incarnation.
     Forget(usize),
 }

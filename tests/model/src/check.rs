@@ -1,6 +1,6 @@
-//! What must hold whatever happens. Looked at where it could break, at the step that would break
-//! it; what is broken stays in the state, and each rule is a property of the search. Must never
-//! use the core's own quorum function: ranks are added up here once more, as plainly as possible.
+//! The safety rules. Each is checked at the step that could break it; a broken rule stays in the
+//! state, and each rule is a property of the search. Must never use the core's own quorum function:
+//! ranks are added up again here, as plainly as possible.
 
 use std::sync::Arc;
 
@@ -15,19 +15,19 @@ pub enum Wrong {
     TwoLeaders,
     /// One member voted for two candidates in one term.
     VotedTwice,
-    /// Two logs have an entry of equal place and term, and differ at or before it.
+    /// Two logs have an entry of equal index and term, and differ at or before it.
     LogsDiffer,
-    /// A committed entry is another one somewhere, or later.
+    /// A committed entry differs on another node, or changes later.
     CommitChanged,
-    /// What a node takes for committed is not held by a quorum of the configuration in force.
+    /// A node commits an entry that no quorum of the configuration in force holds.
     NotOnQuorum,
     /// A leader lacks an entry that was committed in an earlier term.
     LeaderIncomplete,
-    /// Two configurations next to each other in a log have quorums without a common member.
+    /// Two consecutive configurations in a log have quorums without a common member.
     QuorumsApart,
-    /// A configuration was put behind one that is not committed.
+    /// A configuration was appended after one that is not committed.
     TwoChanges,
-    /// A confirmed read can miss what was committed before it was asked.
+    /// A confirmed read can miss an entry that was committed before the read began.
     StaleRead,
 }
 
@@ -53,7 +53,7 @@ impl Wrong {
             Self::LogsDiffer => "logs match",
             Self::CommitChanged => "committed entries never change",
             Self::NotOnQuorum => "committed entries are on a quorum",
-            Self::LeaderIncomplete => "leaders have what was committed",
+            Self::LeaderIncomplete => "leaders have all committed entries",
             Self::QuorumsApart => "neighbouring configurations share quorums",
             Self::TwoChanges => "one change of members at a time",
             Self::StaleRead => "confirmed reads are fresh",
@@ -61,11 +61,11 @@ impl Wrong {
     }
 }
 
-/// What a life that is over held when it ended.
+/// The entries that a dead incarnation held when it ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Dead {
     pub(crate) who: Identity,
-    /// The first entry that it had not put away in an image.
+    /// The first entry that it had not compacted into an image.
     first: EntryIndex,
     held: Vec<(EntryIndex, Term)>,
 }
@@ -77,19 +77,19 @@ impl Dead {
         Self { who: node.who(), first: node.core.first(), held }
     }
 
-    /// Whether it held the entry, itself or, as only what is committed is put away, in an image.
+    /// Whether it held the entry in its log, or in an image, which covers only committed entries.
     fn held(&self, index: EntryIndex, term: Term) -> bool {
         index < self.first || self.held.contains(&(index, term))
     }
 }
 
-/// What is known of the whole cluster's past.
+/// The known history of the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Truth {
     /// The committed entries from the first on, each with the lowest term in which a node took it
     /// for committed.
     committed: Arc<Vec<(Entry, Term)>>,
-    /// Who led, by term.
+    /// The leader of each term.
     leaders: Vec<Option<Identity>>,
     pub(crate) dead: Arc<Vec<Dead>>,
     pub(crate) wrong: Option<Wrong>,
@@ -118,7 +118,7 @@ impl Truth {
         self.is_complete(core);
     }
 
-    /// Whether a leader has all that was committed in earlier terms.
+    /// Checks that a leader has all entries committed in earlier terms.
     fn is_complete(&mut self, core: &Core) {
         let lacks = self.committed.iter().any(|(entry, at)| {
             *at < core.term()
@@ -130,7 +130,7 @@ impl Truth {
         }
     }
 
-    /// The node takes entries behind `from` up to `upto` for committed.
+    /// The node commits the entries after `from` up to `upto`.
     pub(crate) fn commits<'a>(
         &mut self,
         core: &Core,
@@ -154,7 +154,7 @@ impl Truth {
         }
     }
 
-    /// Whether a quorum of the configuration in force at the place, or of a later one in the log,
+    /// Whether a quorum of the configuration in force at `upto`, or of a later one in the log,
     /// holds the entry; the committing node's own copy counts like the others'.
     fn is_on_quorum<'a>(
         &self,

@@ -1,5 +1,5 @@
-//! What a search must have met to be worth something. Counted outside of the states, so that it
-//! splits none of them.
+//! The events that a search must reach to be meaningful. They are counted outside the states, so
+//! that counting splits no state.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -30,9 +30,9 @@ pub enum Event {
     LostWrites,
     /// A node lost its memory.
     LostMemory,
-    /// Words of a life that is over arrived.
+    /// A message of a dead incarnation arrived.
     OldLifeHeard,
-    /// A new life of a node carries rank in a committed configuration.
+    /// A new incarnation of a node has rank in a committed configuration.
     Readmitted,
     /// A member without rank committed.
     LearnerCommits,
@@ -70,7 +70,7 @@ impl Event {
 pub struct Tally([AtomicU64; Event::ALL.len()]);
 
 impl Tally {
-    /// One more.
+    /// Counts one occurrence.
     pub fn note(&self, event: Event) {
         self.0[event as usize].fetch_add(1, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The command: explores the setups, one a thread, and prints what each came to.
+//! The command: explores the setups, one per thread, and prints the result of each.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;

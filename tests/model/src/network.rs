@@ -1,15 +1,15 @@
-//! Messages on their way: a set that can deliver each of them at any time, any number of times, or
-//! never. Must never decide what a message means, except that some can have no effect any more.
+//! Messages in flight: a set that can deliver each of them at any time, any number of times, or
+//! never. Must never interpret a message, except to drop one that can have no more effect.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use quorate_consensus::{Config, EntryIndex, Identity, Message, MessageBody, Term};
 
-/// What travels.
+/// The content of a packet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Cargo {
-    /// What cores say to each other.
+    /// A message between cores.
     Message(Message),
     /// An image of committed state.
     Image {
@@ -20,7 +20,7 @@ pub enum Cargo {
         /// The configuration as of `last`.
         config: Config,
     },
-    /// "I installed the image up to there": the driver's word to the leader's driver.
+    /// The follower's driver tells the leader's driver that it installed the image.
     Installed {
         /// The newest entry that the image covered.
         last: EntryIndex,
@@ -30,11 +30,11 @@ pub enum Cargo {
 /// A message with its sender and receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Packet {
-    /// Who sent it, in which life.
+    /// The sender, in the incarnation that sent the packet.
     pub from: Identity,
-    /// For whom.
+    /// The receiver.
     pub to: Identity,
-    /// What it is.
+    /// The content.
     pub cargo: Cargo,
 }
 
@@ -47,9 +47,9 @@ impl Packet {
         }
     }
 
-    /// Whether `older`, which was on its way when this one was sent, says nothing that this one
-    /// does not say too. It can go: its receiver could have had it before this one was sent, to the
-    /// same end, and after this one it would change nothing.
+    /// Whether this packet subsumes `older`, which was in flight when this one was sent. Then
+    /// `older` can be dropped: it could have been delivered before this one was sent, with the same
+    /// result, and after this one it would change nothing.
     fn supersedes(&self, older: &Self) -> bool {
         let (Some(new), Some(old)) = (self.message(), older.message()) else { return false };
         self.from == older.from

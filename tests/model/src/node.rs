@@ -1,5 +1,5 @@
 //! One node: a core, and the plainest driver that keeps the core's contract. Outputs are carried
-//! out in order, promises wait for durability, a crash keeps what had reached the disk.
+//! out in order, promises wait for durability, a crash keeps the writes that had reached the disk.
 
 use std::collections::VecDeque;
 
@@ -21,7 +21,7 @@ pub(crate) struct Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) core: Core,
-    /// What a crash leaves, if there is a disk.
+    /// The state that survives a crash, if there is a disk.
     pub(crate) disk: Option<Start>,
     /// Sequences 1, 2, ... of the canonical core.
     pub(crate) writes: VecDeque<Write>,
@@ -69,7 +69,7 @@ impl Node {
         self.touched
     }
 
-    /// Whether it holds this entry so that a crash that keeps its memory or disk leaves it there.
+    /// Whether the node holds this entry on its disk or, without a disk, in memory.
     pub(crate) fn holds(&self, index: EntryIndex, term: Term) -> bool {
         match &self.disk {
             None => self.core.term_at(index).map_or(index < self.core.first(), |t| t == term),
@@ -79,12 +79,12 @@ impl Node {
         }
     }
 
-    /// What a step changed that must become durable.
+    /// Queues the changes of a step that must become durable.
     pub(crate) fn write(&mut self, write: Write) {
         self.writes.push_back(write);
     }
 
-    /// Makes the oldest write durable and returns the word for the core.
+    /// Makes the oldest write durable and returns the input that reports it to the core.
     pub(crate) fn sync(&mut self) -> Option<Input> {
         let write = self.writes.pop_front()?;
         if let Some(disk) = &mut self.disk {

@@ -1,4 +1,4 @@
-//! Running a search, and what it says.
+//! Running a search, and its result.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ use crate::world::Explored;
 pub struct Found {
     /// The rule.
     pub wrong: Wrong,
-    /// What happened, one action a line.
+    /// The actions that break it, one per line.
     pub path: String,
 }
 
-/// What a search found.
+/// The result of a search.
 #[derive(Debug)]
 pub struct Exploration {
     /// Different states.
@@ -43,9 +43,8 @@ pub struct Exploration {
     pub is_complete: bool,
 }
 
-/// Explores all states of a setup, the shortest ways first, until a rule is broken. Gives up after
-/// about `limit` steps, if there is a limit. Runs in one thread, so that it always goes the same
-/// way.
+/// Explores all states of a setup, breadth first, until a rule is broken. Gives up after about
+/// `limit` steps, if there is a limit. Runs in one thread, so that it is deterministic.
 pub fn explore(setup: &Setup, limit: Option<usize>) -> Exploration {
     search(Explored::new(setup.clone(), |_| {}), limit)
 }

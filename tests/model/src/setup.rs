@@ -1,4 +1,5 @@
-//! What is explored: clusters with their bounds. One table; to explore something else, add a row.
+//! The setups to explore: clusters with their bounds. To explore something else, add a row to the
+//! table.
 
 use quorate_consensus::{Identity, Member, Settings};
 
@@ -21,18 +22,18 @@ pub enum Size {
 /// Members that a leader is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The present lives of the nodes, with these ranks; who has none is left out.
+    /// The present incarnations of the nodes, with these ranks; a node with `None` is left out.
     Ranks(&'static [Option<u32>]),
-    /// Those in force, and the present lives of all other nodes as learners.
+    /// The current members, and the present incarnations of all other nodes as learners.
     Learners,
-    /// The present lives of all nodes, with the ranks of the start.
+    /// The present incarnations of all nodes, with their initial ranks.
     Present,
 }
 
 /// A cluster and the bounds of its exploration.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// What it is called.
+    /// Its name.
     pub name: &'static str,
     /// When it is run.
     pub size: Size,
@@ -47,7 +48,7 @@ pub struct Setup {
     pub windows: u8,
     /// How many crashes there are, in all.
     pub crashes: u8,
-    /// What leaders are asked to change the members to.
+    /// The changes of members that leaders are asked for.
     pub targets: &'static [Target],
     /// How many changes are accepted, in all.
     pub changes: u8,
@@ -55,34 +56,34 @@ pub struct Setup {
     pub transfers: u8,
     /// How many reads are asked for, in all.
     pub reads: u8,
-    /// How often a node forgets what it has committed, in all. Without disks only.
+    /// How often a node forgets its committed entries, in all. Without disks only.
     pub compactions: u8,
-    /// How many heartbeats there are, in all. Without, commit travels with entries, and to who
-    /// needs it.
+    /// How many heartbeats there are, in all. Without them, commit travels with entries, and is
+    /// sent separately only to followers that need it.
     pub heartbeats: u8,
     /// How often a leader finds that it lost touch with its quorum, in all.
     pub silences: u8,
-    /// Whether candidates ask before they campaign, or all would grant.
+    /// Whether candidates run real pre-votes; otherwise all are assumed to be granted.
     pub pre_votes: bool,
-    /// Whether candidates hear refusals, and leaders the answers from later terms. Without, all of
-    /// these are lost.
+    /// Whether refusals reach candidates, and answers from later terms reach leaders. If not, all
+    /// of these are lost.
     pub gossip: bool,
     /// Whether entries travel one by one.
     pub one_by_one: bool,
-    /// Whether a leader sends what is not durable yet.
+    /// Whether a leader sends entries that are not durable yet.
     pub send_before_durable: bool,
-    /// Elections before the search begins: who campaigns and who hears of it. No entry of these
-    /// leaders reaches anybody.
+    /// Elections before the search begins, each as candidate and voter. No entry of these leaders
+    /// reaches another node.
     pub storm: &'static [(usize, usize)],
     /// Whether neighbouring configurations are compared when the second one is proposed. Off, a
     /// mistake there has to be found by its consequences.
     pub compare_configs: bool,
-    /// What must have been met.
+    /// The events that the search must reach.
     pub demands: &'static [Event],
 }
 
 impl Setup {
-    /// Three equal nodes in memory to which little happens; what rows of the table start from.
+    /// Three equal nodes in memory with few faults: the base for the rows of the table.
     pub const CALM: Self = Self {
         name: "",
         size: Size::Small,
@@ -107,7 +108,7 @@ impl Setup {
         demands: &[],
     };
 
-    /// What the cores are told.
+    /// The settings of the cores.
     pub(crate) fn settings(&self) -> Settings {
         let mut settings =
             Settings { send_before_durable: self.send_before_durable, ..Settings::default() };
@@ -351,7 +352,7 @@ pub const SETUPS: &[Setup] = &[
     },
 ];
 
-/// Three leaders in a row that nobody hears of but their voters, as in figure 8 of the Raft paper.
+/// Three leaders in a row, each known only to its voter, as in figure 8 of the Raft paper.
 pub const FIGURE_8: &[(usize, usize)] = &[(0, 1), (2, 1), (0, 1)];
 
 const REJOINED: &[Event] =

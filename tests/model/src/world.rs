@@ -1,4 +1,4 @@
-//! A state of the whole cluster, and what becomes of it when something happens.
+//! A state of the whole cluster, and its transitions.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -25,7 +25,7 @@ pub(crate) struct Explored {
     pub(crate) tally: Arc<Tally>,
 }
 
-/// All nodes, the network, what may still happen, and what is known of the past.
+/// All nodes, the network, the remaining bounds, and the known history.
 ///
 /// Invariant: each core is canonical between two actions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) struct World {
     pub(crate) truth: Truth,
 }
 
-/// What of a setup's bounds is not used up.
+/// The unused part of a setup's bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Left {
     windows: u8,
@@ -60,7 +60,7 @@ impl Hash for World {
     }
 }
 
-/// One node between two actions, taken out of its world, with what it did.
+/// One node during an action, taken out of its world.
 struct Stepping<'a> {
     model: &'a Explored,
     world: &'a mut World,
@@ -172,7 +172,7 @@ impl World {
         self.nodes.iter().position(|node| node.who() == who)
     }
 
-    /// Of equal nodes to which nothing happened only the first is touched.
+    /// Among equal, untouched nodes only the first may be touched.
     fn may_touch(&self, model: &Explored, place: usize) -> bool {
         let is_first =
             |other: usize| self.nodes[other].is_touched() || !model.setup.are_alike(other, place);
@@ -256,7 +256,7 @@ impl World {
             }
             Action::Read(place) => {
                 self.left.reads -= 1;
-                // The token says what the answer must reach.
+                // The token is the index that the answer must reach.
                 let token = self.truth.committed().0;
                 self.input(model, place, Input::ReadIndex { token });
             }
@@ -363,7 +363,7 @@ impl World {
         self.connect_all(model, place);
     }
 
-    /// The process dies and with it all that it knew.
+    /// The process dies and loses all its state.
     fn forget(&mut self, model: &Explored, place: usize) {
         model.tally.note(Event::LostMemory);
         let dead = Dead::new(&self.nodes[place]);
@@ -431,7 +431,7 @@ impl World {
         Stepping { model, world: self, place, node, now, answered: 0 }
     }
 
-    /// Drops what can have no effect any more.
+    /// Drops packets that can have no more effect.
     fn forget_the_past(&mut self, model: &Explored) {
         let nodes = &self.nodes;
         let find = |who| nodes.iter().find(|node| node.who() == who);
@@ -602,7 +602,8 @@ fn others(nodes: &[Arc<Node>], place: usize) -> impl Iterator<Item = &Node> + Cl
     others.map(|(_, node)| &**node)
 }
 
-/// Whether this is a vote, and one for somebody else in the same term is on its way.
+/// Whether this is a vote, and the same voter's vote for another candidate in the same term is in
+/// flight.
 fn votes_against(network: &Network, from: Identity, to: Identity, message: &Message) -> bool {
     let vote_for = |message: &Message, from: Identity, to: Identity| match message.body {
         MessageBody::VoteAnswer { granted: true } => Some(to),

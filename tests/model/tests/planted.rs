@@ -1,7 +1,7 @@
 //! Each planted bug must be found within its bound, as the named rule broken: if one is not, the
 //! exploration is too weak to be trusted. The same setups find nothing without the bug.
 //!
-//! `Bug::StaleIncarnationCounts` is not here: with it a new life gets no entries but behind an
+//! `Bug::StaleIncarnationCounts` is not here: with it a new incarnation gets entries only after an
 //! image, so that it takes some 20 steps, too deep to search. `VoteCountedTwice` needs five nodes.
 //! The random schedules of `consensus` find both.
 
@@ -14,11 +14,11 @@ struct Planted {
     wrong: Wrong,
 }
 
-/// Each bug must be found in so many steps between states: seconds.
+/// Each bug must be found within this many steps between states, which takes seconds.
 const STEPS_MAX: usize = 20_000;
 
 fn table() -> Vec<Planted> {
-    // A node that led a term alone, one that voted for the next leader, who led alone too.
+    // Two nodes have led in turn, and none of their entries has reached another node.
     let figure_8 = Setup {
         windows: 0,
         terms: 4,

@@ -1,5 +1,5 @@
-//! Faults planted in the code under test. Each must be found within its budget of seeds: that is
-//! what makes a clean run worth something.
+//! Faults planted in the code under test. Each must be found within its budget of seeds; otherwise
+//! a clean run would prove nothing.
 
 /// A planted fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -8,11 +8,11 @@ pub enum Planted {
     EarlyCommitWithoutTerm,
     /// A follower takes entries for committed without asking if it and the leader are a quorum.
     EarlyCommitWithoutQuorum,
-    /// A restarted node keeps the incarnation it forgot, so what that one acknowledged counts.
+    /// A restarted node keeps the incarnation that it forgot, so its old acknowledgements count.
     StaleIncarnation,
     /// The leader certifies against applied history only.
     CertifyIgnoresTail,
-    /// The leader does not certify what serializable transactions read.
+    /// The leader does not certify the reads of serializable transactions.
     CertifyIgnoresReads,
     /// A repeated vote adds its rank again.
     VoteCountedTwice,
@@ -36,21 +36,21 @@ pub enum Planted {
     LostBatchLogged,
     /// A commit that waits for every live node does not wait for one of them.
     AllLiveIgnoresOne,
-    /// Who installs an image keeps the roster that it had.
+    /// A node that installs an image keeps its old roster.
     RosterLostInImage,
     /// Nodes and frames of another epoch are taken for those of this one.
     OldEpochAccepted,
-    /// A node with a disk speaks before what it says is stored.
+    /// A node with a disk sends a message before the state that it promises is stored.
     SpeaksBeforeStored,
-    /// What a node wrote is taken for synced.
+    /// A node's writes are taken for synced.
     SyncForgotten,
-    /// A node that did not wait for its disk is the same after a power cut.
+    /// A node that did not wait for its disk keeps its incarnation after a power cut.
     PowerCutIgnored,
     /// A node that found its state on disk takes that for the cluster's, and says that it is ready.
     ReadyTooEarly,
-    /// A client hears that it lost before it can see to what.
+    /// A client is told of a conflict before it can see the winning commit.
     ConflictToldAtOnce,
-    /// Nobody notices that a node's disk was put back to an earlier state.
+    /// A disk that was rolled back to an earlier state goes unnoticed.
     OlderDiskAccepted,
 }
 

@@ -1,8 +1,9 @@
 //! Procedures in the simulation: the same counting as a transaction's, by a call.
 //!
-//! What a batch found is handed to its replica a while after it ran, as a slow procedure's would
-//! be: others get into the log meanwhile, and leaders change. With every fourth seed the calls
-//! are spread over three queues, whose batches overtake each other and fight for the counters.
+//! A batch's result reaches its replica a while after the batch ran, as with a slow procedure:
+//! other transactions enter the log meanwhile, and leaders change. With every fourth seed the calls
+//! are spread over three queues, and their batches overtake each other and compete for the
+//! counters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,7 +88,7 @@ impl World {
         self.step(slot, Input::Ran(*ran))
     }
 
-    /// A caller hears what became of its call.
+    /// A caller receives the outcome of its call.
     pub(crate) fn called(
         &mut self,
         slot: usize,

@@ -1,15 +1,15 @@
-//! What must be true after every event, and of the whole history at the end.
+//! The properties that must hold after every event, and for the whole history at the end.
 //!
 //! * *Election safety*: at most one vote of a node and one leader a term, elected by a quorum.
 //! * *Committed never changes*: an entry that any node took for committed is the entry that every
-//!   node takes for committed at that place (which is log matching, where it matters).
+//!   node takes for committed at that position (which is log matching, where it matters).
 //! * *Committed is held by a quorum*, by rank, at the moment the first node takes it for committed,
 //!   and is of that node's term.
-//! * *Equal index, equal state hash*, on whichever nodes and whenever.
-//! * *Acknowledged is committed*: at the index that was said, on every node that applied it.
+//! * *Equal log index, equal state hash*, on any nodes and at any time.
+//! * *Acknowledged is committed*: at the reported log index, on every node that applied it.
 //! * *Refused is not committed*, nor is anything committed twice.
 //! * *Isolation*: no update is lost, no reader sees half of a transaction, and serializable
-//!   transactions never leave nobody on duty (see `clients`).
+//!   transactions always leave one of each pair on duty (see `clients`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +22,12 @@ use quorate_engine::Index;
 #[derive(Default)]
 pub struct Checker {
     leaders: BTreeMap<Term, Identity>,
-    /// For whom each node voted.
+    /// The vote of each node in each term.
     votes: BTreeMap<(Term, Identity), Identity>,
     /// Every vote as term, voter and candidate. A vote that was sent still counts for its
     /// candidate after the voter's disk has lost it.
     cast: BTreeSet<(Term, Identity, Identity)>,
-    /// Leaders whose votes were counted.
+    /// Leaders with votes already counted.
     elected: BTreeSet<(Term, Identity)>,
     /// Committed entries, as the first node saw them.
     truth: BTreeMap<EntryIndex, (Term, Body)>,
@@ -35,23 +35,23 @@ pub struct Checker {
     highest: EntryIndex,
     /// Up to here a quorum was seen to hold each entry when the first node took it for committed.
     judged: EntryIndex,
-    /// Who ever held an entry.
+    /// The nodes that ever held each entry.
     holders: BTreeMap<(EntryIndex, Term), BTreeSet<Identity>>,
     /// How far an image took the place of entries, by identity.
     images: BTreeMap<Identity, EntryIndex>,
     /// How far each identity's commit was looked at.
     seen: BTreeMap<Identity, EntryIndex>,
     hashes: BTreeMap<Index, (u128, Identity)>,
-    /// Nodes may leave now, in the very step in which they acknowledge: who holds what is not
-    /// known any more.
+    /// Nodes may now leave in the very step in which they acknowledge, so the holders of an entry
+    /// are no longer known.
     ending: bool,
     /// Entries that a follower committed before its leader.
     pub early_ahead: u64,
 }
 
 impl Checker {
-    /// A process began anew under this identity; it need not remember what it had committed, but
-    /// what was committed must stay. If it is the same as before, so must its votes.
+    /// A process restarted under this identity. It need not remember its commit, but committed
+    /// entries must stay. If it is the same node as before, so must its votes.
     pub fn started(&mut self, identity: Identity, is_same: bool) {
         self.seen.remove(&identity);
         if !is_same {
@@ -64,8 +64,8 @@ impl Checker {
         self.ending = true;
     }
 
-    /// Looks at a node after a step of its. `leader_commit`: what the leader of its term has
-    /// committed, if that leader lives. `has_disk`: it may forget what it did not say yet.
+    /// Checks a node after one of its steps. `leader_commit`: the commit of the leader of its term,
+    /// if that leader lives. `has_disk`: the node may forget a vote that it has not sent yet.
     ///
     /// # Errors
     /// The promise that is broken.
@@ -104,7 +104,7 @@ impl Checker {
     /// Looks at a node's applied state.
     ///
     /// # Errors
-    /// Another node had another hash at this index.
+    /// Another node had another hash at this log index.
     pub fn look_at_state(
         &mut self,
         identity: Identity,
@@ -121,7 +121,7 @@ impl Checker {
         Err(format!("at {index:?} {identity:?} has state {hash:032x}, {who:?} had {known:032x}"))
     }
 
-    /// One vote a term, and whoever leads it got those of a quorum.
+    /// Checks that each node votes once per term, and that a leader got the votes of a quorum.
     fn check_votes(&mut self, core: &Core, has_disk: bool) -> Result<(), String> {
         let (identity, hard) = (core.identity(), core.hard_state());
         let is_said = !has_disk || core.role() == Role::Leader;
@@ -132,7 +132,7 @@ impl Checker {
             return Ok(());
         }
         if self.ending {
-            return Ok(()); // who votes and ends in one step shows its vote to nobody
+            return Ok(()); // a vote cast in the last step of a node is not observed
         }
         let voted = |voter| self.cast.contains(&(hard.term, voter, identity));
         if electors(core).is_quorum(voted) {
@@ -141,7 +141,7 @@ impl Checker {
         Err(format!("{identity:?} leads {:?} without the votes of a quorum", hard.term))
     }
 
-    /// Takes a node at its word, which is sent before anybody could look at the node again.
+    /// Records a message as evidence: it is sent before the node's state can be checked again.
     ///
     /// # Errors
     /// It voted twice.
@@ -200,7 +200,7 @@ impl Checker {
         if place > self.judged {
             self.check_held(core, place)?;
         }
-        // What came with an image is not there, nor what was forgotten in the same step.
+        // Entries that came with an image, or were forgotten in the same step, are not in the log.
         let Some(entry) = core.entry(place) else { return Ok(()) };
         match self.truth.get(&place) {
             Some((term, body)) if *term == entry.term && *body == entry.body => Ok(()),
@@ -216,8 +216,8 @@ impl Checker {
         }
     }
 
-    /// Whoever is the first to commit up to an entry must be in that entry's term: one of an
-    /// earlier term can be held by a quorum and be replaced all the same (Raft paper, figure 8).
+    /// The first node to commit up to an entry must be in that entry's term: an entry of an earlier
+    /// term can be held by a quorum and still be replaced (Raft paper, figure 8).
     fn check_rule(&self, core: &Core, commit: EntryIndex) -> Result<(), String> {
         let (identity, now) = (core.identity(), core.term());
         let Some(entry) = core.entry(commit) else { return Ok(()) };
@@ -237,7 +237,7 @@ impl Checker {
             };
             core.config().is_quorum(holds) || core.committed_config().1.is_quorum(holds)
         };
-        // Of which term it was is not known if the node forgot it in the same step.
+        // The entry's term is unknown if the node forgot it in the same step.
         let term = core.entry(place).map(|entry| entry.term);
         let (first, last) = (term.unwrap_or(Term(0)), term.unwrap_or(Term(u64::MAX)));
         let nobody = BTreeSet::new();
@@ -250,8 +250,8 @@ impl Checker {
     }
 }
 
-/// The configuration that elected a leader. One that needs nobody else may have proposed another
-/// one by the end of that very step.
+/// The configuration that elected a leader. A leader that is a quorum alone may have proposed
+/// another one by the end of that very step.
 fn electors(core: &Core) -> &Config {
     let kept = || core.entries_from(EntryIndex(0));
     let config = |entry: &'_ Entry| matches!(entry.body, Body::Config(_));

@@ -1,4 +1,4 @@
-//! What the simulated applications do, and what must come of it.
+//! The simulated applications, and the checks of their results.
 //!
 //! Each operation is one transaction with a number of its own, written into the journal by the
 //! same transaction. At the end the journal tells which operations committed: every acknowledged
@@ -7,10 +7,10 @@
 //! * *Count* reads a counter and writes it back with one more: if an update were lost, the counter
 //!   would be less than its journal lines.
 //!   So does a procedure that does the same.
-//! * *Duty* (serializable) takes one of two off duty, if both are on, and puts one on, if not: run
-//!   one after another they never leave nobody on duty; write skew would.
-//! * *Lists* are read and appended to (see `lists`): every dependency between the transactions can
-//!   be told from what they saw.
+//! * *Duty* (serializable) takes one of a pair off duty if both are on, and otherwise puts one on.
+//!   In a serial order at least one is always on duty; write skew would break that.
+//! * *Lists* are read and appended to (see `lists`): the values read reveal every dependency
+//!   between the transactions.
 //! * *Scratch* inserts, updates and deletes records, so that places and index entries are reused.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,14 +28,14 @@ use crate::rng::Rng;
 /// Names an operation for ever: node, life of the node, number in that life.
 pub(crate) type OperationId = (u64, u64, u64);
 
-/// What is known of an operation.
+/// The known outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     /// Submitted, not answered.
     Open,
-    /// Answered with an index.
+    /// Answered with a log index.
     Acknowledged(Index),
-    /// Answered with an error after which nothing may be there.
+    /// Answered with an error that rules out a commit.
     Refused,
     /// Answered as in doubt, or its node crashed.
     Unknown,
@@ -48,18 +48,18 @@ pub(crate) struct History {
     by_transaction: BTreeMap<TransactionId, OperationId>,
     /// Every transaction, in the order in which they were submitted.
     submitted: Vec<TransactionId>,
-    /// Those of which nobody knows yet how they end.
+    /// The transactions with an unknown outcome.
     undecided: BTreeSet<TransactionId>,
     numbers: BTreeMap<(u64, u64), u64>,
-    /// Whether operations are there that began before the cluster's epoch, or aside from it: what
-    /// anybody was told of them counts no more.
+    /// For operations from before the cluster's epoch, or from another epoch: whether they are in
+    /// the database. Any earlier answer about them no longer counts.
     decided: BTreeMap<OperationId, bool>,
     pub(crate) lists: Lists,
     /// The moment, in events of the run.
     pub(crate) now: u64,
 }
 
-/// Duty pairs: so many, that some meet.
+/// The number of duty pairs: small, so that transactions collide.
 const PAIRS: u64 = 2;
 
 impl History {
@@ -67,7 +67,7 @@ impl History {
     /// is over, or apart.
     ///
     /// # Errors
-    /// A snapshot showed what no serial order explains.
+    /// A snapshot showed a state that no serial order explains.
     pub(crate) fn begin(
         &mut self,
         rng: &mut Rng,
@@ -80,7 +80,7 @@ impl History {
         *number += 1;
         let id = (who.0, who.1, *number);
         let kind = rng.below(13);
-        // What is seen on lists there is no part of the cluster's history.
+        // Lists read on a stranded node are no part of the cluster's history.
         let kind = if stranded { kind % 10 } else { kind };
         let serializable = (5..10).contains(&kind) || rng.below(2) == 0;
         let isolation = if serializable { Isolation::Serializable } else { Isolation::Snapshot };
@@ -162,7 +162,7 @@ impl History {
         Ok(())
     }
 
-    /// An operation in doubt met its fate; it must not have met another before.
+    /// Records the outcome of an operation in doubt; it must not have had another one before.
     pub(crate) fn settled(&mut self, transaction: TransactionId, committed: Option<Index>) {
         if let Some(id) = self.by_transaction.get(&transaction) {
             let fate = committed.map_or(Fate::Refused, Fate::Acknowledged);
@@ -172,14 +172,14 @@ impl History {
         }
     }
 
-    /// What is known of an operation, by its transaction.
+    /// The known outcome of an operation, by its transaction.
     pub(crate) fn fate(&self, transaction: TransactionId) -> Option<&Fate> {
         self.operations.get(self.by_transaction.get(&transaction)?)
     }
 
-    /// The cluster was formed again from a node that had applied this much, and `held` this by
-    /// then. Returns how many acknowledged operations are lost, and how many are there that were
-    /// not acknowledged.
+    /// The cluster was formed again from a node that had applied up to `known`, and now holds
+    /// `held`. Returns how many acknowledged operations are lost, and how many unacknowledged ones
+    /// are present.
     ///
     /// # Errors
     /// Something is missing that the node had.
@@ -194,7 +194,7 @@ impl History {
             match fate {
                 Fate::Acknowledged(index) if !is_held && *index <= known => {
                     return Err(format!(
-                        "{id:?} was acknowledged at {index:?}, and lost by who had {known:?}"
+                        "{id:?} was acknowledged at {index:?}, and lost by a node at {known:?}"
                     ));
                 }
                 Fate::Acknowledged(_) => lost += u64::from(!is_held),
@@ -210,7 +210,7 @@ impl History {
         self.decided.get(self.by_transaction.get(&transaction)?).copied()
     }
 
-    /// Some transaction of the past, of any node and life; one with an open end rather than not.
+    /// A random past transaction of any node and life, preferably one with an unknown outcome.
     pub(crate) fn any_transaction(&self, rng: &mut Rng) -> Option<TransactionId> {
         let open = self.undecided.len() as u64;
         if open > 0 && rng.below(4) > 0 {
@@ -220,7 +220,7 @@ impl History {
         self.submitted.get(rng.below(count.max(1)) as usize).copied()
     }
 
-    /// The node crashed: what was open there is unknown.
+    /// The node crashed: the outcomes of its open operations are unknown.
     pub(crate) fn crashed(&mut self, who: (u64, u64)) {
         let mine = |id: &OperationId| (id.0, id.1) == who;
         for (_, fate) in self.operations.iter_mut().filter(|(id, _)| mine(id)) {
@@ -236,10 +236,10 @@ impl History {
         self.operations.range(range).filter(|(_, fate)| **fate == Fate::Open).count()
     }
 
-    /// Holds what a node has at the end against what was answered.
+    /// Compares a node's final state with the answers.
     ///
     /// # Errors
-    /// What is missing, or should not be there.
+    /// An operation is missing, or should not be there.
     pub(crate) fn check(&self, connection: &mut Connection) -> Result<(), String> {
         let lines = look(connection)?;
         for (id, fate) in &self.operations {
@@ -264,17 +264,17 @@ impl History {
             }
         }
         match lines.keys().find(|id| !self.operations.contains_key(id)) {
-            Some(id) => Err(format!("{id:?} is there, and nobody asked for it")),
+            Some(id) => Err(format!("{id:?} is there, and no client asked for it")),
             None => Ok(()),
         }
     }
 }
 
-/// Reads everything in one snapshot and holds it against itself: counters against the journal,
+/// Reads everything in one snapshot and checks its consistency: counters against the journal,
 /// duties against each other. Returns the journal.
 ///
 /// # Errors
-/// What no serial order explains.
+/// No serial order explains the snapshot.
 pub(crate) fn look(connection: &mut Connection) -> Result<BTreeMap<OperationId, i64>, String> {
     let begun = connection.begin(Access::ReadOnly, Isolation::Snapshot);
     let tx = begun.map_err(|error| format!("a read-only begin failed: {error}"))?;

@@ -1,7 +1,7 @@
 //! A node's own clock: it runs faster or slower than the world's, starts anywhere, and may jump
-//! ahead. It never goes back, which is what the runtime's monotonic clock promises.
+//! ahead. It never goes back, like the runtime's monotonic clock.
 
-/// See the module. Times are milliseconds.
+/// A node's clock. Times are milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     world: u64,
@@ -17,7 +17,7 @@ impl Clock {
         Self { world: now, local, rate }
     }
 
-    /// What it shows.
+    /// The local time at the world's `now`.
     pub(crate) fn local(&self, now: u64) -> u64 {
         self.local + (now - self.world) * self.rate / 1_000
     }

@@ -1,10 +1,10 @@
 //! Nodes with disks: the real storage code on disks that forget, tear and fail.
 //!
-//! Disks outlive processes. A process that is killed leaves all that it wrote; if its machine loses
-//! power, what was not synced is there in any part. So any number of nodes may go at once, and come
-//! back, and nothing acknowledged may be missing. Only what a node cannot be blamed for is done as
-//! in a cluster without disks, one node that the others can do without: damage to its files, and a
-//! power cut of one that does not wait for its disk.
+//! Disks outlive processes. A killed process leaves all its writes; if its machine loses power, any
+//! part of the unsynced writes survives. So any number of nodes may fail at once and come back, and
+//! nothing acknowledged may be missing. Two faults may lose a node's promises: damage to its files,
+//! and a power cut on a node that does not wait for its disk. As in a cluster without disks, these
+//! strike only a node that the others can do without.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,13 +37,13 @@ pub(crate) struct Machine {
     full_until: u64,
 }
 
-/// What a process knows of its disks.
+/// A process's storage and its pending writes.
 pub(crate) struct Keeping {
     pub(crate) storage: Storage,
     queue: VecDeque<Persist>,
-    /// The newest that was stored at once, and that the replica did not hear of.
+    /// The newest sequence that was stored synchronously and not yet reported to the replica.
     stored: Option<u64>,
-    /// It will be looked at.
+    /// A store event is scheduled.
     is_due: bool,
     /// The replica knows that nothing can be stored for now.
     is_in_trouble: bool,
@@ -52,11 +52,11 @@ pub(crate) struct Keeping {
 /// How a process ends that has a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// Its process is killed: what it wrote is read again.
+    /// The process is killed: all its writes survive.
     Killed,
-    /// Its machine loses power: what was not synced may be there or not.
+    /// The machine loses power: unsynced writes may or may not survive.
     Power,
-    /// Power is lost, and some of what is on disk is damaged.
+    /// The machine loses power, and some data on disk is damaged.
     Damage,
 }
 
@@ -72,12 +72,12 @@ impl Machine {
         Machine { log: self.log.copy(), checkpoints, ..Machine::default() }
     }
 
-    /// Its files are not those that they were.
+    /// Replaces the log's files with copies.
     pub(crate) fn copy_files(&self) {
         self.log.copy_files();
     }
 
-    /// Its disks are those of another moment.
+    /// Rolls the disks back to an earlier copy.
     pub(crate) fn be_put_back(&mut self, earlier: Machine) {
         *self = Machine { boots: self.boots, ..earlier };
     }
@@ -92,7 +92,7 @@ impl Machine {
         self.all().iter().for_each(|disk| disk.heal());
     }
 
-    /// Opens what is there as a process does that starts.
+    /// Opens the disks as a starting process does.
     pub(crate) fn open(
         &mut self,
         is_sync: bool,
@@ -120,18 +120,17 @@ impl Machine {
         Ok((Keeping::new(storage), damage))
     }
 
-    /// The machine loses power, in the middle of what the process was about to store. True if the
-    /// file `seen` is damaged.
+    /// Ends the process in the middle of its pending writes. True if the file `seen` is damaged.
     fn lose(&mut self, keeping: &mut Keeping, loss: Loss, rng: &mut Rng) -> bool {
         if loss == Loss::Damage {
             self.heal();
-            // Damage to what was synced within the last second looks like writes that were torn.
+            // Damage to data synced within the last second looks like torn writes.
             let marked = keeping.storage.sync().and_then(|()| keeping.storage.mark());
             marked.expect("a disk without a fault");
         }
         let operations = rng.below(12);
         self.all().iter().for_each(|disk| disk.fail_after(Some(operations)));
-        // It may have been stored, or half of it; nobody heard.
+        // The writes may be stored fully or in part; the replica is never told.
         let _ = keeping.storage.store(&mut keeping.queue);
         let mut chance = Chance(rng.bits());
         for disk in self.all() {
@@ -190,7 +189,7 @@ impl Keeping {
 }
 
 impl World {
-    /// What a process that starts in this slot has, if nodes have disks.
+    /// Opens the disks for a process that starts in this slot, if its node has any.
     pub(crate) fn open_disk(&mut self, slot: usize) -> Result<Option<Keeping>, String> {
         let node = self.node_of(slot);
         if !self.mix.disks || self.mix.diskless & (1 << node) != 0 {
@@ -231,7 +230,7 @@ impl World {
         Ok(())
     }
 
-    /// All that waits is written and synced; then the replica hears of it.
+    /// Writes and syncs all pending writes, and then tells the replica.
     pub(crate) fn store(&mut self, slot: usize, life: u64) -> Result<(), String> {
         let lives = self.nodes[slot].as_ref().is_some_and(|process| !process.ended);
         if self.lives[slot] != life || !lives {
@@ -259,7 +258,7 @@ impl World {
                 return self.step(slot, Input::DiskTrouble(Some(error.to_string())));
             }
             Err(error) if has_trouble => {
-                // The node ends, and whoever starts it again finds what it wrote.
+                // The node ends, and its next process finds its writes.
                 self.note(|| format!("a disk of {slot} fails: {error}"));
                 self.report.disks.failed_disks += 1;
                 self.crash(slot, Loss::Killed);
@@ -288,7 +287,8 @@ impl World {
         let is_spared = self.calm || !self.formed || self.in_core(slot);
         let strikes = !is_spared && self.rng.below(1_000_000) < self.mix.disk_trouble;
         let (fails, full_ms) = (self.rng.below(2) == 0, self.rng.between(100, 10_000));
-        // Who does not wait for its disk is somebody new when a sync fails, and may be needed.
+        // After a failed sync a node that does not wait for its disk is a new incarnation, and the
+        // old one may be needed.
         let fails = fails && self.mix.is_sync;
         let passes = self.rng.below(2) == 0 && self.mix.is_sync;
         let seed = self.rng.bits();
@@ -335,7 +335,7 @@ impl World {
         Ok(())
     }
 
-    /// A process that has a disk ends; what is on that disk decides who comes back.
+    /// A process with a disk ends; the state of the disk decides which incarnation comes back.
     pub(crate) fn lose_disk(&mut self, slot: usize, loss: Loss) {
         let node = self.node_of(slot);
         let Some(process) = &mut self.nodes[slot] else { return };
@@ -348,7 +348,7 @@ impl World {
         self.report.disks.damaged += u64::from(loss == Loss::Damage);
     }
 
-    /// How a node may crash now: one that the others need must keep what it promised.
+    /// How a node may crash now: a node that the others need must keep its promises.
     pub(crate) fn loss_of(&mut self, slot: usize) -> Option<Loss> {
         let can_lose = self.can_lose(slot);
         let has_disk = self.nodes[slot].as_ref().is_some_and(|process| process.keeping.is_some());

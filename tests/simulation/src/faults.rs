@@ -1,7 +1,7 @@
 //! The storm: crashes, partitions, pauses, cut links, doubles, each at random moments.
 //!
-//! In liveness mode a core of nodes that is a quorum is *spared*: nothing strikes its nodes, nor
-//! what is between them. Everything else may be as bad as ever.
+//! In liveness mode a core of nodes that is a quorum is *spared*: no fault strikes these nodes or
+//! the links between them. Everything else may be as bad as ever.
 
 use quorate_cluster::replica::{Input, Phase};
 use quorate_consensus::{Config, Core, Role};
@@ -17,7 +17,7 @@ pub(crate) enum Fault {
     Crash,
     /// Nothing passes between two groups, or one way between two nodes, for a while.
     Partition,
-    /// A link breaks; what is under way on it is lost.
+    /// A link breaks; its bytes in flight are lost.
     Cut,
     /// A node stands still.
     Pause,
@@ -114,12 +114,12 @@ impl World {
             || !self.formed && !self.mix.core.is_empty()
     }
 
-    /// Whether faults keep away from what is between the two.
+    /// Whether faults spare the link between the two.
     pub(crate) fn spared(&self, a: usize, b: usize) -> bool {
         self.in_core(a) && self.in_core(b)
     }
 
-    /// Crashes a node whose memory the cluster can do without: beyond that even a correct cluster
+    /// Crashes a node if the cluster can do without its memory. Beyond that even a correct cluster
     /// without disks is lost, and says so.
     fn crash_someone(&mut self) {
         let Some(slot) = self.victim() else { return };
@@ -146,14 +146,14 @@ impl World {
     }
 
     pub(crate) fn can_lose(&self, victim: usize) -> bool {
-        // Who is leaving may be gone at any moment, and take along what it holds.
+        // A leaving node may be gone at any moment, with the entries that it holds.
         let stays = |process: &Process| process.replica.phase() == Phase::Member;
         // A node whose disk was put back may have lost entries. A node that cannot tell
         // whether that happened has to assume it.
         let holds = |slot: usize| slot != victim && !self.copies.needs_witnesses(slot);
         let others = self.nodes.iter().enumerate().filter(|(slot, _)| holds(*slot));
         let others: Vec<&Process> = others.filter_map(|(_, process)| process.as_ref()).collect();
-        // Of two processes under one id only one can be reached, and both may be needed, at the
+        // Only one of two processes under one id can be reached, and both may be needed, at the
         // latest once the second one was let in.
         let under_its_id = |one: &Process| {
             others.iter().filter(|other| other.identity.node == one.identity.node).count()
@@ -184,8 +184,8 @@ impl World {
         any && (self.mix.operate_every_ms == 0 || self.has_sure_quorum(Some(victim), None))
     }
 
-    /// The configuration once a newcomer has its rank. What it acknowledged last may be under way,
-    /// and earns it the rank after its end.
+    /// The configuration once a newcomer has its rank. Its last acknowledgement may be in flight,
+    /// and earn it the rank after it has died.
     fn with_rank_of(&self, slot: usize, config: &Config) -> Config {
         let mut soon = config.clone();
         let identity = self.nodes[slot].as_ref().map(|process| process.identity);
@@ -197,8 +197,8 @@ impl World {
         soon
     }
 
-    /// Whether whoever holds the newest log can be elected when this process is gone. That log has
-    /// everything that is committed, and all others will be like it.
+    /// Whether a holder of the newest log can be elected when this process is gone. That log has
+    /// every committed entry, and all other logs will converge to it.
     pub(crate) fn can_elect_without(&self, victim: usize) -> bool {
         let others = self.nodes.iter().enumerate().filter(|(slot, _)| *slot != victim);
         let others = others.filter_map(|(_, process)| process.as_ref());
@@ -228,7 +228,7 @@ impl World {
         }
     }
 
-    /// A process is no more: what it counted is kept, its links break.
+    /// Removes a dead process: keeps its counters and breaks its links.
     pub(crate) fn bury(&mut self, slot: usize) {
         self.lose_disk(slot, Loss::Killed);
         let process = self.nodes[slot].take().expect("a process to bury");
@@ -259,7 +259,7 @@ impl World {
         let count = self.nodes.len();
         let one_way = self.rng.below(4) == 0;
         let mut side: Vec<u64> = (0..count).map(|_| self.rng.below(2)).collect();
-        // Neighbours in a chain reach each other, nobody else does.
+        // Only neighbours in a chain reach each other.
         let chain = self.rng.below(4) == 0;
         if chain {
             self.report.chains += 1;
@@ -341,7 +341,8 @@ impl World {
         self.step(slot, Input::Veto { on: true })
     }
 
-    /// Only if the cluster can do without it, as with a crash: what it held goes with it.
+    /// A node leaves, but only if the cluster can do without it: as in a crash, its entries go with
+    /// it.
     fn detach(&mut self) -> Result<(), String> {
         let Some(slot) = self.victim() else { return Ok(()) };
         let holds_state = self.nodes[slot].as_ref().is_some_and(|p| p.replica.core().is_some());
@@ -353,13 +354,14 @@ impl World {
         self.step(slot, Input::Detach)
     }
 
-    /// Somebody starts a node twice, maybe since the first one seems to be gone.
+    /// An operator starts a node twice, perhaps because the first process seems to be gone.
     fn double(&mut self) {
         let Some(slot) = self.victim() else { return };
         let twin = self.nodes.len() / 2 + slot;
         let alone = slot == self.node_of(slot) && self.nodes[twin].is_none();
         let doubled = self.nodes.iter().skip(self.nodes.len() / 2).any(Option::is_some);
-        // Who leaves may be gone at any moment, and was to be spared while all others are there.
+        // A leaving node may be gone at any moment, and was dispensable only while all others are
+        // there.
         let leaving = |process: &Process| process.replica.phase() == Phase::Stopping;
         if !alone
             || !self.others_hold_state(slot)
@@ -383,8 +385,8 @@ impl World {
         self.after(wait, Event::EndDouble { slot: twin });
     }
 
-    /// Whether a second process of this node may start. Somebody else must hold the state and stay:
-    /// when all nodes of the list are there and blank, they are a new cluster, and nobody can tell.
+    /// Whether a second process of this node may start. Another node must hold the state and stay:
+    /// if all listed nodes are present and blank, they form a new cluster, undetectably.
     pub(crate) fn others_hold_state(&self, slot: usize) -> bool {
         let others =
             (0..self.nodes.len()).filter(|other| self.node_of(*other) != self.node_of(slot));
@@ -397,8 +399,8 @@ impl World {
         if self.nodes[slot].is_none() {
             return;
         }
-        // One that was never let in holds nothing, and may keep the other one from somebody who
-        // lags for that very reason.
+        // A double that was never let in holds nothing, and may block the original's link to a node
+        // that lags for that very reason.
         let holds = |process: &Process| process.replica.phase() == Phase::Member;
         if self.can_lose(slot) || !self.nodes[slot].as_ref().is_some_and(holds) {
             self.note(|| format!("the double at {slot} ends"));

@@ -1,10 +1,10 @@
-//! Who is welcome: what the real transport's handshake decides, and what follows from it.
+//! Admission of peers: the decisions of the real transport's handshake, and their consequences.
 //!
-//! * Nodes of one cluster in different epochs are never linked; the one of the lesser hears of the
-//!   greater.
-//! * A removed node is refused, and hears why.
-//! * Who is not listed is refused, unless it belongs to the cluster of whoever it dials, or to one
-//!   when that has no list of a cluster yet.
+//! * Nodes of one cluster in different epochs are never linked; the node in the lesser epoch learns
+//!   of the greater.
+//! * A removed node is refused, and is told why.
+//! * An unlisted node is refused, unless it belongs to the cluster of the node that it dials, or
+//!   belongs to some cluster while the dialled node has no roster yet.
 //! * Two blank processes must have been started with lists of equal length.
 
 use quorate_cluster::ClusterError;
@@ -15,11 +15,11 @@ use quorate_consensus::{Identity, NodeId};
 use crate::bugs::Planted;
 use crate::world::{Event, World};
 
-/// What a process knows of a node.
+/// A process's knowledge of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
     Listed,
-    /// Nothing, or no address.
+    /// Unknown, or without an address.
     Unlisted,
     Removed,
 }
@@ -37,10 +37,10 @@ enum Refusal {
 const INTERVAL_MS: u64 = 200;
 
 impl World {
-    /// Whether a process is let in where it dials, by what both are. If not, that is dealt with.
+    /// Whether the dialled process admits the dialler. If not, handles the refusal.
     ///
     /// # Errors
-    /// There are two clusters, or what follows is wrong.
+    /// There are two clusters, or a resulting step fails a check.
     pub(crate) fn is_welcome(&mut self, dialled: usize, dialler: usize) -> Result<bool, String> {
         let Some(refusal) = self.judge(dialled, dialler)? else { return Ok(true) };
         self.note(|| format!("{dialler} is refused by {dialled}: {refusal:?}"));
@@ -75,7 +75,7 @@ impl World {
         match ours.places.get(self.node_of(dialler)) {
             Some(Place::Listed) => {}
             Some(Place::Removed) => return Ok(Some(Refusal::Removed)),
-            // It may know more.
+            // The dialler may have a newer roster.
             _ if there.cluster_id != 0 && (here == there || !ours.has_roster) => {}
             _ => return Ok(Some(Refusal::Unlisted)),
         }

@@ -1,12 +1,11 @@
 //! The deterministic cluster simulator: real replicas (consensus core, certification, engine,
 //! apply, forming, joining) on a simulated network, clock and crashes, all from one seed.
 //!
-//! One thread, one event queue. What a seed does, it does again: [`run`] with the same seed and
-//! options gives the same trace to the last line. The network breaks links at any moment, delays
-//! and repeats and loses messages, and delivers an old link's last words after a new one is up;
-//! nodes crash and come back without their memory, stand still, or are cut off. After every event
-//! the [`checker`] looks at what the nodes hold; at the end the faults stop and everything must
-//! come together again (liveness).
+//! One thread, one event queue. [`run`] with the same seed and options gives the same trace to the
+//! last line. The network breaks links at any moment, delays, repeats and loses messages, and
+//! delivers an old link's last messages after a new link is up. Nodes crash and come back without
+//! their memory, stand still, or are cut off. After every event the [`checker`] inspects the nodes;
+//! at the end the faults stop and the cluster must recover (liveness).
 //!
 //! Nothing here may read a clock, a thread's scheduling or an unseeded hash.
 

@@ -1,4 +1,4 @@
-//! Transactions on lists, and the record of what they saw, judged at the end by checkers that know
+//! Transactions on lists, and the record of their reads, judged at the end by checkers that know
 //! nothing of the engine (`quorate-histories`).
 //!
 //! Each reads some lists and appends to some of those. A list is a record with its elements as
@@ -17,7 +17,7 @@ use quorate_schema::Value;
 use crate::clients::OperationId;
 use crate::rng::Rng;
 
-/// What clients did to lists. Moments are counted in events of the run.
+/// The clients' operations on lists. Moments are counted in events of the run.
 #[derive(Default)]
 pub(crate) struct Lists {
     history: History,
@@ -27,13 +27,13 @@ pub(crate) struct Lists {
     first: u64,
 }
 
-/// How many lists are in use at a time: so few, that transactions meet.
+/// How many lists are in use at a time: few, so that transactions collide.
 const LISTS: u64 = 4;
 
 /// After how many elements the lists are given up, all together.
 const ELEMENTS: u64 = 60;
 
-/// Sessions of readers are numbered from here on, behind those of the writers.
+/// Sessions of readers are numbered from here on, after those of the writers.
 const READERS: u64 = 1 << 40;
 
 impl Lists {
@@ -41,7 +41,7 @@ impl Lists {
         self.values / ELEMENTS * LISTS + rng.below(LISTS)
     }
 
-    /// Forgets all of it and goes on with lists that nobody touched yet.
+    /// Forgets the history and continues with untouched lists.
     pub(crate) fn begin_anew(&mut self) {
         let values = (self.values / ELEMENTS + 1) * ELEMENTS;
         *self = Self { values, first: values / ELEMENTS * LISTS, ..Self::default() };
@@ -70,7 +70,7 @@ impl Lists {
         Ok(steps)
     }
 
-    /// A transaction was submitted; what becomes of it is not known yet.
+    /// A transaction was submitted; its outcome is not known yet.
     pub(crate) fn submitted(
         &mut self,
         id: OperationId,
@@ -86,7 +86,7 @@ impl Lists {
         self.history.operations.push(operation);
     }
 
-    /// Its fate is known.
+    /// Records a transaction's outcome.
     pub(crate) fn ended(&mut self, id: &OperationId, now: u64, committed: bool) {
         let Some(place) = self.places.get(id) else { return };
         let operation = &mut self.history.operations[*place];

@@ -1,5 +1,6 @@
-//! Who lost must see why: a client that hears of a conflict could begin again at once, and what its
-//! node shows then must make the same transaction lose again. Else trying again would be in vain.
+//! A loser must see the winning commit. A client that is told of a conflict could retry at once, so
+//! its node's state must by then make the same submission lose. Otherwise the retry would be in
+//! vain.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +10,11 @@ use quorate_engine::{Submission, Tail, TransactionId};
 use crate::node::Process;
 use crate::world::World;
 
-/// A batch of calls that lost as often may have got a reservation: others lose to that, and there
-/// is nothing to see.
+/// A batch of calls that lost this often may have a reservation: other transactions lose to the
+/// reservation, and there is no winning commit to see.
 const UNRESERVED_LOSSES: u64 = 5;
 
-/// What the clients of one process wait for.
+/// The unanswered submissions of one process's clients.
 #[derive(Default)]
 pub(crate) struct Submitted(BTreeMap<TransactionId, Asked>);
 
@@ -39,7 +40,7 @@ impl World {
     /// It was answered. `has_lost`: as a conflict.
     ///
     /// # Errors
-    /// What its node shows does not say why it lost.
+    /// The node's state does not show why the transaction lost.
     pub(crate) fn check_loser(
         &mut self,
         slot: usize,
@@ -51,14 +52,14 @@ impl World {
         let Some(asked) = process.submitted.0.remove(&id).filter(|_| has_lost) else {
             return Ok(());
         };
-        // One that lost to a leader before the last, or cannot commit now, need not wait.
+        // The answer need not wait if the term has changed or the node cannot commit now.
         let term = process.replica.core().map(|core| core.term());
         let is_able = process.replica.status().quorum && process.clock.local(now) < asked.deadline;
         if term.is_none() || term != asked.term || !is_able {
             return Ok(());
         }
         let applier = process.database.applier();
-        // What a leader gives up when it is about to hand over was never anywhere.
+        // A window that a leader abandons before a handover never reaches any log.
         let is_sure = |leader: &Process| {
             leader.replica.abandoned_windows() == 0
                 && leader.replica.counters().batches_lost < UNRESERVED_LOSSES
@@ -68,7 +69,7 @@ impl World {
         }
         self.report.losers_seen += 1;
         match applier.certify(&Tail::new(applier.applied().next()), &asked.submission) {
-            Ok(_) => Err(format!("{id:?} was told that it lost before node {slot} shows to what")),
+            Ok(_) => Err(format!("{id:?} was told that it lost before node {slot} shows why")),
             Err(_) => Ok(()),
         }
     }

@@ -60,7 +60,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                 let bug = Planted::by_name(&name).ok_or(format!("no planted bug {name}"))?;
                 arguments.options.bug = Some(bug);
             }
-            _ => return Err(format!("what is {word}?")),
+            _ => return Err(format!("unknown option {word}")),
         }
     }
     if arguments.help {

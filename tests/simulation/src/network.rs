@@ -1,8 +1,8 @@
 //! Links between processes: made, broken, delayed, walled off.
 //!
-//! A link is three connections, one a channel, each a stream of bytes each way. A stream loses
-//! nothing and keeps its order, as TCP does; its segments come in pieces of any size, and when the
-//! link breaks, what is under way arrives or does not, up to any byte. Behind a wall the segments
+//! A link is three connections, one per channel, each a stream of bytes in both directions. A
+//! stream loses nothing and keeps its order, as TCP does. Its segments come in pieces of any size,
+//! and when the link breaks, any prefix of the bytes in flight arrives. Behind a wall the segments
 //! wait, as they would for their retransmission. Streams of the same link overtake each other.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -19,8 +19,8 @@ pub(crate) type LinkId = u64;
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) bytes: Vec<u8>,
-    /// They were damaged, or belong to an older connection: no message may come of them, nor of
-    /// what follows.
+    /// The bytes are damaged, or belong to an older connection: neither they nor later bytes may
+    /// yield a message.
     pub(crate) tainted: bool,
 }
 
@@ -34,7 +34,7 @@ struct Stream {
     held: usize,
 }
 
-/// What connects two processes, named by their slots.
+/// A link between two processes, named by their slots.
 #[derive(Debug)]
 struct Link {
     ends: (usize, usize),
@@ -43,15 +43,15 @@ struct Link {
     believers: usize,
 }
 
-/// A stream: its link, who sends, and the channel.
+/// A stream: its link, the sender's slot, and the channel.
 pub(crate) type Path = (LinkId, usize, Channel);
 
-/// Who can reach whom, and what is on its way.
+/// The links, the partitions and the bytes in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Network {
-    /// All links that somebody takes for up.
+    /// All links that at least one end believes to be up.
     links: BTreeMap<LinkId, Link>,
-    /// Those that are, by the lower and the higher slot.
+    /// The links that really are up, by the lower and the higher slot.
     current: BTreeMap<(usize, usize), LinkId>,
     /// Pairs between which nothing passes, one way each.
     walls: BTreeMap<(usize, usize), ()>,
@@ -70,7 +70,7 @@ impl Network {
         self.current.get(&ordered(a, b)).copied()
     }
 
-    /// Between whom links are up.
+    /// The pairs of slots with a link that is up.
     pub(crate) fn all(&self) -> Vec<(usize, usize)> {
         self.current.keys().copied().collect()
     }
@@ -91,8 +91,8 @@ impl Network {
         self.made
     }
 
-    /// Breaks the link; which it was, if there was one. What is under way may still arrive, until
-    /// the end it goes to notices.
+    /// Breaks the link and returns it, if there was one. Bytes in flight may still arrive until the
+    /// receiving end notices.
     pub(crate) fn disconnect(&mut self, a: usize, b: usize) -> Option<LinkId> {
         self.current.remove(&ordered(a, b))
     }
@@ -110,7 +110,7 @@ impl Network {
         lost
     }
 
-    /// Who is at the other end.
+    /// The slot at the other end.
     pub(crate) fn other_end(&self, link: LinkId, from: usize) -> Option<usize> {
         let (a, b) = self.links.get(&link)?.ends;
         Some(if a == from { b } else { a })

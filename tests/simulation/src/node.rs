@@ -24,7 +24,7 @@ use crate::operators::Listed;
 use crate::options::Mix;
 use crate::transport::End;
 
-/// What every simulated database holds.
+/// The schema of every simulated database.
 pub(crate) const DDL: &str = "
 declare database simulation;
 class Journal {
@@ -46,17 +46,17 @@ pub(crate) struct Process {
     pub(crate) path: Arc<Capture>,
     pub(crate) procedures: Arc<Procedures>,
     pub(crate) submitted: Submitted,
-    /// The links it takes for up, by node.
+    /// The links that it believes to be up, by node.
     pub(crate) up: BTreeMap<usize, End>,
-    /// Whom it looks for and takes in, by id: as it was started, then as the cluster says.
+    /// The nodes that it dials and admits, by id: first from its start list, then from the roster.
     pub(crate) places: Vec<Place>,
-    /// The cluster said so.
+    /// `places` comes from the cluster's roster.
     pub(crate) has_roster: bool,
-    /// When it dials those again that refused it, by slot.
+    /// When it redials each peer that refused it, by slot.
     pub(crate) redials: BTreeMap<usize, u64>,
-    /// The index at which its roster was looked at last.
+    /// The log index at which its roster was last checked.
     pub(crate) roster_seen: Option<Index>,
-    /// What it stamps frames with, but for the connection's epoch.
+    /// The stamp of its frames, without the connection's epoch.
     pub(crate) stamp: Stamp,
     pub(crate) clock: Clock,
     /// The earliest wake-up in the queue, in the world's time.
@@ -67,11 +67,11 @@ pub(crate) struct Process {
     pub(crate) ended: bool,
     /// Its disk, if it has one.
     pub(crate) keeping: Option<Keeping>,
-    /// A number of its own, if others lived its life before.
+    /// Distinguishes this process from earlier ones of the same incarnation.
     run: u32,
-    /// What it says of the state that it began with.
+    /// Its claim about the origin of the state that it began with.
     pub(crate) provenance: Provenance,
-    /// The newest index that was acknowledged anywhere when it was started.
+    /// The newest log index that was acknowledged anywhere when it was started.
     pub(crate) opened_behind: Index,
     pub(crate) was_ready: bool,
     pub(crate) led: bool,
@@ -99,7 +99,7 @@ impl Capture {
         self.low_water.store(low_water, Ordering::Relaxed);
     }
 
-    /// What it submits comes from another incarnation from now on.
+    /// Later submissions come from another incarnation.
     pub(crate) fn set_origin(&self, origin: u128) {
         *self.origin.lock().expect("one thread, no poison") = origin;
     }

@@ -1,11 +1,11 @@
-//! Operators: while everything goes wrong they add nodes and take some out, change ranks and
-//! addresses, and choose leaders. What comes of it is held against what they were told.
+//! Operators: during the faults they add and remove nodes, change ranks and addresses, and choose
+//! leaders. The results are checked against the answers that they got.
 //!
 //! * Every request is answered once, unless its process is gone.
 //! * After `Changed` the roster of the node that answered holds the change.
-//! * At equal index all nodes hold the same roster.
-//! * Whatever stands in any roster was asked for, and not refused.
-//! * At the end the configuration is what the roster says.
+//! * At equal log index all nodes hold the same roster.
+//! * Every entry of any roster was requested, and not refused.
+//! * At the end the configuration matches the roster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,17 +22,17 @@ use crate::world::{Event, World};
 /// How many nodes operators add at most.
 pub(crate) const ADDED_MAX: usize = 3;
 
-/// How long after nobody can say any more what became of a change it may still be made, ms.
+/// How long a change may still take effect after its outcome became unknown, ms.
 const AFTERLIFE_MS: u64 = 5_000;
 
-/// A node as the list says with which a process is started.
+/// A node in the list with which a process is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Listed {
     pub(crate) addr: String,
     pub(crate) rank: u32,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Open,
@@ -49,7 +49,7 @@ struct Asked {
     who: (usize, u64),
     request: AdminRequest,
     fate: Fate,
-    /// When it was asked, or met its fate.
+    /// When it was asked, or got its outcome.
     at: u64,
 }
 
@@ -64,11 +64,11 @@ impl Asked {
     }
 }
 
-/// All that operators did and heard in a run.
+/// All requests of operators in a run, and their answers.
 pub(crate) struct Operators {
     /// How many nodes there were at first.
     first: usize,
-    /// What they start processes with.
+    /// The node list with which operators start processes.
     list: Vec<Listed>,
     removed: BTreeSet<usize>,
     /// Nodes that ended as removed. One may be the first that applies its removal.
@@ -78,10 +78,10 @@ pub(crate) struct Operators {
     /// By token.
     asked: BTreeMap<u64, Asked>,
     unsettled: BTreeSet<TransactionId>,
-    /// All rosters that ever were, and which of them was in force at an index.
+    /// All rosters that ever existed, and which of them was in force at a log index.
     rosters: Vec<Roster>,
     at: BTreeMap<(Index, u64), usize>,
-    /// Removed nodes that live and hear from nobody, as of the last look.
+    /// Removed nodes that were still running at the last sweep.
     unheard: Vec<usize>,
 }
 
@@ -102,7 +102,7 @@ impl Operators {
         }
     }
 
-    /// What a process is started with now.
+    /// The node list with which a process is started now.
     pub(crate) fn list(&self) -> &[Listed] {
         &self.list
     }
@@ -112,8 +112,8 @@ impl Operators {
         node < self.list.len() && !self.removed.contains(&node)
     }
 
-    /// Whether a process of the node may be started. One of a removed node may once: somebody did
-    /// not hear of it. It hears then.
+    /// Whether a process of the node may be started. A removed node may be started once, as by an
+    /// operator unaware of the removal; the process then learns of it.
     pub(crate) fn may_start(&mut self, node: usize) -> bool {
         self.lists(node) || self.revived.insert(node)
     }
@@ -132,7 +132,7 @@ impl Operators {
         (0..self.list.len()).filter(|node| self.lists(*node)).collect()
     }
 
-    /// A request's id met its fate. False if it is none of theirs.
+    /// A request's id is settled. False if the id belongs to no operator.
     pub(crate) fn settled(&mut self, id: TransactionId) -> bool {
         self.unsettled.remove(&id)
     }
@@ -141,7 +141,7 @@ impl Operators {
         self.unsettled.iter().any(|id| id.origin == origin)
     }
 
-    /// A process is gone: nobody answers what it was asked.
+    /// A process is gone: its open requests will never be answered.
     pub(crate) fn crashed(&mut self, who: (usize, u64), now: u64) {
         let open = |asked: &&mut Asked| asked.who == who && asked.fate == Fate::Open;
         self.asked
@@ -150,7 +150,8 @@ impl Operators {
             .for_each(|asked| (asked.fate, asked.at) = (Fate::Unknown, now));
     }
 
-    /// The cluster was formed again. What it was refused before may be in the survivor's log.
+    /// The cluster was formed again. A request that was refused earlier may be in the survivor's
+    /// log.
     pub(crate) fn recovered(&mut self) {
         let refused = self.asked.values_mut().filter(|asked| asked.fate == Fate::Refused);
         refused.for_each(|asked| asked.fate = Fate::Unknown);
@@ -174,8 +175,8 @@ impl Operators {
         self.asked.iter().any(other)
     }
 
-    /// Somebody holds this roster at this index. Returns nodes that are new in it.
-    /// `epoch`: its random bits.
+    /// A node holds this roster at this log index. Returns the nodes that are new in it. `epoch`:
+    /// the epoch's random bits.
     fn saw(&mut self, (index, epoch): (Index, u64), roster: &Roster) -> Result<Vec<usize>, String> {
         if let Some(known) = self.at.get(&(index, epoch)).map(|at| &self.rosters[*at]) {
             let same = known == roster;
@@ -204,13 +205,14 @@ impl Operators {
         Ok(new)
     }
 
-    /// Holds all rosters that ever were against what was asked.
+    /// Checks all rosters that ever existed against the requests.
     ///
     /// # Errors
-    /// What nobody asked for, or was refused; or a node that ended as removed and was not.
+    /// A roster has a change that was not requested, or was refused; or a node ended as removed and
+    /// was not.
     pub(crate) fn explain(&self) -> Result<(), String> {
         let epochs: BTreeSet<u64> = self.at.keys().map(|(_, epoch)| *epoch).collect();
-        let is_one_life = epochs.len() <= 1; // a recovery can lose what only that node had applied
+        let is_one_life = epochs.len() <= 1; // a recovery can lose a removal that one node applied
         if let Some(node) = self.left.difference(&self.removed).next().filter(|_| is_one_life) {
             return Err(format!("{node} ended as removed, and is listed"));
         }
@@ -291,7 +293,7 @@ impl World {
         self.step(slot, Input::Admin { token, request, id, low_water, random })
     }
 
-    /// In liveness mode only what leaves the core a quorum of its own.
+    /// Chooses a request. In liveness mode the core must stay a quorum by itself.
     fn choose_request(&mut self) -> Option<AdminRequest> {
         let listed = self.operators.listed();
         let anybody = *self.rng.pick(&listed);
@@ -299,13 +301,13 @@ impl World {
         let addr = format!("op{}:7000", self.operators.asked.len());
         let rank = self.rng.below(4) as u32;
         let safety = self.mix.core.is_empty();
-        // Who would be added or removed before the majority is lost, and is not or is after it,
-        // nobody here could say.
+        // If the majority is lost, the simulation cannot tell which additions and removals survive.
         let moves = safety && !self.mix.recovers;
         let request = match self.rng.below(10) {
             0..=2 if safety => AdminRequest::SetRank { node, rank },
-            // A leader that hands over refuses in its own term what it takes a moment later. Where
-            // frames come twice, a second copy does what its caller was told is not done.
+            // During a handover a leader refuses a request that it would accept a moment later in
+            // the same term. If frames are repeated, the second copy then performs a request that
+            // its caller saw refused.
             3..=4 if !self.mix.harsh && (safety || self.in_core(anybody)) => {
                 AdminRequest::TransferLeadership { to: node }
             }
@@ -401,7 +403,7 @@ impl World {
         Ok(())
     }
 
-    /// The cluster told a process which nodes there are.
+    /// A process got a new node list from the cluster.
     pub(crate) fn list_changed(&mut self, slot: usize, places: Vec<Place>) {
         let Some(process) = &mut self.nodes[slot] else { return };
         process.has_roster = true;
@@ -415,7 +417,7 @@ impl World {
         let half = self.nodes.len() / 2;
         for peer in removed.into_iter().flat_map(|node| [node, half + node]) {
             if let Some(link) = self.network.link(slot, peer) {
-                // What waits to be said is said.
+                // Queued messages are still sent.
                 let wait = self.mix.delay_ms + 1;
                 self.after(wait, Event::Break { a: slot, b: peer, link });
             }
@@ -428,7 +430,7 @@ impl World {
         self.operators.left.insert(self.node_of(slot));
     }
 
-    /// Configuration and roster say the same, and nobody waits for an answer.
+    /// Whether configuration and roster agree, and no operator waits for an answer.
     pub(crate) fn roster_in_force(&self) -> bool {
         let agrees = |process: &Process| {
             let (Some(core), Some(roster)) = (process.replica.core(), process.replica.roster())
@@ -442,9 +444,9 @@ impl World {
         self.nodes.iter().flatten().all(agrees) && !self.operators.is_any_open()
     }
 
-    /// Once calm: of two nodes the higher id dials, so a removed node that is lower than all others
-    /// hears of it from nobody who was not linked to it at the time. It comes upon somebody who
-    /// knows.
+    /// Once calm, lets each removed node dial a node that knows of the removal. Normally the higher
+    /// id dials, so a removed node with the lowest id learns of its removal only over a link that
+    /// existed at the time.
     pub(crate) fn sweep_removed(&mut self) -> Result<(), String> {
         let unheard = |slot: &usize| {
             let lives = self.nodes[*slot].as_ref().is_some_and(|process| !process.ended);
@@ -468,7 +470,7 @@ impl World {
     }
 }
 
-/// Whether the roster says what was asked for.
+/// Whether the roster holds the requested change.
 fn holds(roster: &Roster, request: &AdminRequest, node: NodeId) -> bool {
     match request {
         AdminRequest::AddNode { addr, rank } => {

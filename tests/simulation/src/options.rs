@@ -1,10 +1,10 @@
-//! What a seed chooses (swarm testing: each seed switches a different mix of faults on), and what
-//! the caller asks for.
+//! The caller's options, and the choices of a seed (swarm testing: each seed switches on a
+//! different mix of faults).
 
 use crate::bugs::Planted;
 use crate::rng::Rng;
 
-/// What the caller asks for.
+/// The caller's options.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Keep a line for every event.
@@ -70,7 +70,7 @@ pub struct Mix {
     /// Mean time between operators' requests; 0 for none.
     pub operate_every_ms: u64,
     /// Chance that a new leader, or one that began a joint change, is cut off within its first
-    /// messages: what it managed to say by then is what elections after it must respect.
+    /// messages. Later elections must respect the messages that it sent until then.
     pub trap: u64,
     /// Bytes of entries in one append: little makes every entry travel alone.
     pub append_bytes: usize,
@@ -92,7 +92,7 @@ pub struct Mix {
     pub recovers: bool,
     /// Nodes have disks.
     pub disks: bool,
-    /// They speak once what they say rests on their disk; else once it is written.
+    /// Nodes send a message once its state is synced; otherwise once it is written.
     pub is_sync: bool,
     /// Storing takes 0 up to this.
     pub sync_ms: u64,
@@ -100,7 +100,7 @@ pub struct Mix {
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or put back; 0 for never.
     pub put_back_every_ms: u64,
-    /// Nodes that have none, by bit.
+    /// Nodes without a disk, by bit.
     pub diskless: u64,
     /// How many of a million writes meet a disk that fails or is full.
     pub disk_trouble: u64,
@@ -132,7 +132,7 @@ const RANKS: [&[u32]; 23] = [
     &[1, 1, 1, 1, 1, 1, 1],
 ];
 
-/// Of so many seeds one loses a majority of rank.
+/// One in this many seeds loses a majority of rank.
 const RECOVERY_EACH: u64 = 8;
 
 impl Mix {
@@ -195,20 +195,20 @@ impl Mix {
         mix
     }
 
-    /// In one of so many seeds a majority is lost. `rng`: of its own, so that all other seeds mean
-    /// what they ever did.
+    /// In one of `RECOVERY_EACH` seeds a majority is lost. `rng` is a separate generator, so that
+    /// all other seeds keep their meaning.
     pub fn lose_majority_sometimes(&mut self, rng: &mut Rng) {
         if rng.below(RECOVERY_EACH) == 0 && self.ranks.len() > 1 {
             self.recovers = true;
             self.core.clear();
             self.storm_ms += 3_000;
-            // With two processes under one id nobody could say what is lost.
+            // With two processes under one id the simulation could not tell which data is lost.
             self.double_every_ms = 0;
         }
     }
 
-    /// Gives the nodes disks. `rng`: of its own, so that seeds without them mean what they ever
-    /// did.
+    /// Gives the nodes disks. `rng` is a separate generator, so that seeds without disks keep their
+    /// meaning.
     pub fn give_disks(&mut self, rng: &mut Rng) {
         self.disks = true;
         self.is_sync = rng.below(4) > 0;
@@ -218,12 +218,12 @@ impl Mix {
         self.disk_trouble = *rng.pick(&[0, 0, 1_000, 20_000]);
         self.put_back_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 800) };
         self.recovers = false;
-        // A disk belongs to one process, and what a node leaves behind is not for another one.
+        // A disk belongs to one process, and must not be inherited by another node.
         self.double_every_ms = 0;
         self.operate_every_ms = 0;
     }
 
-    /// Liveness mode, if faults have anybody left to strike.
+    /// Liveness mode, if any node is left for faults to strike.
     fn spare_a_core(&mut self, rng: &mut Rng) {
         let count = self.ranks.len();
         let mut order: Vec<usize> = (0..count).collect();
@@ -244,8 +244,8 @@ impl Mix {
             self.burst_every_ms = 0;
             // A limit below an election is no test of progress.
             self.commit_limit_ms = 5_000;
-            // An image in a thousand pieces, one a round trip beside commits, takes longer than the
-            // progress of whoever needs it may.
+            // An image in a thousand pieces, one per round trip beside commits, would exceed the
+            // progress limit of the node that needs it.
             self.image_piece_bytes = self.image_piece_bytes.max(2_000);
             self.image_piece_objects = self.image_piece_objects.max(8);
         }

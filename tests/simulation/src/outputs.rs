@@ -1,4 +1,4 @@
-//! What replicas want done, and what their answers must be.
+//! Carries out the outputs of replicas, and checks their answers.
 
 use quorate_cluster::ClusterError;
 use quorate_cluster::replica::{Output, PeerMessage};
@@ -129,7 +129,7 @@ impl World {
         }
     }
 
-    /// A process that ends in order closes its links behind its last words.
+    /// A process that ends in order closes its links after its last messages.
     fn close_links(&mut self, slot: usize) {
         for peer in (0..self.nodes.len()).filter(|peer| *peer != slot) {
             if let Some(link) = self.network.link(slot, peer) {
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// The index of what committed, wherever else it is applied.
+    /// The log index of a successful commit, whether or not every node has applied it.
     ///
     /// # Errors
     /// It was said to be applied where it is not, or not waited for where it should have been.
@@ -164,9 +164,9 @@ impl World {
         }
     }
 
-    /// Looks at every ready member with a rank, but for nodes that ever had two processes at a
-    /// time: of those nobody can tell which one is meant. A learner counts from when it is heard to
-    /// hold the state, and nobody here knows when that is.
+    /// Checks every ready member with a rank, except nodes that ever had two processes at a time:
+    /// for those it is unclear which process is meant. A learner counts only once it is known to
+    /// hold the state, and the simulation cannot tell when that is.
     fn check_everywhere(&self, slot: usize, index: Index, nodes: &[u32]) -> Result<(), String> {
         let here = self.nodes[slot].as_ref().ok_or("a dead node answered")?;
         let config = here.replica.core().map(|core| core.committed_config().1);
@@ -175,7 +175,7 @@ impl World {
             let Some(process) = &self.nodes[other] else { continue };
             let member = config.is_some_and(|config| config.rank_of(process.identity) > 0);
             let has = process.database.applier().applied() >= index;
-            // One that has a disk may be there again, and nobody noticed that it was away.
+            // A node with a disk may be back before this node noticed that it was away.
             let end = here.up.get(&other);
             let is_noticed =
                 end.is_some_and(|end| self.network.link(slot, other) == Some(end.link));
@@ -229,7 +229,7 @@ impl World {
         Ok(())
     }
 
-    /// What is settled for good may be forgotten: everything below what is open or in doubt.
+    /// Lets the engine forget settled transactions: all below the first open or in-doubt one.
     fn raise_low_water(&mut self, slot: usize) {
         let who = (slot as u64, self.lives[slot]);
         let Some(process) = &self.nodes[slot] else { return };

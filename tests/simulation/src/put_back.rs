@@ -1,14 +1,15 @@
-//! Disks that are put back to an earlier state, as machines and volumes are that somebody restores.
+//! Disks that are put back to an earlier state, as when an operator restores a machine or a volume.
 //!
-//! At some moments a node's disk is copied, while its process goes on. Later that process is
-//! killed, and the copy takes the place of the disk: the next one finds all as it was, and nothing
-//! of what the node promised since. Mostly the files are copies, which shows. Else the disk is put
-//! back as a whole; then a node can be caught only by those who met it since, and all have to have
-//! done so. They catch it by its count of starts, so it must hear from one of them before it has
-//! made up for the starts that it lost; else its files become copies after all.
+//! At some moments a node's disk is copied while its process runs. Later that process is killed,
+//! and the copy replaces the disk: the next process finds the old state, without the promises made
+//! since. Mostly the files are copies, which the node detects. Otherwise the disk is put back as a
+//! whole. Then only nodes that met this node since the copy can detect it, and the simulation
+//! requires that all have. They detect it by its count of starts, so the node must hear from one of
+//! them before it has made up for the lost starts; if it does not, its files become copies after
+//! all.
 //!
-//! One node at a time, and one that the others can do without: what only nodes held that are put
-//! back together is lost.
+//! Only one node is put back at a time, and only one that the others can do without: entries held
+//! only by nodes that are put back together are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ struct Copy {
     life: u64,
 }
 
-/// Copies of disks, and whose was put back.
+/// Copies of disks, and the node that was put back.
 #[derive(Default)]
 pub(crate) struct Copies {
     by_slot: BTreeMap<usize, Copy>,
@@ -30,12 +31,12 @@ pub(crate) struct Copies {
     put_back: Option<usize>,
     /// How many more starts of that node the others can catch, while only they know.
     starts_left: Option<u64>,
-    /// The slots of nodes whose file `seen` was damaged, and that are not ready again.
+    /// The slots of nodes that had their file `seen` damaged, and are not ready again.
     unsure: BTreeSet<usize>,
 }
 
 impl Copies {
-    /// Whether this node's disk may lack what the node promised.
+    /// Whether this node's disk may lack some of the node's promises.
     pub(crate) fn is_put_back(&self, slot: usize) -> bool {
         self.put_back == Some(slot)
     }

@@ -1,10 +1,10 @@
 //! How much rank the cluster can be sure of.
 //!
-//! A cluster without disks that loses more than it can do without is lost, and says so: that is no
-//! finding. With operators about, what it can do without is not what the configuration says alone:
-//! a rank that was asked for, or stands in the roster, may be in force a moment later. A rank that
-//! is lowered while another voter is down, and nobody has noticed yet, leaves a cluster that only a
-//! recovery mends. So faults and operators keep to what holds whichever of all that comes.
+//! A cluster without disks that loses more than it can do without is lost, and says so: that is not
+//! a failure of the test. With operators, the configuration alone does not tell which nodes are
+//! dispensable: a rank that was requested, or is in the roster, may be in force a moment later.
+//! Lowering a rank while another voter is down, and not yet noticed, leaves a cluster that only a
+//! recovery repairs. So faults and operators act only if a quorum remains in each of these cases.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ impl Range {
 }
 
 impl World {
-    /// Whether those that live are a quorum, also when this one is lost and this is changed, and
-    /// whatever becomes of the changes that may be under way.
+    /// Whether the living nodes remain a quorum if `victim` is lost and `change` is made, for any
+    /// outcome of the changes that may be under way.
     pub(crate) fn has_sure_quorum(
         &self,
         victim: Option<usize>,
@@ -71,7 +71,7 @@ impl World {
         for (node, range) in ranges {
             match self.only_process(node, victim).filter(|process| stays(process)) {
                 Some(process) if voters.contains(&process.identity) => sure += range.least,
-                // A new self, or one that has no rank yet, votes when it has it.
+                // A new incarnation, or a node without rank yet, votes once it has its rank.
                 Some(_) if voters.iter().all(|voter| voter.node != node) => {}
                 _ => lost += range.most,
             }
@@ -79,7 +79,8 @@ impl World {
         sure > lost
     }
 
-    /// Of two processes under one id only one can be reached, and both may be needed.
+    /// The node's only process. Only one of two under one id can be reached, and both may be
+    /// needed.
     fn only_process(&self, node: NodeId, victim: Option<usize>) -> Option<&Process> {
         let slots = [node.0 as usize, node.0 as usize + self.nodes.len() / 2];
         let left = slots.into_iter().filter(|slot| Some(*slot) != victim);
@@ -91,7 +92,7 @@ impl World {
     }
 }
 
-/// Who is leaving may be gone at any moment, and take along what it holds.
+/// A leaving node may be gone at any moment, with the entries that it holds.
 fn stays(process: &Process) -> bool {
     !process.ended && process.replica.phase() != Phase::Stopping
 }

@@ -1,17 +1,17 @@
 //! A majority of rank is lost for good, and an operator forms the cluster again from a survivor.
 //!
-//! In a share of the seeds so many nodes lose their memory at once, in the middle of the storm,
-//! that those left are no quorum any more. An operator recovers the cluster from one of them; the
-//! others, and the lost ones once they are started again, meet the new epoch and join it. Sometimes
-//! a second survivor is recovered apart from the first: its epoch never meets the other one, and
-//! ends when its nodes do.
+//! In a share of the seeds enough nodes lose their memory at once, in the middle of the storm, to
+//! leave no quorum. An operator recovers the cluster from one of them; the others, and the lost
+//! ones once they are started again, meet the new epoch and join it. Sometimes a second survivor is
+//! recovered apart from the first: its epoch never meets the other one, and ends when its nodes do.
 //!
-//! What a new epoch may lack, and what not:
+//! The guarantees of a new epoch:
 //!
-//! * What the survivor held is there for ever, whether it was known to be committed or not.
-//! * What it did not hold never turns up again, whatever anybody was told of it, and whatever nodes
-//!   of another epoch do from then on.
-//! * Of what was acknowledged nothing is missing that the survivor had applied.
+//! * A transaction that the survivor held stays for ever, whether or not it was known to be
+//!   committed.
+//! * A transaction that the survivor did not hold never reappears, regardless of any answer about
+//!   it, and of any later action of nodes in another epoch.
+//! * No acknowledged transaction that the survivor had applied is missing.
 //! * Within an epoch everything holds that holds without a recovery (see `checker`).
 
 use quorate_cluster::replica::Phase;
@@ -29,18 +29,18 @@ const ASK_AGAIN_MS: u64 = 100;
 /// After how many times they believe that the cluster can go on by itself.
 const IN_VAIN_MAX: u32 = 50;
 
-/// Where the run stands with all that.
+/// The state of the run's recoveries.
 #[derive(Debug, Default)]
 pub(crate) struct Recoveries {
-    /// The epoch that counts: the one that everybody is in at the end.
+    /// The epoch that counts: all nodes are in it at the end.
     epoch: Epoch,
-    /// From whom the cluster is to be formed again: the slot.
+    /// The slot of the survivor from which the cluster is to be formed again.
     survivor: Option<usize>,
     /// How often the survivor was found to have a quorum.
     in_vain: u32,
-    /// What the survivor had applied when it was asked.
+    /// The survivor's applied log index when it was asked.
     known: Index,
-    /// Who was recovered apart from the others: the slot, and its epoch once it has one.
+    /// The node that was recovered apart from the others: its slot, and its epoch once it has one.
     apart: Option<(usize, Option<Epoch>)>,
 }
 
@@ -65,7 +65,7 @@ impl World {
         self.nodes[slot].as_ref().is_some_and(|process| self.is_current(process))
     }
 
-    /// So many nodes lose their memory that the others cannot go on.
+    /// Enough nodes lose their memory that the others cannot go on.
     pub(crate) fn lose_majority(&mut self) {
         if self.calm {
             return;
@@ -84,7 +84,7 @@ impl World {
         };
         let mut survivors = members.clone();
         survivors.retain(|member| !decide(&[*member]));
-        // Who is leaving may give up after all, and then the others are a quorum no longer.
+        // A leaving node may give up after all, and then the others are no longer a quorum.
         let leaves = |process: &Process| process.replica.phase() == Phase::Stopping;
         let waits = !self.formed || self.nodes.iter().flatten().any(leaves);
         if waits || survivors.is_empty() || members.len() == 1 {
@@ -114,7 +114,7 @@ impl World {
         let Some(slot) = self.recoveries.survivor else { return Ok(()) };
         // A change of ranks that was under way can have made a quorum of those that are left.
         let goes_on = self.recoveries.in_vain > IN_VAIN_MAX;
-        // Nobody leaves, or is started anew without its state, whom the others need.
+        // A node leaves, or restarts without its state, only if the others do not need it.
         let stays = |process: &&Process| process.replica.phase() == Phase::Member;
         let Some(process) = self.nodes[slot].as_ref().filter(|one| !goes_on && stays(one)) else {
             self.note(|| "nothing has to be recovered".to_string());
@@ -177,7 +177,7 @@ impl World {
         self.recover_apart()
     }
 
-    /// Somebody forms the cluster again from another survivor, too, and does not know better.
+    /// A second operator, unaware of the first, forms the cluster again from another survivor.
     fn recover_apart(&mut self) -> Result<(), String> {
         let is_other = |slot: &usize| {
             let process = self.nodes[*slot].as_ref();

@@ -1,10 +1,10 @@
-//! What a run saw, what it must have seen to count, and how it failed.
+//! The counts of a run, the minimums that make it meaningful, and its failure.
 
 use std::fmt;
 
 use quorate_cluster::replica::Counters;
 
-/// What happened where nodes have disks.
+/// Counts of runs with disks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Disks {
     /// Runs with disks.
@@ -23,7 +23,7 @@ pub struct Disks {
     pub full: u64,
     /// Disks that were damaged.
     pub damaged: u64,
-    /// Nodes that came back as the same, as somebody new with old state, and with nothing.
+    /// Nodes that came back as the same incarnation, as a new one with old state, and with nothing.
     pub came_back_same: u64,
     /// See [`Disks::came_back_same`].
     pub came_back_new: u64,
@@ -31,11 +31,11 @@ pub struct Disks {
     pub came_back_bare: u64,
     /// Disks that were put back to an earlier state.
     pub put_back: u64,
-    /// Those of them whose files did not show it.
+    /// Disks put back without a trace in their files.
     pub put_back_unseen: u64,
 }
 
-/// What came of majorities that were lost.
+/// Counts of lost majorities and their recoveries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Epochs {
     /// Majorities of rank lost for good.
@@ -63,7 +63,7 @@ pub struct Report {
     pub acknowledged: u64,
     /// Refused as conflicts.
     pub conflicts: u64,
-    /// Of those, held against what their node showed then.
+    /// Conflicts that were checked against their node's state at that moment.
     pub losers_seen: u64,
     /// Refused for want of a quorum.
     pub no_quorum: u64,
@@ -71,7 +71,7 @@ pub struct Report {
     pub in_doubt: u64,
     /// In doubt, and found committed later.
     pub in_doubt_committed: u64,
-    /// Answered as in doubt, and their fate was learnt later.
+    /// Answered as in doubt, with the outcome learnt later.
     pub in_doubt_settled: u64,
     /// Linearizable reads that were served.
     pub fresh_reads: u64,
@@ -125,7 +125,7 @@ pub struct Report {
     pub joint_configs: u64,
     /// Digests of states that nodes compared.
     pub digests_compared: u64,
-    /// Newer dictionaries that nodes took their state over to.
+    /// Schema changes that nodes applied.
     pub dictionaries: u64,
     /// Nodes that came back with their rank.
     pub rejoins: u64,
@@ -157,7 +157,7 @@ pub struct Report {
     pub corrupted: u64,
     /// Connections that began with bytes of an older one.
     pub replays: u64,
-    /// Links ended for what arrived on them.
+    /// Links closed because of invalid bytes.
     pub links_ended: u64,
     /// Broken links of which one end did not notice for long.
     pub half_open: u64,
@@ -177,11 +177,11 @@ pub struct Report {
     pub transfers_done: u64,
     /// Operators' requests that were refused, or not done in time.
     pub operators_refused: u64,
-    /// Nodes that gave up what they held for a newer epoch.
+    /// Nodes that gave up their state for a newer epoch.
     pub reborn: u64,
-    /// What came of lost majorities.
+    /// Lost majorities and their recoveries.
     pub epochs: Epochs,
-    /// What happened to disks.
+    /// Counts of runs with disks.
     pub disks: Disks,
     /// Runs in liveness mode.
     pub liveness: u64,
@@ -202,7 +202,7 @@ pub struct Failure {
     pub trace: Vec<String>,
 }
 
-/// What does not happen in runs with disks.
+/// The counts that are not demanded of runs with disks.
 const NOT_WITH_DISKS: [&str; 16] = [
     "doubles",
     "doubles_refused",
@@ -223,7 +223,7 @@ const NOT_WITH_DISKS: [&str; 16] = [
 ];
 
 impl Report {
-    /// Adds what another run saw.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Report) {
         let longest = self.longest_gap_ms.max(other.longest_gap_ms);
         for (sum, part) in self.fields_mut().into_iter().zip(other.fields()) {
@@ -232,7 +232,7 @@ impl Report {
         self.longest_gap_ms = longest;
     }
 
-    /// Adds what a replica counted during its life.
+    /// Adds the counters of a replica's life.
     pub fn add_counters(&mut self, counters: &Counters) {
         self.resubmissions += counters.resubmissions;
         self.repeats += counters.repeats;
@@ -249,8 +249,8 @@ impl Report {
         self.batches_lost += counters.batches_lost;
     }
 
-    /// What a run of this many seeds had to see and did not: a schedule without these proves
-    /// nothing.
+    /// The counts that are below their minimum for this many seeds: a schedule without these events
+    /// proves nothing.
     pub fn shortfalls(&self) -> Vec<String> {
         if self.seeds < 100 {
             return Vec::new(); // too few to demand anything of the rare ones
@@ -263,7 +263,7 @@ impl Report {
             "came_back_bare" if has_disks => 1,
             "put_back" if has_disks => 20,
             "put_back_unseen" if has_disks => 2,
-            // Nothing of that is done to them: see `Mix::give_disks`.
+            // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
             "segments" => 100_000,
             "acknowledged" | "cut_bytes" | "dependencies" => 5_000,

@@ -1,7 +1,7 @@
 //! Random bits from a seed: splitmix64 (Steele, Lea, Flood: Fast splittable pseudorandom number
 //! generators, 2014). Frozen here, so that a seed means the same schedule for ever.
 
-/// See the module.
+/// A seeded generator of random numbers.
 #[derive(Clone, Debug)]
 pub struct Rng(u64);
 

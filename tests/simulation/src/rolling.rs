@@ -1,13 +1,13 @@
-//! Operators restart one node after the other, and rely on it that a node which says that it is
-//! ready counts: at that very moment another one dies.
+//! Rolling restarts. Operators restart one node after the other, and rely on a ready node to count
+//! in quorums: at that very moment another node dies.
 //!
-//! That is done in a share of the seeds, once the storm is over and everybody is back. A node
-//! leaves, is told to stop, or dies. Clients go on, and sometimes an operator gives it another rank
+//! A share of the seeds does this, once the storm is over and all nodes are back. A node leaves, is
+//! told to stop, or dies. Clients go on, and sometimes an operator gives the node another rank
 //! meanwhile. It is started again, and when it is ready:
 //!
 //! * it holds everything that was acknowledged before it was started (in the storm, too);
 //! * the leader's configuration has its rank;
-//! * those that are left when another node dies go on committing without that one.
+//! * the remaining nodes go on committing when another node dies.
 //!
 //! The one that died is the next that comes back.
 
@@ -20,32 +20,32 @@ use crate::node::Process;
 use crate::rng::Rng;
 use crate::world::{Event, World};
 
-/// One in so many seeds does that.
+/// One in this many seeds has rolling restarts.
 const ONE_IN: u64 = 4;
 
-/// How long anything of it may take, ms; images in tiny pieces take longest.
+/// How long any phase may take, ms; images in tiny pieces take longest.
 const LIMIT_MS: u64 = 120_000;
 
-/// How long those that are left may take until they commit again, ms.
+/// How long the remaining nodes may take until they commit again, ms.
 const GAP_MS: u64 = 15_000;
 
-/// So many commits show that the cluster goes on: more than can have been under way.
+/// This many commits show that the cluster goes on: more than can have been under way.
 const COMMITS: u64 = 45;
 
-/// Clients wait while somebody is so many entries behind: some seeds have every entry travel alone,
-/// which is slower than they can be.
+/// Clients wait while a node is this many entries behind: in some seeds every entry travels alone,
+/// which is slower than the clients.
 const LAG_MAX: u64 = 100;
 
-/// And when so much was committed since the last node went: in some seeds each piece of an image
-/// has one object, and more would come than is sent.
+/// Clients also wait after this many commits since the last node went: in some seeds each piece of
+/// an image has one object, and the data would grow faster than it is sent.
 const COMMITS_MAX: u64 = 300;
 
-/// Where the run stands with that.
+/// The state of the rolling restarts.
 #[derive(Debug, Default)]
 pub(crate) struct Rolling {
     /// Clients go on although the storm is over.
     pub(crate) is_on: bool,
-    /// They wait once so much is acknowledged.
+    /// Clients wait once this many transactions are acknowledged.
     enough: u64,
     /// The node that is not to be started yet.
     down: Option<usize>,
@@ -205,7 +205,7 @@ impl World {
         Err(format!("{slot} is ready with rank {rank}, not {wanted:?}, at {who:?}: {config:?}"))
     }
 
-    /// Somebody dies, and the others go on without it.
+    /// Another node dies, and the rest must go on without it.
     fn lose_another(&mut self, slot: usize) -> Result<(), String> {
         self.rolling.down = Some(slot);
         self.rolling.enough = self.report.acknowledged + COMMITS_MAX;

@@ -1,4 +1,4 @@
-//! The clients of each process: when they come, and which of the things they do is next.
+//! The clients of each process: when they act, and which operation they choose.
 
 use quorate_cluster::replica::Input;
 use quorate_engine::{Acknowledge, CommitOptions, CommitPath};
@@ -9,7 +9,7 @@ use crate::world::{Event, World};
 /// How long a client of the core may see nothing committed in liveness mode, ms of the world.
 const PROGRESS_LIMIT_MS: u64 = 6_000;
 
-/// Of so many transactions one waits until every live node has applied it.
+/// One in this many transactions waits until every live node has applied it.
 const EVERYWHERE_EACH: u64 = 16;
 
 /// How many operations a node has open at most.
@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// In liveness mode clients of the core commit all the time, whatever happens elsewhere.
+    /// In liveness mode clients of the core must keep committing, despite all faults elsewhere.
     fn check_progress(&mut self, slot: usize) -> Result<(), String> {
         if !self.formed || self.calm || !self.in_core(slot) {
             return Ok(());

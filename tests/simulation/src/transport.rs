@@ -1,8 +1,8 @@
-//! What the real transport does, on simulated streams: handshakes, frames, breaks.
+//! A model of the real transport on simulated streams: handshakes, frames, breaks.
 //!
-//! Its rules are those of the real one: of two nodes the higher id dials; frames carry the epoch of
-//! their connection; whatever is wrong with a frame ends that link; a second process under a node's
-//! id is refused while the first is heard from. Frames, stamps and messages are the real code.
+//! Its rules are those of the real one: the node with the higher id dials; frames carry the epoch
+//! of their connection; any invalid frame ends its link; a second process under a node's id is
+//! refused while the first is heard from. Frames, stamps and messages are the real code.
 //!
 //! In the *harsh* mode of some seeds every frame travels alone, may be lost although the link
 //! stays, repeated, or delivered after the link broke: worse than TCP on purpose.
@@ -36,13 +36,14 @@ pub(crate) struct Frame {
     from: Identity,
     to: Identity,
     slot: usize,
-    /// Of the process it is for: a node with a disk is itself again after a restart, but its new
-    /// process has nothing of what the old one did not read.
+    /// The life of the receiving process. A node with a disk keeps its identity after a restart,
+    /// but its new process gets no frame that the old one left unread.
     life: u64,
     /// The life of the process that sent it.
     sender_life: u64,
     link: LinkId,
-    /// It is delivered although its link is gone, but never as a word of the sender's next process.
+    /// The frame is delivered although its link is gone, but never as a message of the sender's
+    /// next process.
     ghost: bool,
     bytes: Vec<u8>,
 }
@@ -72,7 +73,7 @@ impl End {
         Self { peer, slot, link, heard: now, incoming, tainted }
     }
 
-    /// Takes bytes in: the messages they complete, and what is wrong with them.
+    /// Takes bytes in. Returns the messages that they complete, and the first error in them.
     fn read(
         &mut self,
         channel: Channel,
@@ -125,14 +126,14 @@ fn framed(message: &PeerMessage, stamp: Stamp) -> Vec<u8> {
 impl World {
     /// One process dials another, or tries to.
     pub(crate) fn connect(&mut self, a: usize, b: usize) -> Result<(), String> {
-        // An address is dialled, not a process: whoever of the node is there gets the call.
+        // An address is dialled, not a process: the node's running process gets the connection.
         let (a, b) = (self.of_node_there(a), self.of_node_there(b));
         let (low, high) = (self.node_of(a), self.node_of(b));
         let (dialled, dialler) = if low < high { (a, b) } else { (b, a) };
         if low == high || !self.is_there(a) || !self.is_there(b) {
             return Ok(());
         }
-        // Whoever listens at a node's address is the one that was there first.
+        // The process that was there first listens at the node's address.
         let is_double = dialled != self.node_of(dialled);
         if is_double && self.nodes[self.node_of(dialled)].is_some() {
             return Ok(());
@@ -145,7 +146,7 @@ impl World {
             return Ok(()); // it dials again when a wall falls or its link breaks
         }
         if process.places.get(to) != Some(&Place::Listed) {
-            return Ok(()); // it knows nobody there
+            return Ok(()); // the dialler does not list that node
         }
         let identity = process.identity;
         if !self.is_welcome(dialled, dialler)? {
@@ -334,12 +335,12 @@ impl World {
             // A blank node may be linked to two epochs, until it belongs to one.
             let is_apart = self.mix.recovers && wrong == Misplaced::OtherCluster.to_string();
             if !segment.tainted && !self.was_tainted(to, node, channel) && !is_apart {
-                return Err(format!("{to} cannot read what {from} sent: {wrong}"));
+                return Err(format!("{to} cannot read a frame of {from}: {wrong}"));
             }
             self.report.links_ended += 1;
             self.note(|| format!("{to} ends its link to {from}: {wrong}"));
             self.break_link(to, from, 3);
-            self.link_down(to, from, link)?; // whoever finds it closes the connection at once
+            self.link_down(to, from, link)?; // the receiver closes the connection at once
         }
         Ok(())
     }
@@ -391,7 +392,7 @@ impl World {
     pub(crate) fn frame(&mut self, frame: Frame) -> Result<(), String> {
         let &Frame { from, to, slot, life, sender_life, link, ghost, .. } = &frame;
         let Some(process) = self.nodes[slot].as_ref().filter(|_| self.lives[slot] == life) else {
-            return Ok(()); // what a process did not read ends with it
+            return Ok(()); // unread frames end with their process
         };
         if process.paused_until > self.now {
             let at = process.paused_until;
@@ -413,7 +414,7 @@ impl World {
             decode_alone(&frame.bytes).ok_or("a frame that was good when it was sent")?;
         let ours = Stamp { connection_epoch: stamp.connection_epoch, ..process.stamp };
         if stamp.check(ours, true).is_err() {
-            return Ok(()); // of another epoch
+            return Ok(()); // the frame belongs to another epoch
         }
         self.receive(slot, from, message)
     }

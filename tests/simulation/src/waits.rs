@@ -1,10 +1,9 @@
-//! Readers that want to be sure, and questions for outcomes: what comes of them is held against
-//! what anybody was told before.
+//! Linearizable readers, and queries for outcomes: their answers are checked against all earlier
+//! answers.
 //!
-//! * A linearizable reader must begin behind every commit that any node acknowledged before it
-//!   came.
-//! * An outcome is final: what was told not to have committed must never be there, on any node, and
-//!   what was told to have committed must be there at the end.
+//! * A linearizable reader must see every commit that any node acknowledged before the reader came.
+//! * An outcome is final: a transaction reported as not committed must never appear on any node,
+//!   and one reported as committed must be there at the end.
 
 use std::collections::BTreeMap;
 
@@ -19,17 +18,17 @@ use crate::rng::Rng;
 /// How long readers and questions wait, ms.
 const LIMIT_MS: u64 = 500;
 
-/// All of them, of a run.
+/// All readers and queries of a run.
 #[derive(Default)]
 pub(crate) struct Waits {
-    /// The newest index that was acknowledged anywhere.
+    /// The newest log index that was acknowledged anywhere.
     newest: Index,
     tokens: u64,
-    /// What was acknowledged when each reader came, by its token.
+    /// The newest acknowledged log index when each reader came, by its token.
     readers: BTreeMap<u64, Index>,
-    /// What was asked, by the id of the question.
+    /// The queried transaction, by the id of the query.
     questions: BTreeMap<TransactionId, TransactionId>,
-    /// What was told of whom.
+    /// The reported outcome of each transaction.
     told: BTreeMap<TransactionId, Outcome>,
 }
 
@@ -39,7 +38,7 @@ impl Waits {
         self.newest = self.newest.max(index);
     }
 
-    /// The newest index that was acknowledged anywhere.
+    /// The newest log index that was acknowledged anywhere.
     pub(crate) fn newest(&self) -> Index {
         self.newest
     }
@@ -52,7 +51,7 @@ impl Waits {
         Input::Fresh { token: self.tokens, freshness, limit_ms: LIMIT_MS }
     }
 
-    /// Somebody asks what became of a transaction of the past. `id` is the question's own.
+    /// A client asks for the outcome of a past transaction. `id` is the query's own id.
     pub(crate) fn ask(
         &mut self,
         rng: &mut Rng,
@@ -67,7 +66,7 @@ impl Waits {
     /// A reader was answered.
     ///
     /// # Errors
-    /// It would miss what was acknowledged before it came.
+    /// The reader would miss a commit that was acknowledged before it came.
     pub(crate) fn read_answered(
         &mut self,
         token: u64,
@@ -120,10 +119,10 @@ impl Waits {
         }
     }
 
-    /// Makes what was told part of what must be true at the end.
+    /// Adds the reported outcomes to the history that is checked at the end.
     ///
     /// # Errors
-    /// It contradicts what the transaction's own caller heard.
+    /// An outcome contradicts the answer to the transaction's own caller.
     pub(crate) fn settle(&self, history: &mut History) -> Result<(), String> {
         for (id, outcome) in &self.told {
             if let Some(held) = history.decided(*id) {

@@ -12,7 +12,7 @@ use crate::faults::Fault;
 use crate::node::Process;
 use crate::options::Options;
 use crate::report::{Failure, Report};
-/// How long a cluster may take, once calm, until everybody is back and commits, ms.
+/// How long a cluster may take, once calm, until all nodes are back and commit, ms.
 const RECOVERY_LIMIT_MS: u64 = 30_000;
 
 /// Runs one seed. Panics of the code under test are failures too.

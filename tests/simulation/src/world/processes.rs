@@ -1,4 +1,4 @@
-//! Starts the processes of nodes, gives them their inputs and does what they want done.
+//! Starts the processes of nodes, gives them their inputs and carries out their outputs.
 
 use quorate_cluster::replica::{Input, Output};
 use quorate_cluster::storage::Past;
@@ -27,7 +27,8 @@ impl World {
             return;
         }
         let is_needed = !self.can_lose(slot);
-        // Both can seem needed, each by a log that nobody will follow: the newest log decides then.
+        // Both can seem needed, each by a log that no node will follow: the newest log decides
+        // then.
         let stuck = is_needed && !self.can_lose(original);
         if is_needed && (!stuck || self.can_elect_without(original)) {
             self.note(|| format!("the double at {slot} stays, {original} ends"));
@@ -127,7 +128,7 @@ impl World {
         Ok(())
     }
 
-    /// Steps a process's replica and does what it wants done.
+    /// Steps a process's replica and carries out its outputs.
     pub(super) fn feed(&mut self, slot: usize, input: Input) -> Result<(), String> {
         let now = self.now;
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };

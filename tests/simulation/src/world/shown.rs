@@ -1,4 +1,4 @@
-//! The moments at which the checkers look at a process, and what they are shown of it.
+//! When the checkers inspect a process, and which of its state and messages they see.
 
 use quorate_cluster::Epoch;
 use quorate_cluster::replica::{Output, PeerMessage};
@@ -11,7 +11,7 @@ fn key_of(process: &Process) -> (u64, u64) {
 }
 
 impl World {
-    /// Shows the checker what a process says where its state does not tell: in the step that ends
+    /// Shows the checker a process's messages where its state is not enough: in the step that ends
     /// it, and when a process with a disk votes. Such a vote counts once it is sent; until then the
     /// process may forget it.
     pub(super) fn hear(
@@ -32,7 +32,7 @@ impl World {
         Ok(())
     }
 
-    /// Lets the checker look at what the process holds now.
+    /// Lets the checker inspect the process's current state.
     pub(super) fn look(&mut self, slot: usize) -> Result<(), String> {
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let identity = process.identity;
