@@ -1,9 +1,9 @@
-//! A node's clients: threads that call operations, one after another, and write down what came.
+//! A node's clients: threads that run operations one after another, and record the results.
 //!
-//! An operation is one transaction, tried once; a conflict is its answer. What is to be
-//! serializable in real time also writes a *mark*, a record of the client's own: that puts it in
-//! the order of the log, and conflicts with nobody. Half of all that only read ask for a fresh
-//! snapshot instead.
+//! An operation is one transaction, tried once; a conflict is its answer. An operation that must be
+//! serializable in real time also writes a *mark*, a record of the client's own. The mark gives it
+//! a log index, and conflicts with no other client. Half of the read-only operations ask for a
+//! fresh snapshot instead.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -19,7 +19,7 @@ use crate::protocol::{Flaw, Load, Work};
 use crate::random::Random;
 use crate::trouble::{Result, Trouble};
 
-/// What every account holds at first.
+/// The initial balance of every account.
 pub const OPENING_BALANCE: i64 = 100;
 
 /// For how long transactions use the same lists, nanoseconds: lists must not grow for ever.
@@ -28,7 +28,7 @@ const LISTS_NS: u64 = 400_000_000;
 /// How many lists are in use at a time.
 const LISTS: u64 = 3;
 
-/// How often a client asks for an outcome that is not to be had.
+/// How often a client asks for an outcome before it gives up.
 const QUESTIONS_MAX: u32 = 20;
 
 /// How long a client without quorum waits before it tries again.
@@ -63,7 +63,7 @@ const SCHEMA: &str = "
     };
 ";
 
-/// The dictionary of all nodes.
+/// The schema of all nodes.
 ///
 /// # Errors
 ///
@@ -72,7 +72,7 @@ pub fn dictionary() -> Result<Dictionary> {
     Dictionary::parse(SCHEMA).map_err(Trouble::doing("schema"))
 }
 
-/// Inserts the records that the work is about.
+/// Inserts the registers and accounts that the work uses.
 ///
 /// # Errors
 ///
@@ -91,12 +91,12 @@ pub fn prepare(database: &Database, work: &Work) -> Result<()> {
     prepared.map_err(Trouble::doing("preparing"))
 }
 
-/// What a client shares with its node.
+/// The state that clients share with their node.
 #[derive(Debug, Default)]
 pub struct Control {
-    /// It must not begin anything more.
+    /// Set when the clients must begin no more operations.
     pub rest: AtomicBool,
-    /// When the newest operation that was acknowledged to any client began, by the node's clock.
+    /// The start time of the newest acknowledged operation of any client, by the node's clock.
     pub acknowledged_ns: AtomicU64,
 }
 
@@ -109,7 +109,7 @@ pub struct Client {
     load: Load,
     work: Work,
     flaw: Option<Flaw>,
-    /// Unlike that of any other client of any life of any node, and small.
+    /// A small number that is unique among the clients of all lives of all nodes.
     identity: u64,
     /// Makes written values unique.
     written: u64,
@@ -142,11 +142,11 @@ impl Client {
         })
     }
 
-    /// Works until told to rest.
+    /// Works until `control.rest` is set.
     ///
     /// # Errors
     ///
-    /// What no fault explains.
+    /// An error that no injected fault explains.
     pub fn run(&mut self, control: &Control) -> Result<()> {
         while !control.rest.load(Ordering::Relaxed) {
             let begun_ns = now_ns();
@@ -163,11 +163,11 @@ impl Client {
         Ok(())
     }
 
-    /// Reads everything there is, each until it is acknowledged.
+    /// Reads all data, retrying each read until it is acknowledged.
     ///
     /// # Errors
     ///
-    /// What no fault explains.
+    /// An error that no injected fault explains.
     pub fn audit(&mut self, lists: &[u64]) -> Result<()> {
         let steps = match self.load {
             Load::Own => Vec::new(),
@@ -185,7 +185,7 @@ impl Client {
         Ok(())
     }
 
-    /// One operation, written down.
+    /// Runs one operation, and records it in the history.
     fn operate(&mut self, steps: Vec<Step>, promise: Promise) -> Result<End> {
         let number = self.writer.call(&steps, promise).map_err(Trouble::doing("history"))?;
         let answer = self.attempt(steps, promise)?;
@@ -194,7 +194,7 @@ impl Client {
         Ok(end)
     }
 
-    /// A value nobody ever wrote, and never 0.
+    /// A value that was never written before, and is not 0.
     fn fresh(&mut self) -> u64 {
         self.written += 1;
         self.identity << 32 | self.written
@@ -204,7 +204,7 @@ impl Client {
         self.random.below(self.work.keys)
     }
 
-    /// The next operation, and what is asked of it.
+    /// The next operation, and the guarantee that it asks for.
     fn next(&mut self) -> (Vec<Step>, Promise) {
         let steps = match self.load {
             Load::Own => vec![Step::Write(self.identity, self.written + 1)],
@@ -228,7 +228,7 @@ impl Client {
             0..4 => Step::Read(key, None),
             4..8 => Step::Write(key, self.fresh()),
             _ => {
-                // A guess has a chance only if it is what this client can know.
+                // The swap only has a chance if it expects the value that this node shows.
                 let guess = self.connection.begin(Access::ReadOnly, Isolation::Snapshot).ok();
                 let guess = guess.and_then(|now| find(&now, "Register", key, "value").ok());
                 let guess = guess.and_then(|(_, value)| unsigned(&value).ok()).unwrap_or(0);
@@ -299,7 +299,8 @@ impl Client {
         }
     }
 
-    /// Asks what became of a commit in doubt. Half of the doubts stay, as if nobody had asked.
+    /// Asks for the outcome of a commit in doubt. Half of these commits are left unknown on
+    /// purpose.
     fn settle(&mut self, id: TransactionId, steps: Vec<Step>) -> Result<Answer> {
         if self.random.below(2) == 0 {
             return Ok(Answer::without(End::Unknown, false));
@@ -315,7 +316,7 @@ impl Client {
                     | OutcomeError::TimedOut
                     | OutcomeError::Refused { .. },
                 ) => thread::sleep(REFUSED_PAUSE),
-                // Its own node remembers what was in doubt here, and answers for good.
+                // The commit's own node remembers it, and must give a final answer.
                 other => {
                     return Err(Trouble::new(format!("the outcome of {id} is told as {other:?}")));
                 }
@@ -325,10 +326,10 @@ impl Client {
     }
 }
 
-/// Whether faults can explain it. All of these promise that nothing was committed.
+/// Whether a fault can explain the error. All these errors promise that nothing was committed.
 fn is_refusal(error: &Error) -> bool {
     match error {
-        // An insert of this client in doubt was committed after it was looked for.
+        // This client's insert in doubt committed after the client had looked for the record.
         Error::UniqueViolation { .. } => true,
         Error::Commit(error) => {
             error.is_retryable() || matches!(error, CommitError::NoQuorum { .. })
@@ -347,7 +348,7 @@ fn run_step(transaction: &Transaction<'_>, step: &mut Step) -> std::result::Resu
             Ok((handle, _)) => {
                 transaction.update_fields(handle, &[("value", Value::Unsigned(*value))])?;
             }
-            // The record of this client alone.
+            // The first write of this client's own record.
             Err(_) => {
                 let values = [("key", Value::Unsigned(*key)), ("value", Value::Unsigned(*value))];
                 transaction.insert_values("Register", &values)?;
@@ -401,7 +402,7 @@ fn transfer(
     Ok(true)
 }
 
-/// Counts the client's own record up, or makes it.
+/// Increments the client's own record, or inserts it.
 fn mark(transaction: &Transaction<'_>, identity: u64) -> std::result::Result<(), Error> {
     let key = Value::Unsigned(identity);
     match transaction.find_record("Mark", "by_key", std::slice::from_ref(&key))? {

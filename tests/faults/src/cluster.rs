@@ -1,4 +1,4 @@
-//! A cluster of node processes on a lab: what scenarios are written with.
+//! A cluster of node processes on a lab network. Scenarios are written against this type.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,10 +18,10 @@ use crate::trouble::{Result, Trouble};
 /// The port that all nodes listen at.
 const PORT: u16 = 7_400;
 
-/// The variable that names this program as an earlier checkout built it, to mix the two.
+/// The variable that names an earlier build of this program, to mix two releases in one cluster.
 const EARLIER_VARIABLE: &str = "QUORATE_EARLIER";
 
-/// How long anything may take that should happen by itself.
+/// The timeout for anything that should happen by itself.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 const STEP: Duration = Duration::from_millis(1);
@@ -33,21 +33,21 @@ pub struct Options {
     pub nodes: usize,
     /// How long a commit waits for its outcome, milliseconds.
     pub commit_limit_ms: u64,
-    /// A fault that all nodes commit.
+    /// A planted flaw of all nodes.
     pub flaw: Option<Flaw>,
     /// Whether each node has another monotonic clock, hours apart.
     pub clocks_apart: bool,
 }
 
-/// Running nodes, and what was done to them.
+/// Running nodes, and their current faults.
 ///
-/// Fields are in the order of their end: processes, then their network, then their files.
+/// The fields are in drop order: processes, then their network, then their files.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Place>,
     /// A second process of the last node, elsewhere on the network.
     twin: Option<Process>,
-    /// The first one, after the second took its place.
+    /// The last node's first process, after the twin replaced it.
     ousted: Option<Process>,
     relays: Vec<Option<Relay>>,
     lab: Lab,
@@ -60,7 +60,7 @@ pub struct Cluster {
 struct Place {
     process: Option<Process>,
     stopped: bool,
-    /// Whether it said that it is a member.
+    /// Whether the node has reported that it is a member.
     ready: bool,
     lives: usize,
 }
@@ -68,9 +68,9 @@ struct Place {
 /// All nodes agree.
 #[derive(Clone, Debug)]
 pub struct Agreement {
-    /// Where.
+    /// The log index at which the states were compared.
     pub index: u64,
-    /// On this state.
+    /// The hash of the common state.
     pub state_hash: String,
 }
 
@@ -121,14 +121,14 @@ impl Cluster {
         self.directory.path()
     }
 
-    /// Keeps the files after the end, and says where they are.
+    /// Keeps the files after the run, and returns their folder.
     pub fn keep_files(mut self) -> PathBuf {
         self.directory.disable_cleanup(true);
         self.directory.path().to_owned()
     }
 
-    /// Inserts what the work needs and starts clients on all nodes. Nodes that are restarted later
-    /// work too.
+    /// Inserts the work's records and starts clients on all nodes. Nodes that are restarted later
+    /// get the work too.
     ///
     /// # Errors
     ///
@@ -153,11 +153,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until each of these nodes acknowledged something to a client that began after this.
+    /// Waits until each of these nodes has acknowledged an operation that began after this call.
     ///
     /// # Errors
     ///
-    /// If one does not: then it is stuck.
+    /// If a node does not, which means that it is stuck.
     pub fn await_progress(&mut self, nodes: &[usize]) -> Result<()> {
         for node in nodes {
             self.send(*node, &Command::Progress)?;
@@ -165,7 +165,7 @@ impl Cluster {
         nodes.iter().try_for_each(|node| self.await_done(*node).map(|_| ()))
     }
 
-    /// Lets one more client on each node read everything there is. Nobody else works meanwhile.
+    /// Lets one more client on each node read all data. The other clients must be resting.
     ///
     /// # Errors
     ///
@@ -177,8 +177,8 @@ impl Cluster {
         (0..self.size()).try_for_each(|node| self.await_done(node).map(|_| ()))
     }
 
-    /// Lets all clients finish and waits until all nodes hold the same state. A process whose place
-    /// another took is killed.
+    /// Lets all clients finish and waits until all nodes hold the same state. A process that its
+    /// twin replaced is killed.
     ///
     /// # Errors
     ///
@@ -196,16 +196,16 @@ impl Cluster {
         self.await_state(newest)
     }
 
-    /// Everything that clients wrote down so far.
+    /// All operations that clients have recorded so far.
     ///
     /// # Errors
     ///
-    /// If a file is not what a client writes.
+    /// If a history file is malformed.
     pub fn history(&self) -> Result<Vec<Operation>> {
         history::read(self.directory.path())
     }
 
-    /// The leader of the newest term that a running node tells of.
+    /// The leader of the newest term that a running node reports.
     pub fn leader(&self) -> Option<usize> {
         let running = self.nodes.iter().filter(|place| !place.stopped);
         let statuses = running.filter_map(|place| place.process.as_ref()?.status());
@@ -213,7 +213,7 @@ impl Cluster {
         leader
     }
 
-    /// The newest term that a node tells of.
+    /// The newest term that a node reports.
     pub fn term(&self) -> u64 {
         let statuses = self.nodes.iter().filter_map(|place| place.process.as_ref()?.status());
         statuses.map(|(_, term)| term).max().unwrap_or(0)
@@ -279,7 +279,7 @@ impl Cluster {
         self.launch(node)
     }
 
-    /// Starts a second process of the last node, whose id is the only one that none dials.
+    /// Starts a second process of the last node, which is the only node that no other node dials.
     ///
     /// # Errors
     ///
@@ -301,8 +301,8 @@ impl Cluster {
         Ok(twin.answer()? == Some(Report::Ready))
     }
 
-    /// Waits until the twin is a member. From then on it is the last node; the process that was so
-    /// far goes on if it was stopped, and nobody looks after it any more.
+    /// Waits until the twin is a member. From then on the twin is the last node. The replaced
+    /// process resumes if it was stopped, and is no longer monitored.
     ///
     /// # Errors
     ///
@@ -325,7 +325,7 @@ impl Cluster {
         self.ousted.as_mut().map_or(Ok(()), |process| process.signal(Signal::SIGCONT))
     }
 
-    /// Lets an operator ask a node for something, and waits until it is done.
+    /// Sends an operator's request to a node, and waits until it is done.
     ///
     /// # Errors
     ///
@@ -335,7 +335,7 @@ impl Cluster {
         self.await_done(asked).map(|_| ())
     }
 
-    /// Adds a node and waits until it is a member. There is a place for one only.
+    /// Adds a node and waits until it is a member. The lab has room for one more node only.
     ///
     /// # Errors
     ///
@@ -350,7 +350,7 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Takes the node that was added out again.
+    /// Removes the node that was added.
     ///
     /// # Errors
     ///
@@ -363,12 +363,12 @@ impl Cluster {
         process.map_or(Ok(()), Process::kill)
     }
 
-    /// While nobody works so many nodes are killed that those left cannot go on; the cluster is
-    /// formed again from a survivor, and everybody comes back and works.
+    /// Lets the clients rest, kills enough nodes to lose the quorum, and forms the cluster again
+    /// from a survivor. Then all nodes come back and the work resumes.
     ///
     /// # Errors
     ///
-    /// If it cannot be formed again, or somebody does not come back.
+    /// If the cluster cannot be formed again, or a node does not come back.
     pub fn lose_majority(&mut self, survivor: usize) -> Result<()> {
         let work = self.work.clone().ok_or_else(|| Trouble::new("nobody works"))?;
         self.rest()?;
@@ -400,7 +400,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// If the relay cannot be put in.
+    /// If the relay cannot be inserted.
     pub fn delay(&mut self, node: usize, delay: Duration) -> Result<()> {
         self.undelay(node)?;
         let (outer, inner) = self.lab.open_wire(node)?;
@@ -413,13 +413,13 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// If the wire cannot be put together.
+    /// If the link cannot be restored.
     pub fn undelay(&mut self, node: usize) -> Result<()> {
         self.relays[node] = None;
         self.lab.close_wire(node)
     }
 
-    /// Ends all faults: the network whole, all processes running. Waits until all are members.
+    /// Ends all faults of the network and the processes, and waits until all nodes are members.
     ///
     /// # Errors
     ///
@@ -441,7 +441,7 @@ impl Cluster {
         self.await_leader().map(|_| ())
     }
 
-    /// Lets time pass, and looks after the nodes meanwhile.
+    /// Lets time pass, and monitors the nodes meanwhile.
     ///
     /// # Errors
     ///
@@ -472,7 +472,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Notes who became a member, and gives it work; notices who failed.
+    /// Gives the work to nodes that have become members, and detects failed nodes.
     fn look_after(&mut self) -> Result<()> {
         for node in 0..self.size() {
             let place = &mut self.nodes[node];
@@ -518,7 +518,7 @@ impl Cluster {
             conductor_ns: history::now_ns(),
             flaw: self.options.flaw,
         };
-        // Every other life is of the earlier program: each node is both, one after the other.
+        // Every other life runs the earlier build, so each node alternates between the two.
         let earlier = std::env::var_os(EARLIER_VARIABLE).filter(|_| (node + life) % 2 == 1);
         let this = match earlier {
             Some(earlier) => earlier.into(),
@@ -558,7 +558,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the node has done what it was told; the index visible there then.
+    /// Waits until the node has carried out its command, and returns its visible log index.
     fn await_done(&mut self, node: usize) -> Result<u64> {
         match self.await_answer(node)? {
             Report::Done { index } => Ok(index),
@@ -566,8 +566,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until all nodes have applied the index, and compares their states. What was in doubt
-    /// can still commit meanwhile, so they are asked until they tell of the same index.
+    /// Waits until all nodes have applied the log index, and compares their states. A commit in
+    /// doubt can still land meanwhile, so the nodes are asked until all report the same log index.
     fn await_state(&mut self, index: u64) -> Result<Agreement> {
         let deadline = Instant::now() + PATIENCE;
         let mut index = index;
@@ -618,7 +618,7 @@ impl Cluster {
 }
 
 /// Why nodes cannot have clocks of their own here, if they cannot. Kernels before 6.3 move only
-/// children into a time namespace, and a node is none of `unshare`'s.
+/// children into a time namespace, and a node is not a child of `unshare`.
 pub fn clocks_unavailable() -> Option<String> {
     const AHEAD_S: u64 = 36_000;
     let this = std::env::current_exe().ok()?;
@@ -630,7 +630,7 @@ pub fn clocks_unavailable() -> Option<String> {
     (!clock_ns.is_some_and(is_ahead)).then(|| "no time namespaces".to_owned())
 }
 
-/// What all nodes hold at one index.
+/// Checks that all nodes have the same state hash at one log index.
 fn agreement(states: &[(u64, String)]) -> Result<Agreement> {
     match states {
         [(index, state_hash), others @ ..] if others.iter().all(|(_, hash)| hash == state_hash) => {

@@ -1,11 +1,11 @@
-//! How long nobody commits after a fault: the measurement behind the bars.
+//! Measures how long commits pause after a fault, and compares that with the targets.
 //!
-//! Each repeat is a fault in a running cluster whose clients write all the time, on every node.
-//! The *gap* is the longest time between two acknowledged commits of one node, the worst of the
+//! Each repeat is a fault in a running cluster whose clients write all the time, on every node. The
+//! *gap* is the longest time between two acknowledged commits of one node, the worst of the
 //! surviving nodes, from just before the fault until a few seconds after it. Runs in which nothing
 //! is done are measured in between, in the same cluster and the same way, since a busy machine
-//! makes gaps of its own. So does the *stall*: how long the conductor itself, which only wanted to
-//! sleep a millisecond at a time, was kept waiting.
+//! makes gaps of its own. The *stall* shows the same: how late the conductor itself woke from
+//! sleeps of one millisecond.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const BEFORE: Duration = Duration::from_millis(500);
 /// How long after a fault its gap may end.
 const AFTER: Duration = Duration::from_millis(2_500);
 
-/// What is done to whom.
+/// A fault, and the node that it hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Nothing, for comparison.
@@ -46,7 +46,7 @@ pub enum Fault {
 /// Figures of one kind of fault.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Which.
+    /// The kind of fault.
     pub fault: Fault,
     /// Gaps in microseconds, sorted.
     pub gaps_us: Vec<u64>,
@@ -114,7 +114,8 @@ impl Fault {
         matches!(self, Self::KillLeader | Self::StopLeader | Self::CutLeader)
     }
 
-    /// What the median may be, in microseconds; none for followers, whose bar is a comparison.
+    /// The target for the median, microseconds. Followers have none: they are compared with runs
+    /// without a fault.
     fn bar_us(self) -> Option<u64> {
         match self {
             Self::KillLeader => Some(50_000),
@@ -134,12 +135,12 @@ impl Fault {
 }
 
 impl Row {
-    /// The middle one; the lower of two.
+    /// The median gap; the lower one for an even count.
     pub fn median_us(&self) -> u64 {
         self.gaps_us[(self.gaps_us.len() - 1) / 2]
     }
 
-    /// The largest.
+    /// The largest gap.
     pub fn max_us(&self) -> u64 {
         *self.gaps_us.last().expect("at least one repeat")
     }
@@ -209,7 +210,7 @@ fn longest_gap_us(history: &[Operation], node: usize, from: u64, to: u64) -> u64
     let acknowledged = history.iter().filter(|o| o.node == node && o.end == End::Ok);
     let mut times: Vec<u64> = acknowledged.filter_map(|o| o.ended_ns).collect();
     times.sort_unstable();
-    // The last before counts: a gap begins with it.
+    // Include the last acknowledgement before `from`: a gap begins with it.
     let first = times.partition_point(|at| *at < from).saturating_sub(1);
     let within = times[first..].iter().take_while(|at| **at <= to).copied();
     let bounded: Vec<u64> = within.chain([to]).collect();
@@ -272,7 +273,7 @@ mod tests {
         assert_eq!(longest_gap_us(&history, 0, 10_000, 35_000), 21);
         assert_eq!(longest_gap_us(&history, 0, 10_000, 90_000), 59);
         assert_eq!(longest_gap_us(&history, 1, 10_000, 90_000), 80);
-        // What was before the fault does not count.
+        // A gap before the fault does not count.
         assert_eq!(longest_gap_us(&history, 0, 8_500, 9_500), 1);
     }
 

@@ -1,8 +1,8 @@
-//! What clients wrote down: every operation with the times of its call and its answer.
+//! The clients' records: every operation with the times of its call and its answer.
 //!
-//! A call is written before it is made and its answer after it came, each as one line in one write,
-//! so a killed process leaves behind all that it can have done. Times are the monotonic clock's,
-//! which all processes of a host share.
+//! A call is recorded before it is made and its answer after it arrives, each as one line in one
+//! write. So a killed process leaves a record of every operation that it may have run. Times come
+//! from the monotonic clock, which all processes of a host share.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::Load;
 use crate::trouble::{Result, Trouble};
 
-/// One step of a transaction. As called it has no results, as answered it has.
+/// One step of a transaction. Its results are filled in only in the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -23,7 +23,7 @@ pub enum Step {
     Read(u64, Option<u64>),
     /// Writes a register.
     Write(u64, u64),
-    /// Writes the second value to a register if it holds the first; what it held.
+    /// Writes the second value to a register if it holds the first. The result is the value found.
     Swap(u64, u64, u64, Option<u64>),
     /// Reads a list.
     List(u64, Option<Vec<u64>>),
@@ -35,7 +35,7 @@ pub enum Step {
     Balances(Option<Vec<i64>>),
 }
 
-/// What is asked of a transaction.
+/// The guarantee that a transaction asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Promise {
@@ -43,11 +43,11 @@ pub enum Promise {
     Snapshot,
     /// Serializable, and in the order of the log, since it writes at least a mark.
     Ordered,
-    /// A linearizable read: it sees all that was acknowledged before, and writes nothing.
+    /// A linearizable read: it sees every commit acknowledged before it began, and writes nothing.
     Fresh,
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum End {
@@ -67,28 +67,28 @@ pub enum Line {
     Call {
         /// Its number in this file.
         number: u64,
-        /// When.
+        /// The time of the call.
         at_ns: u64,
         /// The kind of client.
         load: Load,
-        /// What it will do.
+        /// The steps to run.
         steps: Vec<Step>,
-        /// What is asked of it.
+        /// The guarantee that it asks for.
         promise: Promise,
     },
     /// It ended.
     Answer {
         /// From the call.
         number: u64,
-        /// When.
+        /// The time of the answer.
         at_ns: u64,
-        /// How.
+        /// The outcome.
         end: End,
         /// With results, if acknowledged.
         steps: Vec<Step>,
-        /// The index of its commit, 0 if it wrote nothing or has none.
+        /// The log index of its commit; 0 if it wrote nothing or has none.
         index: u64,
-        /// Whether the commit was in doubt, and how it ended was asked for.
+        /// Whether the commit was in doubt, and the client asked for its outcome.
         doubted: bool,
     },
 }
@@ -100,34 +100,34 @@ pub struct Operation {
     pub node: usize,
     /// Which client: unique over all nodes and lives.
     pub client: String,
-    /// What kind of client.
+    /// The kind of client.
     pub load: Load,
     /// Steps, with results if it was acknowledged.
     pub steps: Vec<Step>,
-    /// What was asked of it.
+    /// The guarantee that it asked for.
     pub promise: Promise,
     /// When it was called, nanoseconds.
     pub called_ns: u64,
     /// When it ended, nanoseconds; none if its process was killed before that.
     pub ended_ns: Option<u64>,
-    /// What came of it.
+    /// Its outcome.
     pub end: End,
-    /// The index of its commit; 0 if it has none.
+    /// The log index of its commit; 0 if it has none.
     pub index: u64,
-    /// Whether the commit was in doubt, and how it ended was asked for.
+    /// Whether the commit was in doubt, and the client asked for its outcome.
     pub doubted: bool,
 }
 
 /// How an operation ended.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// How.
+    /// The outcome.
     pub end: End,
     /// Its steps with results, if it was acknowledged.
     pub steps: Vec<Step>,
-    /// The index of its commit; 0 if it has none.
+    /// The log index of its commit; 0 if it has none.
     pub index: u64,
-    /// Whether the commit was in doubt, and how it ended was asked for.
+    /// Whether the commit was in doubt, and the client asked for its outcome.
     pub doubted: bool,
 }
 
@@ -154,7 +154,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts a file. The name tells the node, its life and the client.
+    /// Creates a file, named after the node, its life and the client.
     ///
     /// # Errors
     ///
@@ -172,7 +172,7 @@ impl Writer {
         Ok(Self { file: file?, load, next: 0, ahead_ns })
     }
 
-    /// Writes a call down; the number that its answer needs.
+    /// Records a call, and returns the number to pass with its answer.
     ///
     /// # Errors
     ///
@@ -185,7 +185,7 @@ impl Writer {
         Ok(number)
     }
 
-    /// Writes an answer down.
+    /// Records an answer.
     ///
     /// # Errors
     ///
@@ -212,7 +212,7 @@ impl Writer {
 ///
 /// # Errors
 ///
-/// If a file cannot be read, or holds what no client wrote.
+/// If a file cannot be read, or is malformed.
 pub fn read(directory: &Path) -> Result<Vec<Operation>> {
     let mut operations = Vec::new();
     let listed = fs::read_dir(directory).map_err(Trouble::doing("listing histories"))?;

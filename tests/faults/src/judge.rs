@@ -1,12 +1,12 @@
-//! The verdict on what clients saw. Nothing here knows how the database works.
+//! The verdict on the clients' history. Nothing here knows how the database works.
 //!
 //! * registers are linearizable, and transactions on lists isolated as they asked to be, judged by
 //!   the checkers of `quorate-histories`;
 //! * at the end every acknowledged append is there, once, and no refused one is;
-//! * money is neither made nor lost: every total of all accounts is the same, and at the end each
-//!   holds what acknowledged moves explain, give or take those of unknown outcome;
-//! * commit indexes respect real time: what was acknowledged before another began is before it;
-//! * who is cut off from a quorum acknowledges nothing.
+//! * money is neither made nor lost: every total of all accounts is the same, and each final
+//!   balance follows from the acknowledged moves, give or take those of unknown outcome;
+//! * log indexes respect real time: an operation acknowledged before another began comes first;
+//! * a node that is cut off from a quorum acknowledges nothing.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -21,13 +21,13 @@ use crate::protocol::Load;
 /// Promises that were broken.
 #[derive(Debug)]
 pub struct Violation {
-    /// At least one, each with who noticed.
+    /// At least one, each with the judge that found it.
     pub broken: Vec<(Judge, String)>,
-    /// What else helps to understand it.
+    /// Further context for people.
     pub more: String,
 }
 
-/// Who noticed.
+/// The check that found a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judge {
     /// The checker of linearizable registers.
@@ -36,11 +36,11 @@ pub enum Judge {
     Transactions,
     /// A checker that others wrote.
     Outside,
-    /// Commit indexes and real time.
+    /// Log indexes follow real time.
     Indexes,
-    /// Who had no quorum.
+    /// Nodes without a quorum acknowledge nothing.
     Minorities,
-    /// What became of appends.
+    /// Appends are present or absent as their outcomes say.
     Appends,
     /// The accounts.
     Money,
@@ -49,7 +49,7 @@ pub enum Judge {
 /// A time in which some nodes were cut off from every quorum.
 #[derive(Clone, Debug)]
 pub struct CutOff {
-    /// Who.
+    /// The nodes.
     pub nodes: Vec<usize>,
     /// From when, on the conductor's clock.
     pub from_ns: u64,
@@ -64,9 +64,9 @@ pub struct Judged {
     pub acknowledged: usize,
     /// Refused ones.
     pub refused: usize,
-    /// Those of unknown outcome.
+    /// Operations of unknown outcome.
     pub unknown: usize,
-    /// Commits in doubt that were told to be committed, or never to be, when asked for.
+    /// Commits in doubt that got a final outcome when the client asked.
     pub settled: usize,
     /// Operations on registers.
     pub registers: usize,
@@ -173,7 +173,7 @@ pub fn lists(operations: &[Operation]) -> Vec<u64> {
     keys.into_iter().collect()
 }
 
-/// Whether it has a place of its own in the order of the log.
+/// Whether the operation has a log index of its own.
 fn is_ordered(operation: &Operation) -> bool {
     let writes = |step: &Step| match step {
         Step::Write(..) | Step::Append(..) => true,
@@ -184,7 +184,7 @@ fn is_ordered(operation: &Operation) -> bool {
     operation.promise == Promise::Ordered || operation.steps.iter().any(writes)
 }
 
-/// Whether it promises to come after all that was acknowledged before it began.
+/// Whether the operation must come after every operation acknowledged before it began.
 fn is_in_time(operation: &Operation) -> bool {
     operation.promise == Promise::Fresh || is_ordered(operation)
 }
@@ -204,7 +204,7 @@ fn indexes_respect_time(operations: &[Operation]) -> Result<(), String> {
         while let Some((_, _, before, _)) = ended.next_if(|(_, at, ..)| *at < called) {
             newest = newest.max(*before);
         }
-        // A read may have the place of what it saw.
+        // A read may share the log index of the commit that it saw.
         if index < newest || own && index == newest {
             return Err(format!(
                 "an operation began after index {newest} was acknowledged, and got {index}"
@@ -247,7 +247,7 @@ fn history(operations: &[Operation], wanted: impl Fn(Load) -> bool) -> histories
             next
         });
         if operation.end == End::Unknown {
-            sessions.remove(operation.client.as_str()); // what follows is another session
+            sessions.remove(operation.client.as_str()); // later operations are a new session
         }
         history.operations.push(histories::Operation {
             process,
@@ -283,7 +283,7 @@ fn steps(operation: &Operation) -> Vec<histories::Step> {
                 steps.push(histories::Step::Write { key: *key, value: *value });
             }
             Step::Swap(key, expected, value, held) => {
-                // Without an answer: if it wrote anything, it had found what it expected.
+                // Without an answer: if the swap wrote, it had found the expected value.
                 let held = held.unwrap_or(*expected);
                 steps.push(histories::Step::Read { key: *key, value: seen(held) });
                 if held == *expected {
@@ -291,7 +291,7 @@ fn steps(operation: &Operation) -> Vec<histories::Step> {
                 }
             }
             Step::List(key, values) => {
-                // What an operation without answer read is not known.
+                // The reads of an unanswered operation are unknown.
                 if let Some(values) = values.clone().filter(|_| answered) {
                     steps.push(histories::Step::ReadList { key: *key, values });
                 }
@@ -305,7 +305,7 @@ fn steps(operation: &Operation) -> Vec<histories::Step> {
     steps
 }
 
-/// The newest acknowledged operation that read all lists there are says what is there.
+/// Checks the appends against the audit: the newest acknowledged operation that read all lists.
 fn appends_are_there(operations: &[Operation]) -> Result<(), String> {
     let all = lists(operations);
     let is_audit = |o: &&Operation| {
@@ -385,7 +385,7 @@ fn money_is_kept(operations: &[Operation], accounts: u64) -> Result<usize, Strin
     for (account, balance) in last.iter().enumerate() {
         if !(low[account]..=high[account]).contains(balance) {
             return Err(format!(
-                "account {account} holds {balance} at the end, and what was acknowledged explains \
+                "account {account} holds {balance} at the end, and the acknowledged moves explain \
                  {} to {}",
                 low[account], high[account]
             ));
@@ -398,7 +398,7 @@ fn money_is_kept(operations: &[Operation], accounts: u64) -> Result<usize, Strin
 mod tests {
     use super::*;
 
-    /// An operation from 10 to 20, and so on, so that places in the list are places in time.
+    /// Operations from time 10 to 19, 20 to 29 and so on, so that list order is time order.
     fn operations(done: Vec<(Load, End, Vec<Step>)>) -> Vec<Operation> {
         let mut operations = Vec::new();
         for (place, (load, end, steps)) in (1..).zip(done) {
@@ -473,7 +473,7 @@ mod tests {
                 vec![Step::List(1, Some(vec![8])), Step::List(2, Some(vec![7]))],
             ),
         ]);
-        // The first two at the same time, so that time is not what is wrong.
+        // Make the first two concurrent, so that real time is not the violation.
         (skew[0].called_ns, skew[0].ended_ns) = (10, Some(29));
         (skew[1].called_ns, skew[1].ended_ns) = (10, Some(29));
         assert_eq!(broken(&skew, &[]), [Judge::Transactions, Judge::Outside]);

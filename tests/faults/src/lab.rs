@@ -5,9 +5,9 @@
 //!   node i: v -----veth----- h<i> [filter] === relay === x<i> --veth-- y<i> --- bridge    delayed
 //! ```
 //!
-//! What a node does not hear is decided where the hub sends to it: a classic BPF program that looks
-//! at the sender's address and draws lots. Kernels without `netem` have that too. Delay is the work
-//! of a [relay](crate::relay), a process in the hub, for the same reason.
+//! Packets to a node are dropped where the hub sends to it, by a classic BPF program that checks
+//! the sender's address and draws a random number. That works on kernels without `netem`, too. For
+//! the same reason a [relay](crate::relay), a process in the hub, adds delay.
 //!
 //! Namespaces carry the conductor's process id in their name. Dropping a lab deletes its own, and
 //! building one deletes those of conductors that are gone.
@@ -27,7 +27,7 @@ const NAMESPACES: &str = "/run/netns";
 
 const PREFIX: &str = "quorate-faults";
 
-/// Loss is told in packets of this many.
+/// Loss is given as lost packets out of this many.
 pub const LOSS_UNIT: u32 = 1_000;
 
 /// The most nodes a lab can have: the last byte of an address.
@@ -35,13 +35,13 @@ const NODES_MAX: usize = 32;
 
 /// A network with its nodes' namespaces.
 ///
-/// Invariant: the filters in the kernel are those that `deaf` and `loss` say.
+/// Invariant: the filters in the kernel match `deaf` and `loss`.
 #[derive(Debug)]
 pub struct Lab {
     /// The common part of the namespaces' names.
     name: String,
     nodes: usize,
-    /// By node: whom it does not hear.
+    /// By node: the senders that it receives no packets from.
     deaf: Vec<BTreeSet<usize>>,
     /// By node: how many of [`LOSS_UNIT`] packets to it get lost.
     loss: Vec<u32>,
@@ -54,8 +54,8 @@ pub fn address(node: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 83, 0, node as u8 + 1)
 }
 
-/// Why no lab can be built here, if none can: not root, no `ip` or `tc`, or a kernel without what
-/// it takes. Tries it out, so what is not said to be missing works.
+/// Why no lab can be built here, if none can: not root, no `ip` or `tc`, or a kernel that lacks a
+/// feature. This builds a trial lab, so `None` means that labs work.
 pub fn unavailable() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("network namespaces need root".to_owned());
@@ -68,11 +68,11 @@ pub fn unavailable() -> Option<String> {
 }
 
 impl Lab {
-    /// Builds a network of this many nodes that all hear each other.
+    /// Builds a network of this many fully connected nodes.
     ///
     /// # Errors
     ///
-    /// Which command failed, and what it said. What was built is deleted.
+    /// Names the command that failed, with its output. The partial lab is deleted.
     pub fn build(nodes: usize) -> Result<Self> {
         assert!((1..=NODES_MAX).contains(&nodes), "a lab of {nodes} nodes");
         delete_stale();
@@ -119,7 +119,7 @@ impl Lab {
         inside(&self.namespace(node), program)
     }
 
-    /// The node no longer hears the other one, which goes on to hear it.
+    /// Drops the packets from `to` to `node`. The other direction still works.
     ///
     /// # Errors
     ///
@@ -130,7 +130,7 @@ impl Lab {
         self.filter(node)
     }
 
-    /// The two no longer hear each other.
+    /// Drops the packets between two nodes, in both directions.
     ///
     /// # Errors
     ///
@@ -140,7 +140,7 @@ impl Lab {
         self.deafen(other, one)
     }
 
-    /// Nobody hears the node, and it hears nobody.
+    /// Drops all packets to and from the node.
     ///
     /// # Errors
     ///
@@ -163,7 +163,7 @@ impl Lab {
         self.filter(node)
     }
 
-    /// Everybody hears everybody again. Relays stay.
+    /// Ends all cuts and all loss. Relays stay.
     ///
     /// # Errors
     ///
@@ -176,8 +176,8 @@ impl Lab {
         self.filter_all()
     }
 
-    /// Gives a node the address of another one too. Nobody else learns of it, but connections to
-    /// others can be made in its name.
+    /// Also gives a node another node's address. The other nodes do not learn of it, but the node
+    /// can connect to them in that node's name.
     ///
     /// # Errors
     ///
@@ -237,8 +237,8 @@ impl Lab {
         format!("{}-{node}", self.name)
     }
 
-    /// The node's own end. Whose card has which address is told to all, so that nobody has to ask:
-    /// a question could be what gets lost.
+    /// Commands that set up the node's end of the link. Every node gets a static neighbour table,
+    /// because an ARP request could be lost.
     fn own_wiring(&self, node: usize) -> String {
         let (own, card) = (address(node), card(node));
         let mut wiring = format!(
@@ -288,8 +288,8 @@ fn card(node: usize) -> String {
     format!("02:00:0a:53:00:{:02x}", node + 1)
 }
 
-/// A classic BPF program for frames on their way to a node, as `tc` wants it: drop those from some
-/// senders, and of the others a share. Frames that are not IPv4 pass.
+/// A classic BPF program, in `tc`'s syntax, for frames on their way to a node. It drops the frames
+/// of some senders, and a share of the rest. Frames that are not IPv4 pass.
 ///
 /// The instructions are those of the socket filter (McCanne, Jacobson: The BSD packet filter,
 /// 1993), with Linux's extension that loads a random word.
@@ -307,7 +307,7 @@ fn filter_program(deaf: &BTreeSet<usize>, loss: u32) -> String {
     const DROP: u32 = 2; // TC_ACT_SHOT
 
     let senders = deaf.len() as u8;
-    // Behind the senders: load random, compare, pass, drop.
+    // After the senders: load random, compare, pass, drop.
     let mut program = vec![
         (LOAD_HALF, 0, 0, TYPE_AT),
         (JUMP_IF_EQUAL, 0, senders + 3, IPV4),
@@ -370,7 +370,7 @@ fn batch(program: &str, namespace: &str, commands: &str) -> Result<()> {
         .spawn()
         .map_err(Trouble::doing(&shown))?;
     let mut stdin = child.stdin.take().expect("piped");
-    // If it ends early, what it says tells why.
+    // If the command ends early, its output says why.
     let _ = stdin.write_all(commands.as_bytes());
     drop(stdin);
     let output = child.wait_with_output().map_err(Trouble::doing(&shown))?;
@@ -396,7 +396,7 @@ mod tests {
 
     use super::*;
 
-    /// A socket on the node's network: opened by a thread that went there for it.
+    /// A socket on the node's network, opened by a thread that entered the namespace.
     fn socket(lab: &Lab, node: usize) -> UdpSocket {
         let namespace = Path::new(NAMESPACES).join(lab.namespace(node));
         thread::spawn(move || {

@@ -7,7 +7,7 @@
 //!   judge                <------------- history files ---------  every call with its times
 //! ```
 //!
-//! The simulator finds more, and replays what it finds. What is tried here is what it must assume:
+//! The simulator finds more bugs, and can replay them. These tests check the simulator's assumption
 //! that sockets, threads, signals and the kernel behave as the simulated ones do. Nodes are the
 //! unchanged product behind its public interface.
 //!

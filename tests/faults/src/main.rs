@@ -1,4 +1,4 @@
-//! The command line of the fault tests; `node` and `relay` are what it starts itself as.
+//! The command line of the fault tests. The program starts itself with `node` and `relay`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;
@@ -19,7 +19,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Measure write gaps after faults and hold them against the bars.
+    /// Measure write gaps after faults and compare them with the targets.
     Gaps {
         /// How often each fault is tried.
         #[arg(long, default_value_t = 10)]
@@ -34,11 +34,11 @@ enum Command {
         #[arg(long, default_value_t = 1_000)]
         pause_us: u64,
     },
-    /// Run scenarios, each on clusters of 3 and some on 5 nodes, and judge what clients saw.
+    /// Run scenarios, each on clusters of 3 and some on 5 nodes, and judge the clients' history.
     Run {
         /// Only these.
         scenarios: Vec<String>,
-        /// Decides what is left to chance.
+        /// The seed of all random choices.
         #[arg(long, default_value_t = 1)]
         seed: u64,
         /// How many minutes of a random mix follow, with one seed after the other.
@@ -58,7 +58,7 @@ enum Command {
     /// One node, driven over standard input.
     #[command(hide = true)]
     Node,
-    /// Tell the monotonic clock.
+    /// Print the monotonic clock.
     #[command(hide = true)]
     Clock,
     /// A relay between two interfaces.

@@ -1,7 +1,7 @@
 //! A random mix of faults, several at a time.
 //!
-//! One limit is kept: without disks a majority of lives lost is lost for good, so a node is killed
-//! only if enough others have been members since they started.
+//! One limit applies: without disks a lost majority is lost for good, so a node is killed only if
+//! enough other nodes have been members since they started.
 
 use std::time::{Duration, Instant};
 

@@ -21,17 +21,17 @@ use crate::history::{Writer, now_ns};
 use crate::protocol::{Command, Errand, Load, Report, Setup, Work};
 use crate::trouble::{Result, Trouble};
 
-/// The variable that says what a node logs to standard error, as in `quorate_cluster=debug`.
+/// The variable that selects a node's log output on standard error, as in `quorate_cluster=debug`.
 const LOG_VARIABLE: &str = "QUORATE_LOG";
 
 const SEGMENT_SIZE_BYTES: u64 = 1 << 30;
 
-/// How far clocks may seem apart that are equal: a busy machine starts processes late.
+/// How far apart equal clocks may seem: a busy machine starts processes late.
 const CLOCK_NS_MAX: u64 = 60_000_000_000;
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long an operator asks again.
+/// How long an operator's request is retried.
 const ERRAND_LIMIT: Duration = Duration::from_secs(20);
 
 const REACH_STEP: Duration = Duration::from_millis(1);
@@ -44,7 +44,7 @@ struct Node {
     clients: Vec<JoinHandle<Result<()>>>,
     /// How many clients there were.
     numbered: usize,
-    /// What they did last.
+    /// The clients' most recent work.
     work: Option<Work>,
 }
 
@@ -146,7 +146,7 @@ impl Node {
         Ok(())
     }
 
-    /// Asks again as long as nothing was changed because of what passes by itself.
+    /// Carries out an operator's request, retrying after transient errors that changed nothing.
     fn operate(&self, errand: &Errand) -> Result<()> {
         let operator = self.database.cluster().expect("opened as a node");
         let until = Instant::now() + ERRAND_LIMIT;
@@ -169,7 +169,7 @@ impl Node {
             };
             match done {
                 Err(error) if passes(&error) => thread::sleep(STATUS_INTERVAL),
-                done => return done.map_err(Trouble::doing("what an operator wants")),
+                done => return done.map_err(Trouble::doing("an operator's request")),
             }
         }
     }
@@ -199,8 +199,8 @@ impl Node {
         Client::new(&self.database, writer, (load, work), flaw, (node, life, number))
     }
 
-    /// An index and the hash of the state there. Nobody works, but what was in doubt can still
-    /// commit.
+    /// A log index and the state hash at it. The clients rest, but a commit in doubt can still
+    /// land.
     fn state(&self) -> Report {
         loop {
             let index = self.database.visible_index().0;

@@ -1,6 +1,7 @@
-//! One node process, from the conductor's side: started, spoken to, signalled, reaped.
+//! One node process, from the conductor's side: started, sent commands, signalled, reaped.
 //!
-//! Signals go to the process's own id, and only while it is not reaped, so they reach nobody else.
+//! Signals go to the process's own id, and only while it is not reaped, so they cannot reach
+//! another process.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -23,7 +24,7 @@ pub struct Process {
     heard: Arc<Mutex<Heard>>,
 }
 
-/// What a process said so far.
+/// A process's reports so far.
 #[derive(Debug, Default)]
 struct Heard {
     status: Option<(Option<usize>, u64)>,
@@ -86,7 +87,7 @@ impl Process {
         kill(pid, signal).map_err(Trouble::doing("sending a signal"))
     }
 
-    /// Kills the process and reaps it. What it wrote is there.
+    /// Kills the process and reaps it. The files that it wrote remain.
     ///
     /// # Errors
     ///
@@ -96,16 +97,16 @@ impl Process {
         self.child.wait().map(|_| ()).map_err(Trouble::doing("reaping a node"))
     }
 
-    /// The leader that it last said it follows, and its term.
+    /// The leader and the term that the process reported last.
     pub fn status(&self) -> Option<(Option<usize>, u64)> {
         self.lock().status
     }
 
-    /// Its oldest answer that nobody took yet.
+    /// Takes the oldest unread answer.
     ///
     /// # Errors
     ///
-    /// If it said that it cannot go on, or is gone without a word.
+    /// If the process reported a failure, or ended without a report.
     pub fn answer(&mut self) -> Result<Option<Report>> {
         let ended = self.check();
         match self.lock().answers.pop_front() {
@@ -114,7 +115,7 @@ impl Process {
         }
     }
 
-    /// Looks after it.
+    /// Checks that the process is still working.
     ///
     /// # Errors
     ///

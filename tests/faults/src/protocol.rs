@@ -1,12 +1,12 @@
-//! What the conductor and a node process say to each other: one JSON object a line, commands on
-//! the node's standard input, reports on its standard output. What clients did is not told here but
-//! written to files, which a killed process leaves behind.
+//! The messages between the conductor and a node process: one JSON object a line, commands on the
+//! node's standard input, reports on its standard output. The clients' operations are not sent here
+//! but written to files, which survive a killed process.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// What a node process must know; the first line it reads.
+/// A node process's configuration; the first line it reads.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Setup {
     /// This node's position in `addresses`.
@@ -19,13 +19,13 @@ pub struct Setup {
     pub connect_timeout_ms: u64,
     /// How long a commit waits for its outcome, milliseconds.
     pub commit_limit_ms: u64,
-    /// Where clients write what they do.
+    /// The folder for the clients' histories.
     pub directory: PathBuf,
     /// Ahead of the conductor's monotonic clock, nanoseconds: the offset of a time namespace.
     pub clock_ahead_ns: i64,
     /// The conductor's monotonic clock when it wrote this, nanoseconds.
     pub conductor_ns: u64,
-    /// The fault to commit, if any.
+    /// The planted flaw, if any.
     pub flaw: Option<Flaw>,
 }
 
@@ -41,7 +41,7 @@ pub enum Flaw {
     WriteSkew,
 }
 
-/// What clients do.
+/// The clients' workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Work {
     /// One client for each, with a thread and a connection.
@@ -50,7 +50,7 @@ pub struct Work {
     pub pause_us: u64,
     /// How many registers and accounts there are.
     pub keys: u64,
-    /// Decides what the clients do.
+    /// The seed of the clients' random choices.
     pub seed: u64,
 }
 
@@ -58,7 +58,7 @@ pub struct Work {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Load {
-    /// Each client overwrites a record of its own: nobody ever conflicts.
+    /// Each client overwrites a record of its own, so there are no conflicts.
     Own,
     /// Reads, writes and compare-and-set of single registers, which must be linearizable.
     Registers,
@@ -70,7 +70,7 @@ pub enum Load {
     Bank,
 }
 
-/// What an operator wants of a node.
+/// An operator's request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Errand {
@@ -90,24 +90,25 @@ pub enum Errand {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
-    /// Insert what the work needs. Answered by [`Report::Done`].
+    /// Insert the work's records. Answered by [`Report::Done`].
     Prepare(Work),
     /// Start the clients.
     Work(Work),
-    /// Answered by [`Report::Done`] when a client was acknowledged what it began after this.
+    /// Answered by [`Report::Done`] once an operation that began after this command is
+    /// acknowledged.
     Progress,
     /// Read everything at the end, as one more client. Answered by [`Report::Done`].
     Audit {
         /// The lists that were ever used.
         lists: Vec<u64>,
     },
-    /// Do what an operator wants, as soon as that can be. Answered by [`Report::Done`].
+    /// Carry out an operator's request as soon as possible. Answered by [`Report::Done`].
     Operate(Errand),
-    /// Let the clients finish what they do, and start nothing new. Answered by [`Report::Done`].
+    /// Let the clients finish their operations, and start no more. Answered by [`Report::Done`].
     Rest,
-    /// Wait until this index is visible. Answered by [`Report::Reached`].
+    /// Wait until this log index is visible. Answered by [`Report::Reached`].
     Reach {
-        /// The index.
+        /// The log index.
         index: u64,
     },
 }
@@ -127,12 +128,12 @@ pub enum Report {
     },
     /// The command is done.
     Done {
-        /// The newest index visible.
+        /// The newest visible log index.
         index: u64,
     },
-    /// The index asked for is visible.
+    /// The requested log index is visible.
     Reached {
-        /// The visible index now.
+        /// The visible log index now.
         index: u64,
         /// The state hash there, in hexadecimal.
         state_hash: String,

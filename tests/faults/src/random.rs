@@ -1,6 +1,6 @@
 //! Random bits from a seed: splitmix64 (Steele, Lea, Flood: Fast splittable pseudorandom number
-//! generators, 2014). A seed decides what is done, not what comes of it: real threads are no
-//! simulation.
+//! generators, 2014). A seed decides the actions, but not their results: real threads are not
+//! deterministic.
 
 /// See the module.
 #[derive(Clone, Debug)]

@@ -76,7 +76,7 @@ pub fn run(one: &str, other: &str, delay: Duration) -> ExitCode {
     }
 }
 
-/// Between an interface and itself there is one way only: what it hears it says again.
+/// Between an interface and itself there is only one direction, which echoes every frame.
 fn relay(one: &str, other: &str, delay: Duration) -> Result<()> {
     let ends = (Arc::new(open(one)?), Arc::new(open(other)?));
     let mut ways = vec![carry(Arc::clone(&ends.0), Arc::clone(&ends.1), delay)];
@@ -87,7 +87,7 @@ fn relay(one: &str, other: &str, delay: Duration) -> Result<()> {
     ways.into_iter().try_for_each(|way| way.join().map_err(ended)?)
 }
 
-/// A socket that hears and sends every frame of an interface.
+/// A socket that receives and sends every frame of an interface.
 fn open(interface: &str) -> Result<OwnedFd> {
     let kind = (AddressFamily::Packet, SockType::Raw, SockFlag::empty());
     let opened = socket(kind.0, kind.1, kind.2, SockProtocol::EthAll)
@@ -115,7 +115,7 @@ fn take(from: &OwnedFd, queue: &Queue, delay: Duration) -> Result<()> {
     loop {
         let (length, sender) = recvfrom::<LinkAddr>(from.as_raw_fd(), &mut frame)
             .map_err(Trouble::doing("receiving a frame"))?;
-        // What the hub itself sends on the interface is the other direction's, or noise.
+        // Outgoing frames on this interface belong to the other direction, or are noise.
         if sender.is_some_and(|sender| is_outgoing(&sender)) {
             continue;
         }

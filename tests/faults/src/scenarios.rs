@@ -1,8 +1,8 @@
-//! What is done to clusters while clients work, scenario by scenario.
+//! The scenarios: faults that are injected while clients work.
 //!
-//! Every scenario ends the same way: all faults end, everybody must come back, the clients rest,
-//! all nodes must hold the same state, each reads everything there is, and the history is judged.
-//! A fault is held until those that should go on have been seen to go on.
+//! Every scenario ends the same way: all faults end, every node must come back, the clients rest,
+//! all nodes must hold the same state, each node reads all data, and the history is judged. A fault
+//! is held until the nodes that should go on have shown progress.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const HOLD: Duration = Duration::from_millis(800);
 /// Registers, and accounts.
 const KEYS: u64 = 6;
 
-/// What a run must have seen for its verdict to count, next to the terms of its scenario.
+/// The least work that a run needs for its verdict to count, besides its scenario's `terms_min`.
 const ACKNOWLEDGED_MIN: usize = 500;
 const REGISTERS_MIN: usize = 100;
 const DEPENDENCIES_MIN: usize = 500;
@@ -31,7 +31,7 @@ const TOTALS_MIN: usize = 20;
 pub struct Scenario {
     /// Its name.
     pub name: &'static str,
-    /// What it does.
+    /// A short description.
     pub what: &'static str,
     /// Sizes of the clusters it is tried on.
     pub sizes: &'static [usize],
@@ -46,25 +46,25 @@ pub struct Scenario {
 pub struct Run {
     /// How many nodes.
     pub nodes: usize,
-    /// Decides what clients do, and what is left to chance.
+    /// The seed of the clients' operations and of all random choices.
     pub seed: u64,
     /// How long a random mix of faults goes on.
     pub mix: Duration,
-    /// A fault that the nodes themselves commit.
+    /// A planted flaw of the nodes.
     pub flaw: Option<Flaw>,
 }
 
-/// What a scenario works with.
+/// The state that a scenario works with.
 pub struct Stage {
-    /// The cluster, whose clients work.
+    /// The cluster, with running clients.
     pub cluster: Cluster,
-    /// Chance.
+    /// The source of random choices.
     pub random: Random,
-    /// When who had no quorum.
+    /// The periods in which nodes had no quorum.
     pub cut_off: Vec<CutOff>,
     /// How long a random mix of faults goes on.
     pub mix: Duration,
-    /// What was done, for people.
+    /// The actions so far, for people.
     pub log: Vec<String>,
 }
 
@@ -124,7 +124,8 @@ impl Scenario {
     pub fn run(&self, run: &Run) -> Result<Verdict> {
         let options = Options {
             nodes: run.nodes,
-            // A client that waits for its commit reads nothing: liars get many chances to lie.
+            // A client that waits for its commit reads nothing. A short limit gives flawed nodes
+            // many chances to give a wrong answer.
             commit_limit_ms: if run.flaw.is_some() { 100 } else { 600 },
             flaw: run.flaw,
             clocks_apart: self.clocks_apart,
@@ -187,7 +188,7 @@ impl Stage {
         if enough { Ok(Ok(judged)) } else { Err(Trouble::new(format!("saw too little: {judged}"))) }
     }
 
-    /// Notes what is done.
+    /// Adds an action to the log.
     pub fn note(&mut self, what: impl Into<String>) {
         self.log.push(what.into());
     }
@@ -197,12 +198,12 @@ impl Stage {
         (0..self.cluster.size()).filter(|node| !these.contains(node)).collect()
     }
 
-    /// Everybody must go on.
+    /// Waits for progress on every node.
     fn go_on(&mut self) -> Result<()> {
         self.cluster.await_progress(&self.all_but(&[]))
     }
 
-    /// These must go on while the fault is held.
+    /// Holds the current fault; these nodes must make progress meanwhile.
     fn hold(&mut self, nodes: &[usize]) -> Result<()> {
         self.cluster.await_progress(nodes)?;
         self.cluster.run_for(HOLD)?;
@@ -231,7 +232,7 @@ impl Stage {
         self.go_on()
     }
 
-    /// Everybody hears everybody again, and goes on.
+    /// Restores the network, and waits for progress on every node.
     fn heal(&mut self) -> Result<()> {
         self.cluster.lab().heal()?;
         self.go_on()
@@ -317,7 +318,7 @@ fn chain(stage: &mut Stage) -> Result<()> {
             }
         }
         stage.cluster.run_for(HOLD)?;
-        // Whoever can lead such a cluster, somebody must, and those next to it must go on.
+        // Some node must lead such a cluster, and it and its neighbours must go on.
         let leader = stage.cluster.await_leader()?;
         let at = order.iter().position(|node| *node == leader).expect("it is one of them");
         stage.hold(&order[at.saturating_sub(1)..order.len().min(at + 2)])?;
@@ -380,8 +381,8 @@ fn clocks(stage: &mut Stage) -> Result<()> {
     stage.stop_and_resume(follower)
 }
 
-/// A second process under the id of a node that lives changes nothing; when the first falls silent
-/// the second takes its place, and the first, back again, changes nothing any more.
+/// A second process with the id of a live node changes nothing. When the first process falls silent
+/// the second replaces it, and the first changes nothing when it comes back.
 fn twins(stage: &mut Stage) -> Result<()> {
     let all = stage.all_but(&[]);
     let node = stage.cluster.size() - 1;
@@ -417,8 +418,8 @@ fn operators(stage: &mut Stage) -> Result<()> {
     stage.hold(&stage.all_but(&[]))
 }
 
-/// All rest before, so nothing that was acknowledged may be lost. Of five, one other survives and
-/// gives up its state for that of the new epoch.
+/// The clients rest first, so no acknowledged commit may be lost. With five nodes a second node
+/// survives, and gives up its state for that of the new epoch.
 fn recovery(stage: &mut Stage) -> Result<()> {
     for _ in 0..2 {
         let survivor = stage.random.below(stage.cluster.size() as u64) as usize;

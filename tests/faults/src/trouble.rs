@@ -1,5 +1,5 @@
-//! What ends a run early: the lab or a node did not do what the conductor needs. Not a verdict on
-//! the database, unless it says so.
+//! The error that ends a run early: the lab or a node failed the conductor. It is not a verdict on
+//! the database, unless its text says so.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use std::fmt;
 #[derive(Debug)]
 pub struct Trouble(String);
 
-/// What most functions here return.
+/// The result of most functions in this crate.
 pub type Result<T> = std::result::Result<T, Trouble>;
 
 impl Trouble {
-    /// From anything that can be said.
+    /// An error with this message.
     pub fn new(what: impl fmt::Display) -> Self {
         Self(what.to_string())
     }
 
-    /// For `map_err`: what was tried, and how it failed.
+    /// For `map_err`: prefixes the error with the action that failed.
     pub fn doing<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Self + use<'_, E> {
         move |error| Self(format!("{what}: {error}"))
     }

@@ -1,4 +1,4 @@
-//! What a conductor leaves behind: nothing, after the next one started, even if it was killed.
+//! Even a killed conductor leaves nothing behind, once the next conductor has started.
 
 use std::fs;
 use std::path::PathBuf;

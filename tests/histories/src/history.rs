@@ -1,4 +1,4 @@
-//! The record of what clients did: one operation a transaction, one line of JSON an operation.
+//! The record of the clients' transactions: each is one operation, and one line of JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Write};
@@ -9,7 +9,7 @@ use thiserror::Error;
 /// Names a register or a list. A key is one or the other throughout a history.
 pub type Key = u64;
 
-/// What is written: unique among all that is ever written to its key, tried or done.
+/// A written value. It is unique among all writes to its key, whether or not they committed.
 pub type Value = u64;
 
 /// How the client wanted its transaction to be isolated.
@@ -30,7 +30,7 @@ pub enum Outcome {
     Committed,
     /// It was refused: nothing of it may ever be seen.
     Refused,
-    /// Nobody knows: in doubt, or its node died.
+    /// Unknown: the commit was in doubt, or its node died.
     Unknown,
 }
 
@@ -40,30 +40,30 @@ pub enum Outcome {
 pub enum Step {
     /// Read a register; `None` if it was never written.
     Read {
-        /// Which.
+        /// The register.
         key: Key,
-        /// What was there.
+        /// The value read.
         value: Option<Value>,
     },
     /// Wrote a register.
     Write {
-        /// Which.
+        /// The register.
         key: Key,
-        /// What.
+        /// The value written.
         value: Value,
     },
     /// Read a list, oldest element first; empty if it was never appended to.
     ReadList {
-        /// Which.
+        /// The list.
         key: Key,
-        /// What was in it.
+        /// The elements read.
         values: Vec<Value>,
     },
     /// Appended to a list.
     Append {
-        /// Which.
+        /// The list.
         key: Key,
-        /// What.
+        /// The element appended.
         value: Value,
     },
 }
@@ -71,8 +71,9 @@ pub enum Step {
 /// One transaction of one client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The session: one operation at a time, each seeing what the ones before it saw. A client that
-    /// goes on at another node, or that does not know how its last one ended, is a new session.
+    /// The session: one operation at a time, each seeing at least the state that the earlier ones
+    /// saw. A client that goes on at another node, or that does not know how its last one ended, is
+    /// a new session.
     pub process: u64,
     /// When it began, on one clock for all clients; any unit.
     pub begin: u64,
@@ -80,12 +81,12 @@ pub struct Operation {
     pub end: Option<u64>,
     /// How it ended.
     pub outcome: Outcome,
-    /// What was asked for.
+    /// The isolation that the client asked for.
     pub isolation: Isolation,
     /// It must see everything that had been acknowledged when it began. A transaction that writes
     /// and is serializable is checked so in any case.
     pub fresh: bool,
-    /// What it did.
+    /// Its reads and writes.
     pub steps: Vec<Step>,
 }
 
@@ -96,7 +97,7 @@ pub struct History {
     pub operations: Vec<Operation>,
 }
 
-/// Why something is no history. Nothing can be said about the database then: the recorder is wrong.
+/// Why a history is invalid. That says nothing about the database: the recorder is wrong.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum HistoryError {
@@ -108,7 +109,7 @@ pub enum HistoryError {
     Line {
         /// Counted from 1.
         line: usize,
-        /// What is wrong with it.
+        /// The parser's error.
         error: serde_json::Error,
     },
     /// An operation ends before it begins.
@@ -117,7 +118,7 @@ pub enum HistoryError {
         /// Its place.
         operation: usize,
     },
-    /// Committed or refused, but when is not recorded.
+    /// An operation was committed or refused, but has no end time.
     #[error("operation {operation} was answered, and its end is missing")]
     NoEnd {
         /// Its place.
@@ -126,9 +127,9 @@ pub enum HistoryError {
     /// A process had two operations at a time.
     #[error("process {process} begins operation {operation} before its last one ended")]
     TwoAtATime {
-        /// Whose.
+        /// The process.
         process: u64,
-        /// The second's place.
+        /// The second operation's place.
         operation: usize,
     },
     /// Two writes cannot be told apart.
@@ -142,7 +143,7 @@ pub enum HistoryError {
         value: Value,
     },
     /// A key is used as register and as list.
-    #[error("operation {operation} takes key {key} for what it is not: register or list")]
+    #[error("operation {operation} uses key {key} both as a register and as a list")]
     MixedKey {
         /// Its place.
         operation: usize,
@@ -162,7 +163,7 @@ impl Step {
         }
     }
 
-    /// What it writes, if it does.
+    /// The value that the step writes, if any.
     pub fn written(&self) -> Option<Value> {
         match self {
             Step::Write { value, .. } | Step::Append { value, .. } => Some(*value),
@@ -187,7 +188,7 @@ impl History {
     /// each or one after another.
     ///
     /// # Errors
-    /// Of the writer.
+    /// If the writer fails.
     pub fn write_line(operation: &Operation, to: &mut impl Write) -> Result<(), HistoryError> {
         let mut line = serde_json::to_vec(operation).map_err(io::Error::from)?;
         line.push(b'\n');
@@ -198,7 +199,7 @@ impl History {
     /// Writes all operations, one a line.
     ///
     /// # Errors
-    /// Of the writer.
+    /// If the writer fails.
     pub fn write_to(&self, to: &mut impl Write) -> Result<(), HistoryError> {
         self.operations.iter().try_for_each(|operation| Self::write_line(operation, to))
     }
@@ -206,7 +207,7 @@ impl History {
     /// Reads operations, one a line, and adds them; empty lines are skipped.
     ///
     /// # Errors
-    /// Of the reader, and [`HistoryError::Line`].
+    /// If the reader fails, and [`HistoryError::Line`].
     pub fn read_from(&mut self, from: impl BufRead) -> Result<(), HistoryError> {
         for (at, line) in from.lines().enumerate() {
             let line = line?;
@@ -220,7 +221,7 @@ impl History {
         Ok(())
     }
 
-    /// Checks what every checker takes for granted.
+    /// Checks the properties that every checker takes for granted.
     ///
     /// # Errors
     /// The first thing that is wrong with the record.

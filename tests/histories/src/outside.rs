@@ -1,11 +1,11 @@
 //! The same questions, answered by checkers that others wrote: `adya` for transactions, the
 //! Wing-Gong-Lowe checker of `todc-utils` for registers.
 //!
-//! They are slower, and each needs care. `adya` knows one level for a whole history, so it is asked
-//! for serializability only if all that write asked for it. It also takes every transaction of
-//! unknown outcome for one that happened, so those that nobody saw are not shown to it.
-//! `todc-utils` knows no operation without an end, so histories in which a write of unknown end was
-//! read are left to our own checker.
+//! They are slower, and each needs care. `adya` knows one level for a whole history, so it checks
+//! serializability only if every writing transaction asked for it. It also assumes that every
+//! transaction of unknown outcome committed, so it is not shown the ones that were never read.
+//! `todc-utils` knows no operation without an end, so histories in which a write of unknown outcome
+//! was read are left to our own checker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,19 +19,19 @@ use crate::history::{History, Isolation, Operation, Outcome, Step, Value};
 use crate::isolation::happened;
 use crate::registers::accesses;
 
-/// What an outside checker says.
+/// An outside checker's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Nothing is wrong.
     Good,
-    /// Something is; its words for it.
+    /// An anomaly, in the checker's words.
     Bad(String),
     /// It cannot say.
     Unknown(String),
 }
 
-/// What `adya` says of a history of lists: snapshot isolation of all, and serializability if all
-/// that wrote asked for it. Histories of registers are not given to it.
+/// `adya`'s verdict on a history of lists: snapshot isolation for all transactions, and
+/// serializability if every writer asked for it. Histories of registers are not given to it.
 pub fn judge_isolation(history: &History) -> Verdict {
     let lists = |step: &Step| matches!(step, Step::ReadList { .. } | Step::Append { .. });
     if !history.operations.iter().flat_map(|operation| &operation.steps).all(lists) {
@@ -66,8 +66,8 @@ fn lines(history: &History) -> String {
             events.push((end, false, place));
         }
     }
-    // At the same moment ends come first but for an operation's own: nothing is called concurrent
-    // that a session did one after another.
+    // At equal times ends come before begins, except for an operation's own end, so that
+    // consecutive operations of a session do not look concurrent.
     events.sort_by_key(|(at, begins, place)| {
         let instant = history.operations[*place].end == Some(history.operations[*place].begin);
         (*at, if instant { 1 } else { 2 * u8::from(*begins) }, *place, !*begins)
@@ -106,7 +106,7 @@ fn micro(step: &Step, begins: bool) -> Json {
     }
 }
 
-/// A register of `todc-utils`: what was read, what is written.
+/// An operation on a `todc-utils` register: the value read, and the value written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Both(Option<Option<Value>>, Option<Value>);
 
@@ -125,7 +125,7 @@ impl Specification for Register {
     }
 }
 
-/// What `todc-utils` says of a history of registers.
+/// `todc-utils`' verdict on a history of registers.
 pub fn judge_registers(history: &History) -> Verdict {
     let registers = match accesses(history) {
         Ok(registers) => registers,

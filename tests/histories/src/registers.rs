@@ -1,10 +1,10 @@
 //! Is each register linearizable: could every operation have happened at one moment between its
 //! begin and its end?
 //!
-//! The search of Wing and Gong (Testing and verifying concurrent objects, 1993) with Lowe's memory
-//! of what was tried (Testing for linearizability, 2017), each register for itself (that is enough:
-//! Herlihy and Wing, 1990). A write that nobody knows the end of may have happened at any time
-//! since, or never; if nobody read it, it makes no difference, and it is left out.
+//! This is the search of Wing and Gong (Testing and verifying concurrent objects, 1993) with Lowe's
+//! cache of visited states (Testing for linearizability, 2017). Checking each register separately
+//! is enough (Herlihy and Wing, 1990). A write of unknown outcome may have happened at any time
+//! since its begin, or never; if it was never read it makes no difference, and is left out.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -14,7 +14,7 @@ use crate::history::{History, HistoryError, Key, Operation, Outcome, Step, Value
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotLinearizable {
-    /// It is no history.
+    /// The history is invalid.
     #[error(transparent)]
     Record(#[from] HistoryError),
     /// An operation is on several registers, or on a list.
@@ -23,7 +23,7 @@ pub enum NotLinearizable {
         /// Its place.
         operation: usize,
     },
-    /// No order of the operations on a register explains what was read.
+    /// No order of the operations on a register explains the reads.
     #[error("register {key} is not linearizable; the longest order found explains {explained} of \
              its {all} operations, and stops before {}", stuck.join(" and "))]
     NoOrder {
@@ -31,14 +31,14 @@ pub enum NotLinearizable {
         key: Key,
         /// How many operations could be put in order.
         explained: usize,
-        /// Of how many.
+        /// How many operations there are.
         all: usize,
         /// The operations of which one had to come next.
         stuck: Vec<String>,
     },
 }
 
-/// What an operation does to its register: finds `reads` if that is told, leaves `writes`.
+/// An operation's effect on its register: it finds `reads` and leaves `writes`, each if given.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access {
     pub(crate) place: usize,
@@ -50,7 +50,7 @@ pub(crate) struct Access {
 }
 
 /// Judges operations on single registers: reads, writes, and reads followed by a write (as one).
-/// Whatever isolation they asked for, all are taken to be fresh.
+/// All are treated as fresh, regardless of the isolation that they asked for.
 ///
 /// # Errors
 /// [`NotLinearizable`], naming the register.
@@ -79,7 +79,7 @@ pub(crate) fn accesses(history: &History) -> Result<BTreeMap<Key, Vec<Access>>, 
             .ok_or(NotLinearizable::NotASingleRegister { operation: place })?;
         let counts = match operation.outcome {
             Outcome::Committed => true,
-            // Refused: nobody may have seen it, and who did finds no writer.
+            // A refused write must not be seen: a read of it finds no writer.
             Outcome::Refused => false,
             Outcome::Unknown => access.writes.is_some_and(|value| read.contains(&(key, value))),
         };
@@ -112,13 +112,13 @@ fn access(place: usize, operation: &Operation) -> Option<(Key, Access)> {
     Some((key, Access { place, begin: operation.begin, end, reads, writes }))
 }
 
-/// One choice of the search: which operation came next, and what the register held before.
+/// One choice of the search: the next operation, and the register's value before it.
 struct Choice {
     taken: usize,
     before: Option<Value>,
 }
 
-/// Operations that came, as bits behind the first `base`, all of which came.
+/// The operations placed so far: the first `base`, and the later ones in `beyond`.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 struct Came {
     base: usize,
@@ -187,7 +187,7 @@ fn search(key: Key, accesses: &[Access], history: &History) -> Result<(), NotLin
     Ok(())
 }
 
-/// Those that can come next: begun before any other that is left has ended.
+/// The operations that can come next: those begun before any remaining operation has ended.
 fn candidates(accesses: &[Access], came: &Came) -> Vec<usize> {
     let mut limit = u64::MAX;
     let mut found = Vec::new();

@@ -79,7 +79,7 @@ fn good(operations: &[Operation]) {
 }
 
 #[test]
-fn what_nobody_should_see() {
+fn reads_of_invalid_values_are_found() {
     bad(Kind::AbortedRead, &[ended(Outcome::Refused, "a1+1"), op("r1=[1]")]);
     bad(Kind::IntermediateRead, &[op("a1+1 a1+2"), op("r1=[1]")]);
     bad(Kind::IntermediateRead, &[op("a1+1 a1+2"), op("a1+3"), op("r1=[1,3,2]")]);
@@ -92,7 +92,7 @@ fn what_nobody_should_see() {
     bad_here(Kind::Garbage, &[op("r1=5")]);
     bad_here(Kind::AbortedRead, &[ended(Outcome::Refused, "w1=1"), op("r1=1")]);
     bad_here(Kind::IntermediateRead, &[op("w1=1 w1=2"), op("r1=1")]);
-    // Nor by one that is refused itself, or whose end nobody knows.
+    // Not even a refused transaction, or one of unknown outcome, may see it.
     let seen_by = |outcome| [ended(Outcome::Refused, "a1+1"), ended(outcome, "r1=[1] a2+1")];
     bad_here(Kind::AbortedRead, &seen_by(Outcome::Refused));
     bad_here(Kind::AbortedRead, &seen_by(Outcome::Unknown));
@@ -111,7 +111,7 @@ fn cycles_by_their_names() {
 }
 
 #[test]
-fn registers_give_away_what_they_can() {
+fn registers_reveal_some_anomalies() {
     bad_here(Kind::LostUpdate, &[op("r1=none w1=1"), op("r1=none w1=2")]);
     bad_here(Kind::LostUpdate, &[op("w1=7"), op("r1=7 w1=1"), snapshot("r1=7 w1=2")]);
     bad_here(Kind::G2Item, &[op("r1=none r2=none w1=1"), op("r1=none r2=none w2=1")]);
@@ -120,7 +120,7 @@ fn registers_give_away_what_they_can() {
 }
 
 #[test]
-fn write_skew_is_for_those_who_asked_for_it() {
+fn write_skew_is_allowed_under_snapshot_isolation() {
     let skew = |first: fn(&str) -> Operation, second: fn(&str) -> Operation| {
         [first("r1=[] r2=[] a1+1"), second("r1=[] r2=[] a2+1")]
     };
@@ -130,18 +130,18 @@ fn write_skew_is_for_those_who_asked_for_it() {
 }
 
 #[test]
-fn what_is_not_known_to_have_happened_may_have() {
+fn a_transaction_of_unknown_outcome_may_have_committed() {
     let unknown = |text| Operation { end: None, outcome: Outcome::Unknown, ..op(text) };
     good(&[unknown("a1+1"), op("r1=[]")]);
     good(&[unknown("a1+1"), op("r1=[1]")]);
-    // Who saw it proves it, and it has to fit in then, with what it read.
+    // A read of its write proves that it committed, and then its own reads must fit in too.
     bad_here(Kind::GSingle, &[unknown("a1+1 a2+1"), op("r1=[1] r2=[]")]);
     bad_here(Kind::G2Item, &[unknown("r2=[] a1+1"), op("r1=[] a2+1"), op("r1=[1]")]);
     good(&[unknown("r2=[] a1+1"), op("r1=[] a2+1"), op("r1=[]")]);
 }
 
 #[test]
-fn acknowledged_is_there_for_all_who_come_later() {
+fn later_transactions_see_an_acknowledged_commit() {
     let write = || at(0, 10, op("a1+1"));
     // Read-only ones may be behind, unless they asked not to be; those that write may not.
     good(&[write(), at(20, 30, op("r1=[]"))]);

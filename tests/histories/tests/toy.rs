@@ -1,5 +1,5 @@
 //! A toy database with many versions, right or broken on purpose, whose histories both checkers
-//! judge: what is right passes, every mistake is found, and the checkers agree.
+//! judge: the right one passes, every mistake is found, and the checkers agree.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -170,7 +170,7 @@ fn run(seed: u64, mistake: Mistake, mixed: bool) -> History {
             Some(running) => toy.end(running),
         }
     }
-    // The last one sees what is left.
+    // A last transaction reads the final state.
     let mut last = toy.begin(1_000_000, false);
     last.reads = (0..3).map(|key| (key, toy.at(key, toy.commits))).collect();
     toy.now += 1;
@@ -213,7 +213,7 @@ proptest! {
     }
 
     #[test]
-    fn what_the_other_checker_finds_ours_finds(seed: u64, mixed: bool, which in 0..MISTAKES.len()) {
+    fn ours_finds_the_other_checkers_anomalies(seed: u64, mixed: bool, which in 0..MISTAKES.len()) {
         let history = run(seed, MISTAKES[which], mixed);
         if let Verdict::Bad(what) = judge_isolation(&history) {
             prop_assert!(is_bad(&history), "{:?}: only the other found {}", MISTAKES[which], what);
@@ -221,7 +221,7 @@ proptest! {
     }
 
     #[test]
-    fn what_ours_finds_without_time_or_levels_the_other_finds(
+    fn the_other_finds_our_anomalies_without_time_or_levels(
         seed: u64,
         which in 0..MISTAKES.len(),
     ) {
@@ -229,9 +229,9 @@ proptest! {
         let Err(NotIsolated::Anomalies(anomalies)) = check_isolation(&history) else {
             return Ok(());
         };
-        // The other does not look at what transactions saw that did not commit for sure.
+        // The other checker ignores the reads of transactions that did not certainly commit.
         let committed = |at: &usize| history.operations[*at].outcome == Outcome::Committed;
-        // Nor does it know where an element belongs that nobody saw, if there are several.
+        // Nor can it order several elements that were never read.
         if lists_all_seen(&history)
             && anomalies.iter().all(|a| !a.in_time && a.operations.iter().all(committed)) {
             let verdict = judge_isolation(&history);

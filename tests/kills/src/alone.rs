@@ -1,5 +1,5 @@
 //! A database alone: its process is killed while it works, while it writes checkpoints, and while
-//! it opens what the last one left. Then the power may go, too.
+//! it opens the files of the previous process. Then the power may go, too.
 
 use std::fs;
 use std::path::Path;
@@ -24,11 +24,11 @@ const CHECKPOINT_BYTES: [u64; 3] = [1 << 16, 1 << 17, 1 << 19];
 #[derive(Debug)]
 pub struct Alone {
     setup: Setup,
-    /// What the last start found, for whoever must know why it was wrong.
+    /// The folder as the last start found it, for debugging a failure.
     before: Copy,
     random: Random,
     ledger: Arc<Mutex<Ledger>>,
-    /// What a power cut would take; none if the power never goes.
+    /// The changes that a power cut could lose; `None` without power cuts.
     record: Option<Record>,
 }
 
@@ -38,18 +38,18 @@ const MODES: [Option<u64>; 4] = [None, Some(10), None, Some(1_000)];
 /// How long a process works, microseconds at most.
 const WORK_US: [u64; 3] = [5_000, 50_000, 200_000];
 
-/// How long one works that is to end after so many changes on disk.
+/// The longest time for a process that is killed after a number of disk changes.
 const WORK_MAX: Duration = Duration::from_secs(2);
 
-/// After how many changes on disk the others end, at most. Opening makes some dozens.
+/// Upper limits for that number of disk changes. Opening makes some dozens.
 const CALLS: [u64; 4] = [60, 150, 500, 1_500];
 
 impl Alone {
-    /// One in an empty folder. If the power goes, too, its process is followed.
+    /// A database in an empty folder. With power cuts, its process is followed.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn new(folder: &Path, trial: &Trial) -> Result<Alone> {
         let seed = trial.seed;
         let mut random = Random::new(seed);
@@ -73,11 +73,12 @@ impl Alone {
         Ok(Alone { setup, before: Copy::default(), random, ledger: Arc::default(), record })
     }
 
-    /// Starts it, judges what is there, lets it work and kills it; then the power may go.
+    /// Starts a process, judges the data, lets it work and kills it; then the power may go.
     ///
     /// # Errors
     ///
-    /// What is wrong. Then `before` beside the database is as the process found that.
+    /// The first fault found. The folder `before` beside the database then holds the files as the
+    /// process found them.
     pub fn cycle(&mut self) -> Result<()> {
         let before = self.setup.folder.with_file_name("before");
         self.kill_once().or_else(|trouble| self.before.write(&before).and(Err(trouble)))
@@ -116,9 +117,9 @@ impl Alone {
         Ok(())
     }
 
-    /// Kills the first process after so many changes on disk, and the next one when all its
-    /// writers have committed; then the power takes all that it can. For what a process finds and
-    /// relies on, although the one before never made sure of it.
+    /// Kills the first process after `calls` disk changes, and the next one when all its writers
+    /// have committed; then a power cut takes everything unsynced. This tests data that a process
+    /// finds and relies on, although the previous process never synced it.
     ///
     /// # Errors
     ///
@@ -144,7 +145,7 @@ impl Alone {
         self.check().and(opened).or_else(|trouble| self.before.write(&before).and(Err(trouble)))
     }
 
-    /// Opens the database, which must be possible, and judges what is there.
+    /// Opens the database, which must succeed, and judges its data.
     fn open(&self, process: &mut Process) -> Result<()> {
         process.say("open");
         match process.answer()? {
@@ -155,7 +156,7 @@ impl Alone {
         }
     }
 
-    /// What a process does until it is to be killed.
+    /// Drives a process until it is to be killed.
     fn live(&mut self, mut process: Process) -> Result<Process> {
         process.say("open");
         let is_followed = process.is_followed();
@@ -192,7 +193,7 @@ impl Alone {
         lock(&self.ledger).check().map_err(Trouble::new)
     }
 
-    /// What there was to judge so far.
+    /// The counts so far.
     pub fn tally(&self) -> Tally {
         lock(&self.ledger).tally
     }

@@ -24,17 +24,17 @@ const WRITERS: u32 = 2;
 
 const PORT: u16 = 7411;
 
-/// How often nodes are asked again for the same state, if something in doubt still commits.
+/// How often nodes are asked again for their state while a commit in doubt still lands.
 const QUESTIONS_MAX: usize = 100;
 
 /// A node and its disk.
 #[derive(Debug)]
 struct Seat {
     setup: Setup,
-    /// What the last start found, for whoever must know why it was wrong.
+    /// The folder as the last start found it, for debugging a failure.
     before: Copy,
     process: Option<Process>,
-    /// What a power cut would take, while no process has it.
+    /// The changes that a power cut could lose. A running process holds the record instead.
     record: Option<Record>,
 }
 
@@ -49,19 +49,19 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// One that has not begun yet. If the power goes, too, all nodes are followed.
+    /// A cluster that is not started yet. With power cuts, all nodes are followed.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn new(folder: &Path, trial: &Trial) -> Result<Cluster> {
         let mut random = Random::new(trial.seed);
         let checkpoint_bytes = 1 << (16 + random.below(3));
-        // After a power cut nodes ask if the machine was started again, and here it was not. So
-        // those that sync later are only killed.
+        // After a power cut a node checks whether the machine rebooted, and here it did not. So
+        // nodes with delayed sync are only killed.
         let modes = if trial.kind.has_cuts() { [None, None] } else { [None, Some(20)] };
         let every_ms = random.pick(&modes);
-        // Whole addresses of their own: a port of a dead node could be taken by anybody.
+        // Each node gets its own IP address: any process could take a dead node's port.
         let [high, low] = (std::process::id() as u16).to_be_bytes();
         let address =
             |node| format!("127.{}.{low}.{}:{PORT}", high | 128, 8 * trial.place + node + 1);
@@ -92,14 +92,15 @@ impl Cluster {
         Ok(Cluster { seats, beside, random, ledger: Arc::default() })
     }
 
-    /// Brings back who is not there, judges, lets all work, and kills some.
+    /// Restarts the dead nodes, judges the data, lets all nodes work, and kills some.
     ///
     /// # Errors
     ///
-    /// What is wrong. Then `before` beside each database is as its process found that.
+    /// The first fault found. The folder `before` beside each database then holds the files as its
+    /// process found them.
     pub fn cycle(&mut self) -> Result<()> {
         let result = self.live().and_then(|()| self.kill_some());
-        // What was said is better than how the silence was noticed.
+        // A process's own error report is more useful than the timeout that followed it.
         let result = lock(&self.ledger).check().map_err(Trouble::new).and(result);
         if result.is_err() {
             for seat in &self.seats {
@@ -136,7 +137,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Every writer commits once more; then all nodes must hold the same, and all that must be.
+    /// Lets every writer commit once more. Then all nodes must hold the same state, with every
+    /// acknowledged commit.
     fn judge(&mut self) -> Result<()> {
         self.seats.iter_mut().for_each(|seat| seat.process().say("rest"));
         for seat in &mut self.seats {
@@ -181,7 +183,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// What there was to judge so far.
+    /// The counts so far.
     pub fn tally(&self) -> Tally {
         lock(&self.ledger).tally
     }

@@ -1,4 +1,4 @@
-//! A folder remembered in memory, so that nothing is written unless somebody must look at it.
+//! A copy of a folder in memory, which is written to disk only when a failure needs it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,11 +10,11 @@ use quorate_faults::{Result, Trouble};
 pub struct Copy(Vec<(PathBuf, Vec<u8>)>);
 
 impl Copy {
-    /// What is in the folder at `path`; nothing if it is not there.
+    /// Copies the folder at `path`. The copy is empty if the folder does not exist.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn of(path: &Path) -> Result<Copy> {
         let (mut files, mut folders) = (Vec::new(), vec![PathBuf::new()]);
         let mut read = || -> std::io::Result<()> {
@@ -41,7 +41,7 @@ impl Copy {
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn write(&self, to: &Path) -> Result<()> {
         let write = |(name, bytes): &(PathBuf, Vec<u8>)| {
             let file = to.join(name);

@@ -1,12 +1,12 @@
-//! A process followed through its system calls, by ptrace: so what it asks of its disk is known
-//! without changing the process.
+//! Follows a process's system calls with ptrace, which reveals its disk operations without changing
+//! the process.
 //!
 //! ```text
-//!   entry of a call --> Record::enter: what will it change?    exit --> Record::leave: it did
+//!   entry of a call --> Record::enter: save the old state     exit --> Record::leave: it is done
 //! ```
 //!
-//! Calls that change files in a way which nobody here understands are an error, so that a record is
-//! whole or known not to be. It needs no privilege: who is followed is a child.
+//! A call that changes files in an unsupported way is an error, so a record is either complete or
+//! known to be incomplete. No privilege is needed, because the followed process is a child.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -24,12 +24,12 @@ use quorate_faults::{Result, Trouble};
 
 use crate::record::Record;
 
-/// What a process asks of its disk.
+/// A process's disk operation.
 #[derive(Clone, Debug)]
 pub enum Call {
     /// Write into an open file.
     Write {
-        /// The file, by a name that leads to it whatever happens to its own.
+        /// The file, by a path that stays valid if the file is renamed.
         file: PathBuf,
         /// The first byte.
         offset: u64,
@@ -55,9 +55,9 @@ pub enum Call {
     },
     /// Give a file another name.
     Rename {
-        /// The one it has.
+        /// The old name.
         from: PathBuf,
-        /// The other.
+        /// The new name.
         to: PathBuf,
     },
     /// Remove a file.
@@ -88,12 +88,12 @@ fn registers(thread: Pid) -> nix::Result<Registers> {
     Ok(Registers { number: all[8] as c_long, arguments, result: all[0] as i64 })
 }
 
-/// Follows a child of this thread until it has ended; `attached` is called once nothing that it
-/// does escapes.
+/// Follows a child of this thread until it has ended. `attached` is called once every further
+/// system call will be seen.
 ///
 /// # Errors
 ///
-/// If it cannot be followed, or does what nobody here understands; then it is killed.
+/// If the child cannot be followed, or makes an unsupported call; then it is killed.
 pub fn follow(child: Pid, record: &mut Record, attached: impl FnOnce()) -> Result<()> {
     let options =
         Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_EXITKILL;
@@ -142,17 +142,17 @@ fn see(thread: Pid, record: &mut Record, entered: &mut HashMap<Pid, (Call, u64)>
     };
     if info.op == ENTRY {
         if let Some(call) = understand(thread, &registers, record.root())? {
-            let when = record.enter(&call).map_err(Trouble::doing("what a call changes"))?;
+            let when = record.enter(&call).map_err(Trouble::doing("entering a call"))?;
             entered.insert(thread, (call, when));
         }
     } else if let Some((call, when)) = entered.remove(&thread) {
         let left = record.leave(&call, when, registers.result >= 0);
-        left.map_err(Trouble::doing("what a call changed"))?;
+        left.map_err(Trouble::doing("leaving a call"))?;
     }
     Ok(())
 }
 
-/// What a call does to files below `root`, if it does anything.
+/// A system call's effect on the files below `root`, if it has any.
 fn understand(thread: Pid, call: &Registers, root: &Path) -> Result<Option<Call>> {
     let [a, b, c, d] = call.arguments;
     let open_file = |number: u64| {

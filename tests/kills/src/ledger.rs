@@ -1,4 +1,4 @@
-//! What was acknowledged, and so must be there.
+//! The acknowledged commits, which must survive.
 
 use std::ops::AddAssign;
 
@@ -11,14 +11,14 @@ pub struct Ledger {
     counts: Vec<u64>,
     /// The same, before a power cut was forgiven.
     most: Vec<u64>,
-    /// The newest index that was.
+    /// The newest acknowledged log index.
     index: u64,
-    /// How far each writer was when the database was seen last. That stays, whatever happens.
+    /// How far each writer was when the database was last inspected. No fault may undo that.
     seen: Vec<u64>,
     seen_index: u64,
-    /// What no kill explains; the first of it.
+    /// The first error that no kill explains.
     wrong: Option<String>,
-    /// What there was to judge.
+    /// The counts so far.
     pub tally: Tally,
 }
 
@@ -27,15 +27,15 @@ pub struct Ledger {
 pub struct Tally {
     /// Processes killed.
     pub kills: u64,
-    /// Of them, those that had not opened the database yet.
+    /// Killed processes that had not opened the database yet.
     pub early: u64,
     /// Steps acknowledged.
     pub acknowledged: u64,
-    /// Steps that were not acknowledged, and there.
+    /// Steps that were found in the database without having been acknowledged.
     pub unheard: u64,
     /// Power cuts.
     pub cuts: u64,
-    /// Those that took anything from the disk.
+    /// Power cuts that took anything from the disk.
     pub with_loss: u64,
     /// Processes whose last change on disk belonged to a checkpoint.
     pub in_checkpoints: u64,
@@ -64,7 +64,7 @@ impl Ledger {
         self.index = self.index.max(index);
         let last = self.counts[writer];
         if step <= last {
-            return; // it was done, and the node that came back hears so again
+            return; // a restarted node acknowledges a finished step again
         }
         if step > last + 1 {
             self.find_wrong(format!("writer {writer} does step {step} behind {last}"));
@@ -80,17 +80,17 @@ impl Ledger {
         self.seen.resize(writers, 0);
     }
 
-    /// Notes what no kill explains.
+    /// Records an error that no kill explains.
     pub fn find_wrong(&mut self, what: String) {
         self.wrong.get_or_insert(what);
     }
 
-    /// The newest index that was acknowledged.
+    /// The newest acknowledged log index.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// A process was killed, and this is what it did to its disk.
+    /// Counts a killed process; `record` has its disk operations.
     pub fn bury(&mut self, record: Option<&mut Record>) {
         self.tally.kills += 1;
         if let Some(record) = record {
@@ -99,22 +99,22 @@ impl Ledger {
         }
     }
 
-    /// The power went, and took so many sectors and names.
+    /// Counts a power cut that took `lost` sectors and names.
     pub fn cut(&mut self, lost: u64) {
         self.tally.cuts += 1;
         self.tally.with_loss += u64::from(lost > 0);
     }
 
-    /// The power may have taken all that was acknowledged but what was seen at the last start.
+    /// Allows a power cut to have taken every commit since the last start.
     pub fn forgive(&mut self) {
         (self.counts, self.index) = (self.seen.clone(), self.seen_index);
     }
 
-    /// Compares with what is there; from now on that must stay.
+    /// Compares the ledger with the database's state, which must survive from now on.
     ///
     /// # Errors
     ///
-    /// What is missing, or what nobody did.
+    /// If an acknowledged step is missing, or a step that was never made is present.
     pub fn judge(&mut self, index: u64, counts: &[u64]) -> Result<(), String> {
         self.check()?;
         self.grow(counts.len());
@@ -136,7 +136,7 @@ impl Ledger {
                 return Err(format!("writer {writer} did step {most}, and {there} is there"));
             }
         }
-        // Of those that a power cut could have taken, most are there.
+        // Most steps that a power cut could have taken are still there.
         let unheard =
             counts.iter().zip(&self.most).map(|(there, most)| there.saturating_sub(*most));
         self.tally.unheard += unheard.sum::<u64>();
@@ -146,11 +146,11 @@ impl Ledger {
         Ok(())
     }
 
-    /// What was found wrong so far.
+    /// Checks that no error was recorded.
     ///
     /// # Errors
     ///
-    /// That.
+    /// The first recorded error.
     pub fn check(&self) -> Result<(), String> {
         self.wrong.clone().map_or(Ok(()), Err)
     }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_is_never_forgiven() {
+    fn inspected_data_is_never_forgiven() {
         let mut ledger = worked();
         ledger.forgive();
         assert_eq!(ledger.clone().judge(1, &[0, 0]), Ok(()));

@@ -1,16 +1,16 @@
 //! Databases on a real file system whose processes are killed, again and again.
 //!
 //! ```text
-//!   conductor: ledger of what was acknowledged <---- lines ---- process: the product, writers
+//!   conductor: ledger of acknowledged commits  <---- lines ---- process: the product, writers
 //!              SIGKILL at a random moment      ------------->            and a survey at its start
 //! ```
 //!
-//! Simulated disks find more, and replay what they find. What is tried here is what they must
-//! assume: that the file system, the kernel and the process behave as the simulated ones do. The
+//! Simulated disks find more bugs, and can replay them. These tests check the simulation's
+//! assumption that the file system, the kernel and the process behave as the simulated ones do. The
 //! processes are the unchanged product behind its public interface.
 //!
-//! After each kill the database must hold exactly what follows from how far its writers came
-//! ([`work`]), and they must have come as far as they were told ([`ledger`]).
+//! After each kill the database must hold exactly the data that follows from its writers' progress
+//! ([`work`]), and that progress must include every acknowledged step ([`ledger`]).
 
 pub mod alone;
 pub mod cluster;

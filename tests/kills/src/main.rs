@@ -1,4 +1,4 @@
-//! The command line of the kill tests; `node` is what it starts itself as.
+//! The command line of the kill tests. The program starts itself with `node`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use quorate_kills::node::{self, Setup};
 use quorate_kills::process::Word;
 use quorate_kills::run::Plan;
 
-/// Databases on a real disk whose processes are killed, and whose power goes.
+/// Kills and power cuts for databases on a real disk.
 #[derive(Parser)]
 #[command(name = "quorate-kills")]
 struct Arguments {
@@ -19,7 +19,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Kill again and again: what was acknowledged must be there each time.
+    /// Kill again and again: every acknowledged commit must survive.
     Run(Plan),
     /// Run databases with a mistake each, which must be found.
     #[cfg(feature = "planted-bugs")]

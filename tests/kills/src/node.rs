@@ -1,8 +1,8 @@
-//! A process that is there to be killed: it opens a database, says what it finds, lets writers work
-//! and says what was acknowledged to them.
+//! The process to be killed: it opens a database, reports its contents, runs writers, and reports
+//! their acknowledged steps.
 //!
-//! It is spoken to by lines on its standard input, and speaks by lines on its standard output: see
-//! [`Word`]. It ends with whoever started it.
+//! It reads commands as lines on standard input, and reports in lines on standard output: see
+//! [`Word`]. It ends with its parent.
 
 use std::io::{self, BufRead as _, Write as _};
 use std::path::PathBuf;
@@ -31,13 +31,13 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// How long a cluster's node waits for the others.
 const CONNECT_MS: u64 = 60_000;
 
-/// What a process is to open, and who works there.
+/// The database that a process opens, and its writers.
 #[derive(Args, Clone, Debug)]
 pub struct Setup {
     /// Where the database is.
     #[arg(long)]
     pub folder: PathBuf,
-    /// Sync so often, milliseconds; else before each acknowledgement.
+    /// The sync interval, milliseconds; without it, sync before each acknowledgement.
     #[arg(long)]
     pub every_ms: Option<u64>,
     /// How far the log grows between two checkpoints.
@@ -46,7 +46,7 @@ pub struct Setup {
     /// The first writer.
     #[arg(long)]
     pub first: u32,
-    /// How many there are.
+    /// The number of writers.
     #[arg(long)]
     pub writers: u32,
     /// Which node of a cluster it is.
@@ -91,7 +91,7 @@ impl Setup {
 ///
 /// # Errors
 ///
-/// What no kill explains.
+/// An error that no kill explains.
 pub fn run(setup: &Setup) -> Result<()> {
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(Trouble::doing("binding its life"))?;
     let mut commands = io::stdin().lock().lines().map_while(io::Result::ok);
@@ -141,7 +141,7 @@ pub fn run(setup: &Setup) -> Result<()> {
     Ok(())
 }
 
-/// Says what is in the database, once nobody commits.
+/// Reports the database's state, once no commit changes it any more.
 fn tell_state(database: &Database) -> Result<()> {
     loop {
         let index = database.visible_index().0;
@@ -168,10 +168,10 @@ fn write(database: &Database, writer: u32, rests: &AtomicBool) -> Result<()> {
     until_done(|| work::prepare(database))?;
     let (done, index) = until_done(|| work::done(database, writer))?;
     if done > 0 {
-        // What was in doubt and is there is as good as acknowledged.
+        // A step that was in doubt and is present counts as acknowledged.
         say(&Word::Acknowledged { writer, step: done, index });
     }
-    // One at least: whoever asks for rest learns so that commits are taken.
+    // At least one step, so that the answer to "rest" shows that commits succeed.
     for step in done + 1.. {
         let index = until_done(|| work::step(database, writer, step))?;
         say(&Word::Acknowledged { writer, step, index });
@@ -182,7 +182,7 @@ fn write(database: &Database, writer: u32, rests: &AtomicBool) -> Result<()> {
     Ok(())
 }
 
-/// Tries again whatever a missing quorum refused or left open.
+/// Retries an attempt that a missing quorum refused or left in doubt.
 fn until_done<T>(mut attempt: impl FnMut() -> std::result::Result<T, Error>) -> Result<T> {
     loop {
         match attempt() {
@@ -195,10 +195,10 @@ fn until_done<T>(mut attempt: impl FnMut() -> std::result::Result<T, Error>) -> 
     }
 }
 
-/// One line, in one write: what a killed process said is whole.
+/// One line in one write, so that a killed process leaves no partial line.
 pub fn say(word: &Word) {
     let line = format!("{word}\n");
     let mut out = io::stdout().lock();
-    // If nobody listens any more, this process is about to end.
+    // If the reader is gone, this process is about to end.
     let _ = out.write_all(line.as_bytes()).and_then(|()| out.flush());
 }

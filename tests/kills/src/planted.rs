@@ -9,20 +9,20 @@ use quorate_faults::{Result, Trouble};
 
 use crate::run::{Kind, Trial};
 
-/// One of them, by the name that it has where it is made.
+/// A planted bug, by its name in the crate that contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Bug {
     /// Commits are acknowledged when they are written.
     AnsweredEarly,
     /// Nothing is synced.
     SyncSkipped,
-    /// What was cut off of the log may follow it again.
+    /// Entries that were cut off the log may follow it again.
     NumberedAgain,
-    /// What is found at the start is not stored again.
+    /// Data found at the start is not stored again.
     FoundUnstored,
     /// Names of new files are not synced.
     NameUnsynced,
-    /// Nor are those that are found.
+    /// Names found at the start are not synced.
     NamesTrusted,
 }
 
@@ -64,11 +64,11 @@ pub struct Proof {
 const CYCLES: u64 = 50;
 
 impl Proof {
-    /// Looks for each; true if all were found. `tell` hears of each.
+    /// Looks for each bug, and reports it to `tell`; true if all were found.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn run(&self, tell: impl Fn(&str)) -> Result<bool> {
         fs::create_dir_all(&self.folder).map_err(Trouble::doing("making the folder"))?;
         let folder = self.folder.canonicalize().map_err(Trouble::doing("finding the folder"))?;

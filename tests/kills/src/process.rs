@@ -1,7 +1,7 @@
-//! A process that will be killed, from the side of who does it.
+//! A process that will be killed, from the conductor's side.
 //!
-//! What it says is noted as it comes, by a thread of its own. What it said before it died is still
-//! in the pipe then, and is read to the end before anybody judges.
+//! A dedicated thread records the process's reports as they arrive. Reports from just before its
+//! death are still in the pipe, and are read to the end before the data is judged.
 
 use std::fmt;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -20,10 +20,10 @@ use crate::ledger::Ledger;
 use crate::node::Setup;
 use crate::record::Record;
 
-/// Who says nothing for so long hangs.
+/// A process that is silent for this long counts as hung.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// What a process says.
+/// A process's report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Word {
     /// The database is open; it held this and was sound.
@@ -35,16 +35,16 @@ pub enum Word {
     },
     /// A step was acknowledged.
     Acknowledged {
-        /// Whose.
+        /// The writer.
         writer: u32,
         /// Its number.
         step: u64,
-        /// The index at which it is there.
+        /// A log index at which the step is visible.
         index: u64,
     },
     /// The writers rest.
     Rests,
-    /// What the database holds while nobody commits.
+    /// The database's state while no writer commits.
     State {
         /// Its newest transaction.
         index: u64,
@@ -76,7 +76,7 @@ impl fmt::Display for Word {
 }
 
 impl Word {
-    /// None if nobody says that.
+    /// `None` if the line is not a report.
     fn parse(line: &str) -> Option<Word> {
         let (what, rest) = line.split_once(' ').unwrap_or((line, ""));
         let mut parts = rest.split(' ');
@@ -111,12 +111,12 @@ pub struct Process {
     listener: Option<JoinHandle<()>>,
 }
 
-/// Who sees a process to its end.
+/// The way in which a process is killed and reaped.
 #[derive(Debug)]
 enum Life {
-    /// Whoever has it.
+    /// By the owner of the [`Process`].
     Own(Child),
-    /// A thread that follows it, which alone can tell when its number is nobody else's yet.
+    /// By the thread that follows it. Only that thread knows that the process id is not reused yet.
     Followed {
         /// Makes the thread kill it.
         must_end: Arc<AtomicBool>,
@@ -155,8 +155,8 @@ pub fn program(setup: &Setup) -> Result<Command> {
 }
 
 impl Process {
-    /// Starts one; what it is acknowledged goes into `ledger`. It does nothing before
-    /// [`Process::say`] tells it to open.
+    /// Starts a process, and records its acknowledged steps in `ledger`. It does nothing until
+    /// [`Process::say`] sends "open".
     ///
     /// # Errors
     ///
@@ -166,8 +166,8 @@ impl Process {
         Ok(Process::new(child, ledger, Life::Own))
     }
 
-    /// As [`Process::start`], and keeps record of what it does to its files. It is killed by itself
-    /// after so many `calls` that change them.
+    /// As [`Process::start`], and records the process's file operations. It is killed automatically
+    /// after `calls` of them.
     ///
     /// # Errors
     ///
@@ -182,7 +182,7 @@ impl Process {
         let must_end = record.end_after(calls);
         let (children, child) = channel();
         let (attached, is_attached) = channel();
-        // Only the thread that starts a process and follows it hears of it.
+        // Only the thread that starts and follows a process gets its ptrace events.
         let thread = thread::spawn(move || {
             let child = program.spawn().map_err(Trouble::doing("starting a process"))?;
             let id = Pid::from_raw(child.id() as i32);
@@ -224,7 +224,7 @@ impl Process {
         Process { life: Some(life(child)), stdin, answers: receiver, listener: Some(listener) }
     }
 
-    /// Says something to it; if it is gone, nobody hears.
+    /// Sends a command. It is lost if the process is gone.
     pub fn say(&mut self, command: &str) {
         if let Some(stdin) = &mut self.stdin {
             let _ = writeln!(stdin, "{command}");
@@ -244,14 +244,14 @@ impl Process {
         }
     }
 
-    /// True if record is kept of what it does.
+    /// True if the process's file operations are recorded.
     pub fn is_followed(&self) -> bool {
         matches!(self.life, Some(Life::Followed { .. }))
     }
 
-    /// Waits until it has ended, at most for so long.
+    /// Waits at most `time` for the process to end.
     pub fn wait_for_end(&self, time: Duration) {
-        let _ = self.answers.recv_timeout(time); // nobody asked it anything
+        let _ = self.answers.recv_timeout(time); // no answer is due
     }
 
     /// Kills it, and does not wait for its end.
@@ -267,7 +267,7 @@ impl Process {
         }
     }
 
-    /// Kills it, and reads what it said before. Gives the record, if one was kept.
+    /// Kills the process, and reads its remaining reports. Returns the record, if one was kept.
     ///
     /// # Errors
     ///
@@ -302,7 +302,7 @@ impl Process {
             }
         };
         if let Some(listener) = self.listener.take() {
-            listener.join().map_err(|_| Trouble::new("who listens to a process panicked"))?;
+            listener.join().map_err(|_| Trouble::new("a process's listener panicked"))?;
         }
         Ok(record)
     }
@@ -310,7 +310,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Whoever wants to know how it ended does not drop it.
+        // A caller that wants the result uses `kill` or `end`.
         let _ = self.see_to_its_end(true);
     }
 }
@@ -324,7 +324,7 @@ fn hear(line: &str, ledger: &Mutex<Ledger>, answers: &Sender<Word>) {
             ledger.acknowledge(writer, step, index);
         }
         Some(answer) => {
-            // Whoever kills it at once does not wait for answers.
+            // The receiver is gone if the process was killed at once.
             let _ = answers.send(answer);
         }
     }
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_said_is_heard() {
+    fn reports_are_parsed_as_they_were_printed() {
         let words = [
             Word::Opened { index: 7, counts: vec![1, 2, 3] },
             Word::Acknowledged { writer: 1, step: 2, index: 3 },

@@ -1,14 +1,14 @@
-//! What a power cut now could take from the folder of a process: all that was changed and not
-//! synced since.
+//! The changes that a power cut could take from a process's folder: all that are not synced yet.
 //!
 //! ```text
-//!   file:    writes since its last sync, each with what stood there before
+//!   file:    writes since its last sync, each with the bytes that it replaced
 //!   folder:  names made, changed and removed since its last sync, with the files they replaced
 //! ```
 //!
-//! A cut takes any sectors of the first back, and any end of the second. It is the least that POSIX
-//! promises, so it is more than most file systems take: syncing a file says nothing of its name.
-//! The record outlives the process: what one did not sync, the next may find and rely on.
+//! A cut undoes any sectors of the writes, and any suffix of the name changes. That is the least
+//! that POSIX promises, so it takes more than most file systems do: syncing a file says nothing of
+//! its name. The record outlives the process, because the next process may find unsynced data and
+//! rely on it.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -22,13 +22,13 @@ use quorate_faults::random::Random;
 
 use crate::follow::Call;
 
-/// What the hardware writes at once.
+/// The unit that the hardware writes atomically, bytes.
 const SECTOR: u64 = 512;
 
 /// A file by its device and number there.
 type FileId = (u64, u64);
 
-/// What was written into a file since it was synced.
+/// The writes to a file since its last sync.
 #[derive(Debug)]
 struct Unsynced {
     file: File,
@@ -51,9 +51,9 @@ struct Renamed {
     when: u64,
     /// The file that changes its name; none if it is new.
     file: Option<FileId>,
-    /// What the name was before; none if the file is new.
+    /// The old name; none if the file is new.
     from: Option<PathBuf>,
-    /// What it is now; none if the file is removed.
+    /// The new name; none if the file is removed.
     to: Option<PathBuf>,
     /// Where the file is kept that had the name `to` before, or was removed.
     replaced: Option<PathBuf>,
@@ -69,18 +69,18 @@ pub struct Record {
     names: Vec<Renamed>,
     /// Counts calls.
     now: u64,
-    /// The process is to be killed at this one.
+    /// The process is to be killed when `now` reaches this.
     end: u64,
     /// It is to be killed now.
     must_end: Arc<AtomicBool>,
     /// The file that was written last.
     last: PathBuf,
-    /// Files of logs that were begun again since somebody asked.
+    /// Log files that were reused since the last `take_reused`.
     reused: u64,
 }
 
 impl Record {
-    /// Of what happens below `root`; `attic` is an empty folder of the same file system.
+    /// A record of the changes below `root`. `attic` is an empty folder of the same file system.
     pub fn new(root: &Path, attic: &Path) -> Record {
         Record {
             root: root.to_path_buf(),
@@ -95,13 +95,13 @@ impl Record {
         }
     }
 
-    /// Where it looks.
+    /// The folder that is recorded.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The next process is to be killed after so many entries and exits of calls that change files,
-    /// or as soon as somebody sets what this gives.
+    /// Schedules the next process's kill after `calls` entries and exits of calls that change
+    /// files, or as soon as the returned flag is set.
     pub fn end_after(&mut self, calls: u64) -> Arc<AtomicBool> {
         self.end = self.now.saturating_add(calls);
         self.must_end = Arc::default();
@@ -123,11 +123,11 @@ impl Record {
         std::mem::take(&mut self.reused)
     }
 
-    /// A call begins; what it will change is kept first. Gives a number for [`Record::leave`].
+    /// A call begins: saves the state that it will change. Returns a number for [`Record::leave`].
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn enter(&mut self, call: &Call) -> io::Result<u64> {
         self.now += 1;
         match call {
@@ -152,7 +152,7 @@ impl Record {
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn leave(&mut self, call: &Call, when: u64, is_done: bool) -> io::Result<()> {
         self.now += 1;
         if !is_done {
@@ -178,12 +178,12 @@ impl Record {
         Ok(())
     }
 
-    /// The process was killed, and nobody knows if the call that began at `when` did anything.
+    /// The process was killed, and the call that began at `when` may or may not have had an effect.
     pub fn abandon(&mut self, when: u64) {
         self.names.retain(|renamed| renamed.when != when || renamed.is_done());
     }
 
-    /// Keeps what stands where something will be written.
+    /// Saves the bytes that a write will replace.
     fn keep(&mut self, path: &Path, offset: u64, bytes: u64) -> io::Result<()> {
         let about = fs::metadata(path)?;
         let unsynced = match self.files.entry((about.dev(), about.ino())) {
@@ -220,12 +220,12 @@ impl Record {
         Ok(())
     }
 
-    /// The power goes, with the process gone already: the folder is as it may be then. Gives how
-    /// many sectors and names were lost.
+    /// Cuts the power after the process is gone: puts the folder into a state that a cut could
+    /// leave. Returns how many sectors and names were lost.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn cut(&mut self, random: &mut Random) -> io::Result<u64> {
         let kept_of_ten = random.below(11);
         let all = self.names.len() as u64;
@@ -233,16 +233,16 @@ impl Record {
         self.lose(kept_of_ten, names as usize, random)
     }
 
-    /// As [`Record::cut`], and all that can be lost is.
+    /// As [`Record::cut`], but loses every unsynced change.
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn cut_all(&mut self, random: &mut Random) -> io::Result<u64> {
         self.lose(0, 0, random)
     }
 
-    /// Keeps so many of ten sectors, and the first so many changes of names.
+    /// Keeps `kept_of_ten` in ten sectors, and the first `names` changes of names.
     fn lose(&mut self, kept_of_ten: u64, names: usize, random: &mut Random) -> io::Result<u64> {
         let mut lost = 0;
         for unsynced in self.files.values() {
@@ -256,7 +256,7 @@ impl Record {
         Ok(lost)
     }
 
-    /// Takes what is there for stable.
+    /// Treats the folder's current state as stable.
     fn forget(&mut self) -> io::Result<()> {
         self.files.clear();
         self.names.clear();
@@ -271,7 +271,7 @@ fn id_of(path: &Path) -> io::Result<FileId> {
     fs::metadata(path).map(|about| (about.dev(), about.ino()))
 }
 
-/// Reads what there is; the rest stays as it is.
+/// Reads up to the end of the file; the rest of `to` stays as it is.
 fn read_what_is_there(file: &File, mut offset: u64, mut to: &mut [u8]) -> io::Result<()> {
     while !to.is_empty() {
         let read = file.read_at(to, offset)?;
@@ -286,7 +286,7 @@ fn read_what_is_there(file: &File, mut offset: u64, mut to: &mut [u8]) -> io::Re
 impl Unsynced {
     /// Any sectors are as they were after any of the writes, or before all.
     fn cut(&self, kept_of_ten: u64, random: &mut Random) -> io::Result<u64> {
-        let mut sectors = BTreeMap::new(); // what goes there; none if the newest stays
+        let mut sectors = BTreeMap::new(); // the bytes to restore; none if the newest stay
         let now = self.file.metadata()?.len();
         for Written { offset, before, .. } in self.writes.iter().rev() {
             for (number, sector) in (0..).zip(before.chunks(SECTOR as usize)) {
@@ -305,7 +305,7 @@ impl Unsynced {
                 lost += 1;
             }
         }
-        // That it grew may be lost, too, with all that stands there.
+        // The file's growth may be lost too, with the data in it.
         let is_shorter = random.below(2) == 0;
         self.file.set_len(if is_shorter { now.min(self.bytes) } else { now.max(self.bytes) })?;
         Ok(lost)

@@ -1,4 +1,4 @@
-//! Many databases, some side by side, each with its own seed, and the sum of what was tried.
+//! Runs many databases, some side by side, each with its own seed, and sums up their counts.
 
 use std::fmt;
 use std::fs;
@@ -14,13 +14,13 @@ use crate::alone::Alone;
 use crate::cluster::Cluster;
 use crate::ledger::Tally;
 
-/// A database is killed so often; then another one begins.
+/// How often a database is killed before another one begins.
 const CYCLES: u64 = 50;
 
 /// How many more databases a run gets if chance gave it too few of a wanted event.
 const SPARE_TRIALS: u64 = 2;
 
-/// What is killed.
+/// The kind of database to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Kind {
     /// A database alone.
@@ -38,8 +38,8 @@ pub enum Kind {
 
 const KINDS: [Kind; 5] = [Kind::Alone, Kind::Power, Kind::Trust, Kind::Cluster, Kind::ClusterPower];
 
-/// A process that begins is killed after so many changes on disk at most: by then it has begun
-/// another file of its log.
+/// The most disk changes before a new database's process is killed. By then it has begun a second
+/// log file.
 const STEPS: u64 = 400;
 
 /// Which kinds follow each other: all of them soon, and then those that take less time.
@@ -59,11 +59,11 @@ const MIX: [Kind; 10] = [
 /// A database to begin with.
 #[derive(Clone, Debug)]
 pub struct Trial {
-    /// Of which kind it is.
+    /// Its kind.
     pub kind: Kind,
-    /// Decides what is left to chance.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// Unlike that of any other that runs at the same time.
+    /// A number that is unique among the trials that run at the same time.
     pub place: u8,
     /// Another build of this program, for half of a cluster's nodes.
     pub beside: Option<PathBuf>,
@@ -90,14 +90,15 @@ impl Kind {
         matches!(self, Kind::Power | Kind::Trust | Kind::ClusterPower)
     }
 
-    /// True if it does so at any moment.
+    /// True if the power can go at any moment.
     fn is_cut_anywhere(self) -> bool {
         matches!(self, Kind::Power | Kind::ClusterPower)
     }
 }
 
 impl Trial {
-    /// Kills it so often, in an empty folder; gives what was tried, and what was wrong.
+    /// Kills the database `cycles` times, in an empty folder. Returns the counts and the first
+    /// fault.
     pub fn run(&self, folder: &Path, cycles: u64) -> (Tally, Result<()>) {
         let at = |cycle: u64| move |trouble| Trouble::new(format!("cycle {cycle}: {trouble}"));
         match self.kind {
@@ -125,7 +126,7 @@ impl Trial {
     fn try_steps(&self, folder: &Path, cycles: u64) -> (Tally, Result<()>) {
         let mut tally = Tally::default();
         for cycle in 0..cycles {
-            // Some from everywhere; the next seeds have those between them.
+            // Steps from the whole range; the next seeds cover the steps between them.
             let step = (cycle * STEPS / CYCLES + self.seed) % STEPS;
             let own = folder.join(step.to_string());
             let ran = fs::create_dir(&own)
@@ -139,14 +140,14 @@ impl Trial {
             if let Err(trouble) = ran {
                 return (tally, Err(Trouble::new(format!("step {step}: {trouble}"))));
             }
-            // Nobody has to look at it; an error shows when the whole folder is removed.
+            // The folder is not needed any more; an error shows when its parent is removed.
             let _ = fs::remove_dir_all(own);
         }
         (tally, Ok(()))
     }
 }
 
-/// What a run is to do.
+/// The parameters of a run.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Plan {
     /// How often to kill.
@@ -170,13 +171,13 @@ pub struct Plan {
     pub folder: PathBuf,
 }
 
-/// What came of a run.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Report {
     rows: Vec<(Kind, Tally, Duration)>,
     /// How many of the rows were planned. Spare trials follow, and raise no demand.
     planned: usize,
-    /// What was wrong, and where it can be seen.
+    /// The faults found, each with the folder that shows it.
     pub failures: Vec<String>,
 }
 
@@ -185,7 +186,7 @@ impl Plan {
     ///
     /// # Errors
     ///
-    /// Those of the file system.
+    /// If the file system fails.
     pub fn run(&self) -> Result<Report> {
         fs::create_dir_all(&self.folder).map_err(Trouble::doing("making the folder"))?;
         let folder = self.folder.canonicalize().map_err(Trouble::doing("finding the folder"))?;
@@ -248,13 +249,13 @@ pub(crate) fn run_in(folder: &Path, trial: &Trial, cycles: u64) -> (Tally, Optio
     (tally, Some(format!("{kind}, seed {seed}, {trouble}; see {}", kept.display())))
 }
 
-/// What a run must have tried to prove anything.
+/// An event that a run must have seen often enough to prove anything.
 struct Wanted {
     what: &'static str,
     count: fn(&Tally) -> u64,
-    /// Where it is counted, and left to chance.
+    /// The kinds for which it is counted and left to chance.
     is_for: fn(Kind) -> bool,
-    /// The least of 100 kills.
+    /// The least count per 100 kills.
     least: u64,
 }
 
@@ -305,7 +306,7 @@ impl Report {
         })
     }
 
-    /// What was tried too seldom for the run to prove anything.
+    /// The events that were too rare for the run to prove anything.
     pub fn shortages(&self) -> Vec<String> {
         self.lacking().into_iter().map(|(kind, lack)| format!("{kind}: {lack}")).collect()
     }

@@ -1,12 +1,12 @@
-//! What is committed, and what must be there of it.
+//! The writers' transactions, and the data that they must leave.
 //!
-//! Each writer does numbered steps, one transaction each. What a step does follows from the writer
-//! and the number alone. So how far each writer came says what the whole database must hold, to the
-//! last byte: [`survey`] reads the counts, works out the rest, and compares.
+//! Each writer does numbered steps, one transaction each. A step's effect follows from the writer
+//! and the number alone. So the writers' progress determines the whole database, to the last byte:
+//! [`survey`] reads the counts, works out the rest, and compares.
 //!
 //! A step counts itself, moves the writer's token from one account to another, inserts a note,
-//! writes the one before it anew, and deletes those whose time is over. A part of a step that is
-//! there without the others shows, as does one that comes back.
+//! rewrites the previous note, and deletes expired notes. A partial step shows in the survey, and
+//! so does a lost step that comes back.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub const WRITERS_MAX: u32 = 60;
 /// How many accounts there are, for tokens to lie in. Few, so that writers conflict.
 const ACCOUNTS: u32 = 16;
 
-/// A note is deleted after so many steps at most.
+/// A note is deleted after at most this many steps.
 const LIFE_MAX: u64 = 40;
 
 /// How far a writer came.
@@ -38,7 +38,7 @@ struct Account {
     tokens: u64,
 }
 
-/// What a step leaves.
+/// The record that a step inserts.
 #[derive(Class)]
 #[class(index(unique, tree(writer, step), name = "by_step"))]
 #[class(index(hash(size), name = "by_size"))]
@@ -49,7 +49,7 @@ struct Note {
     body: Vec<u8>,
 }
 
-/// The dictionary of all databases here.
+/// The schema of all databases here.
 ///
 /// # Errors
 ///
@@ -88,7 +88,7 @@ fn note(writer: u32, step: u64, is_anew: bool) -> Note {
     Note { writer, step, size: size as u32, body: words.take(size as usize).collect() }
 }
 
-/// The notes that are there behind a step, and whether they were written anew.
+/// The notes that exist after a step, and whether they were rewritten.
 fn notes(writer: u32, steps: u64) -> impl Iterator<Item = (u64, bool)> {
     let first = steps.saturating_sub(LIFE_MAX) + 1;
     let is_there = move |step: &u64| step + life(writer, *step) > steps;
@@ -104,7 +104,7 @@ fn count(transaction: &Transaction<'_>, writer: u32) -> Result<u64, Error> {
 ///
 /// # Errors
 ///
-/// Those of the commit.
+/// If the commit fails.
 pub fn prepare(database: &Database) -> Result<(), Error> {
     database.transact(Isolation::Snapshot, |transaction| {
         if transaction.find::<Account>("by_number", &[0_u32.into()])?.is_none() {
@@ -116,7 +116,7 @@ pub fn prepare(database: &Database) -> Result<(), Error> {
     })
 }
 
-/// How far a writer came, and the index at which that is so.
+/// How far a writer came, and the log index at which that was read.
 ///
 /// # Errors
 ///
@@ -128,11 +128,11 @@ pub fn done(database: &Database, writer: u32) -> Result<(u64, u64), Error> {
 }
 
 /// Does a step and commits it, or finds that it is done: then an earlier attempt was in doubt.
-/// Gives the index at which it is there.
+/// Returns a log index at which the step is visible.
 ///
 /// # Errors
 ///
-/// Those of the commit. It can be tried again: it is never done twice.
+/// If the commit fails. A retry is safe: a step is never done twice.
 pub fn step(database: &Database, writer: u32, step: u64) -> Result<u64, Error> {
     let isolation =
         if step.is_multiple_of(2) { Isolation::Serializable } else { Isolation::Snapshot };
@@ -150,7 +150,7 @@ pub fn step(database: &Database, writer: u32, step: u64) -> Result<u64, Error> {
     Ok(committed.index.0)
 }
 
-/// What no kill explains.
+/// An error that no kill explains.
 fn wrong(what: String) -> Error {
     Error::Application(what.into())
 }
@@ -193,11 +193,11 @@ fn change(transaction: &Transaction<'_>, number: u32, by: i128, step: u64) -> Re
     transaction.update(handle, &Account { number, tokens })
 }
 
-/// How far each writer came, if the database holds exactly what follows from that.
+/// How far each writer came, if the database holds exactly the data that follows from that.
 ///
 /// # Errors
 ///
-/// What is wrong, for people.
+/// The first difference, for people.
 pub fn survey(database: &Database) -> Result<Vec<u64>, String> {
     database.check().map_err(|damage| format!("the database is damaged: {damage}"))?;
     let mut connection = database.connect().map_err(|error| error.to_string())?;

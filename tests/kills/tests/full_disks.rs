@@ -55,7 +55,7 @@ fn on_disk(make: &[&str], test: &str) {
     if !made.is_ok_and(|made| made.status.success()) {
         return println!("skipped: {} is missing, or does not work here", make[0]);
     }
-    // In a namespace of its own the mount is gone with the last process, whatever becomes of that.
+    // In a namespace of its own the mount ends with the last process, however that ends.
     let mount = format!("mount -o loop \"$1\" \"$2\" || exit {UNAVAILABLE}; shift 2; exec \"$@\"");
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", &mount, "sh"]).args([&image, &mounted]);
@@ -136,7 +136,7 @@ fn a_database_outlives_a_full_btrfs() {
     on_disk(BTRFS, "alone_on_a_full_disk");
 }
 
-/// What the two above run on their disks.
+/// The two tests above run this on their disks.
 #[test]
 fn alone_on_a_full_disk() {
     let Some(place) = place() else { return };
@@ -171,7 +171,7 @@ fn a_database_outlives_a_want_of_file_handles() {
     judge(&again(command, "alone_without_file_handles", folder.path()));
 }
 
-/// What the one above runs where few files may be open.
+/// The test above runs this with a low limit of open files.
 #[test]
 fn alone_without_file_handles() {
     let Some(place) = place() else { return };
@@ -205,7 +205,7 @@ fn a_node_outlives_a_full_btrfs() {
 
 /// Three nodes, each in its folder.
 fn open_nodes(folders: &[PathBuf; 3]) -> Vec<(Database, ListenerHandle)> {
-    // Whole addresses of their own: a port could be taken by anybody.
+    // Each node gets its own IP address: any process could take a port.
     let [high, low] = (std::process::id() as u16).to_be_bytes();
     let address = |node| format!("127.{}.{low}.{}:7411", high | 128, 200 + node);
     let nodes: Vec<_> = (0..3).map(|node| ClusterNodeParams::new(address(node))).collect();
@@ -221,7 +221,7 @@ fn open_nodes(folders: &[PathBuf; 3]) -> Vec<(Database, ListenerHandle)> {
     })
 }
 
-/// What the two above run: the third node's disk gets full, and the others write on.
+/// The two tests above run this: the third node's disk fills up, and the other nodes write on.
 #[test]
 fn one_node_on_a_full_disk() {
     let Some(place) = place() else { return };

@@ -4,7 +4,7 @@
 use std::process::Command;
 
 #[test]
-fn what_was_acknowledged_survives_kills_and_power_cuts() {
+fn acknowledged_commits_survive_kills_and_power_cuts() {
     let folder = concat!(env!("CARGO_TARGET_TMPDIR"), "/kills");
     let ran = Command::new(env!("CARGO_BIN_EXE_quorate-kills"))
         .args(["run", "--cycles", "300", "--folder", folder])

@@ -1,4 +1,4 @@
-//! What the reads of a history give away: who wrote what they saw, and which version came next.
+//! The facts that a history's reads reveal: the writer of each value, and the order of versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,19 +6,19 @@ use super::graph::Edge;
 use super::{Anomaly, Kind};
 use crate::history::{History, Key, Operation, Outcome, Step, Value};
 
-/// What a history shows.
+/// The anomalies and dependencies that a history shows.
 pub(super) struct Evidence {
     pub(super) anomalies: Vec<Anomaly>,
-    /// By operation: it committed, or must have, since somebody saw what it wrote.
+    /// By operation: it committed, or must have, since a transaction read one of its writes.
     pub(super) committed: Vec<bool>,
     pub(super) edges: Vec<(usize, usize, Edge)>,
 }
 
-/// What a transaction saw of a key before it wrote there: the elements of a list, or at most one
-/// value of a register.
+/// A key's value as a transaction read it before writing there: the elements of a list, or at most
+/// one value of a register.
 type Seen = Vec<Value>;
 
-/// What one transaction did to the keys it touched.
+/// One transaction's reads and writes, by key.
 #[derive(Default)]
 struct Touched {
     read: BTreeMap<Key, Seen>,
@@ -28,7 +28,7 @@ struct Touched {
 struct Collector<'h> {
     history: &'h History,
     touched: Vec<Touched>,
-    /// Who wrote a value.
+    /// The writer of each value.
     writers: BTreeMap<(Key, Value), usize>,
     lists: BTreeSet<Key>,
     found: Evidence,
@@ -72,7 +72,7 @@ impl Collector<'_> {
         self.found.anomalies.push(Anomaly { kind, in_time: false, operations, explanation });
     }
 
-    /// Takes a transaction's steps in, and holds them against each other.
+    /// Records a transaction's steps, and checks that they agree with each other.
     fn collect(&mut self, place: usize, operation: &Operation) {
         let mut touched = Touched::default();
         for step in &operation.steps {
@@ -101,7 +101,7 @@ impl Collector<'_> {
         self.touched.push(touched);
     }
 
-    /// Who wrote what this transaction saw, and was it there to be seen?
+    /// Finds the writer of each value that this transaction read, and checks that it could be seen.
     fn judge_reads(&mut self, place: usize) {
         for (key, seen) in self.touched[place].read.clone() {
             let distinct: BTreeSet<Value> = seen.iter().copied().collect();
@@ -155,7 +155,8 @@ impl Collector<'_> {
         writers.map(|(place, _)| place).filter(|place| self.found.committed[*place]).collect()
     }
 
-    /// The longest read is the order of all that was seen; what nobody saw comes behind it.
+    /// The longest read gives the order of all elements that were read; unread ones come after
+    /// them.
     fn order_list(&mut self, key: Key) {
         let readers = self.readers(key);
         let longest = readers.iter().max_by_key(|(place, seen)| (seen.len(), usize::MAX - place));
@@ -237,7 +238,7 @@ impl Collector<'_> {
 }
 
 impl Touched {
-    /// False if a register cannot hold this now, by what the transaction did before.
+    /// False if the transaction's earlier steps rule out this value of a register.
     fn sees(&mut self, key: Key, value: Option<Value>) -> bool {
         if let Some(own) = self.written.get(&key).and_then(|written| written.last()) {
             return value == Some(*own);
@@ -246,7 +247,7 @@ impl Touched {
         self.read.entry(key).or_insert_with(|| seen.clone()) == &seen
     }
 
-    /// False if a list cannot hold this now: what it held before, then the own elements.
+    /// False unless the list holds its earlier elements, followed by the transaction's own.
     fn sees_list(&mut self, key: Key, values: &[Value]) -> bool {
         let own = self.written.get(&key).map_or(&[][..], Vec::as_slice);
         let Some(before) = values.strip_suffix(own) else { return false };

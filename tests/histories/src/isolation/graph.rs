@@ -1,33 +1,34 @@
-//! Who must come before whom, and cycles in that.
+//! The order that operations must have, and the cycles in it.
 
 use std::collections::VecDeque;
 
 use crate::history::{History, Isolation};
 
-/// Why one comes before another.
+/// Why an earlier operation must come before a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Edge {
-    /// The other wrote the next version.
+    /// The later one wrote the next version.
     Ww,
-    /// The other read what it wrote.
+    /// The later one read the earlier one's write.
     Wr,
-    /// The other wrote the version after the one it read.
+    /// The later one overwrote the version that the earlier one read.
     Rw,
     /// Earlier in the same session.
     Process,
-    /// Answered before the other, which must see it, began.
+    /// It was answered before the later one began, which must see it.
     Fresh,
-    /// Answered before the other, which writes, began: the order of commits, not of snapshots.
+    /// It was answered before the later one began, which writes. This orders commits, not
+    /// snapshots.
     Bound,
 }
 
-/// Vertices are the operations of the history, and behind them one for each moment at which an
-/// operation ended, in their order: real time costs an edge an operation, not one a pair.
+/// The vertices are the history's operations, followed by one for each time at which an operation
+/// ended, in order. So real time costs edges per operation, not per pair of operations.
 pub(super) struct Graph {
     edges: Vec<Vec<(usize, Edge)>>,
     /// How many vertices are operations.
     operations: usize,
-    /// Whose rw edges bind it when it commits.
+    /// By operation: it is serializable, so its rw edges count.
     serializable: Vec<bool>,
 }
 
@@ -204,7 +205,7 @@ impl Graph {
     }
 }
 
-/// The shortest way from one vertex to another, at least one edge long.
+/// The shortest path from one vertex to another, at least one edge long.
 fn path(
     count: usize,
     from: usize,

@@ -1,18 +1,18 @@
 //! Were the transactions isolated as they asked to be?
 //!
-//! First the reads of each transaction are held against who wrote what (`evidence`): nothing of a
-//! refused transaction, nothing half done, nothing nobody wrote may be seen, by whomever. What they
-//! saw also gives away which version of a key came after which, and so who depends on whom: *ww*
-//! (wrote the next version), *wr* (read what it wrote), *rw* (read what it overwrote). Then cycles
-//! are looked for (`graph`):
+//! First each transaction's reads are compared with the writes (`evidence`): no transaction may see
+//! a refused write, a partial write, or a value that was never written. The reads also reveal the
+//! order of a key's versions, and so the dependencies between transactions: *ww* (wrote the next
+//! version), *wr* (read the other's write), *rw* (read a version that the other overwrote). Then
+//! the checker looks for cycles (`graph`):
 //!
 //! * Serializable transactions may be in none. A transaction under snapshot isolation does not
-//!   promise that what it read is still so when it commits; its *rw* edges do not count here
+//!   promise that its reads are still current when it commits; its *rw* edges do not count here
 //!   (Adya's mixed graph), everything else does.
 //! * Under snapshot isolation, which all promise, a cycle must have two *rw* edges in a row.
 //!
-//! Time adds edges: a session sees what it saw and did; a transaction that writes, or is *fresh*,
-//! comes after all that was acknowledged before it began.
+//! Time adds edges: a session sees its own earlier reads and writes, and a transaction that writes,
+//! or is *fresh*, comes after every transaction acknowledged before it began.
 
 mod evidence;
 mod graph;
@@ -23,17 +23,17 @@ use crate::history::{History, HistoryError};
 use evidence::Evidence;
 use graph::{Cycle, Edge, Graph};
 
-/// What is wrong; the names of the literature.
+/// The kind of an anomaly, by its name in the literature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Kind {
-    /// A value was read that nobody wrote, or one by its own future.
+    /// A transaction read a value that was never written, or that it wrote only later.
     Garbage,
-    /// G1a: read what a refused transaction wrote.
+    /// G1a: read a refused transaction's write.
     AbortedRead,
-    /// G1b: read what its writer overwrote, or half of what it appended.
+    /// G1b: read a value that its writer overwrote, or only a part of a transaction's appends.
     IntermediateRead,
-    /// Did not see its own writes, or the same twice.
+    /// A transaction missed its own writes, or read two versions of one key.
     Internal,
     /// An element is twice in a list.
     Duplicate,
@@ -41,41 +41,42 @@ pub enum Kind {
     IncompatibleOrder,
     /// Two transactions read the same version of a key and both wrote the next.
     LostUpdate,
-    /// Transactions overwrote each other in a circle.
+    /// Transactions overwrote each other in a cycle.
     G0,
-    /// Information flowed in a circle.
+    /// Information flowed in a cycle.
     G1c,
-    /// A cycle with one rw edge: read skew, for one.
+    /// A cycle with one rw edge: read skew, for example.
     GSingle,
     /// A cycle in which no two rw edges meet: no snapshots explain it.
     GNonadjacent,
-    /// A cycle with rw edges among serializable transactions: write skew, for one.
+    /// A cycle with rw edges among serializable transactions: write skew, for example.
     G2Item,
 }
 
 /// One thing that no correct database shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// Which.
+    /// Its kind.
     pub kind: Kind,
     /// Whether it takes the order of sessions or of real time to see it.
     pub in_time: bool,
-    /// The places in the history of those involved, in the order of the cycle if it is one.
+    /// The places in the history of the operations involved, in the order of the cycle if it is
+    /// one.
     pub operations: Vec<usize>,
-    /// What happened, for people.
+    /// A description for people.
     pub explanation: String,
 }
 
 /// How much was there to check: a history without dependencies proves nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
-    /// Transactions that committed, or must have, since somebody saw what they wrote.
+    /// Transactions that committed, or must have, since another one read their writes.
     pub transactions: usize,
-    /// One wrote the version after the other's.
+    /// Pairs in which one transaction wrote the version after the other's.
     pub ww: usize,
-    /// One read what the other wrote.
+    /// Pairs in which one transaction read the other's write.
     pub wr: usize,
-    /// One read what the other overwrote.
+    /// Pairs in which one transaction read a version that the other overwrote.
     pub rw: usize,
 }
 
@@ -90,7 +91,7 @@ impl fmt::Display for Anomaly {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotIsolated {
-    /// It is no history.
+    /// The history is invalid.
     #[error(transparent)]
     Record(#[from] HistoryError),
     /// The database broke a promise.
@@ -101,9 +102,9 @@ pub enum NotIsolated {
 /// Judges a history of transactions on registers and lists. Linear in its length but for cycles.
 ///
 /// # Errors
-/// [`NotIsolated::Anomalies`] with at least one anomaly of each kind there is: the history cannot
-/// be one of a database that keeps what [`Isolation`](crate::Isolation) says. Registers whose
-/// writers did not read them first give away little of their order; lists give away all of it.
+/// [`NotIsolated::Anomalies`], with at least one anomaly of each kind found: the history cannot
+/// come from a database that keeps the promises of [`Isolation`](crate::Isolation). Registers that
+/// were written without a read reveal little of their order; lists reveal all of it.
 pub fn check_isolation(history: &History) -> Result<Checked, NotIsolated> {
     history.validate()?;
     let evidence = Evidence::of(history);
@@ -146,7 +147,7 @@ pub fn check_isolation(history: &History) -> Result<Checked, NotIsolated> {
     Err(NotIsolated::Anomalies(anomalies))
 }
 
-/// By operation: it committed, or must have, since somebody saw what it wrote.
+/// By operation: it committed, or must have, since a transaction read one of its writes.
 pub(crate) fn happened(history: &History) -> Vec<bool> {
     Evidence::of(history).committed
 }
