@@ -2,10 +2,10 @@
 
     python benches/commits.py PROGRAM [--quick]
 
-Two clusters stand side by side, each node a process: one of this program, and one of PROGRAM, which
-is what ``cargo xtask bench cluster`` runs. By turns of a quarter of a second, so that both see the
-same machine, the one client at each leader overwrites 100 bytes in each transaction and waits for
-its commit. What is printed are the medians of all turns' medians.
+Two clusters run side by side, each node a process: one of this program, and one of PROGRAM, the
+program that ``cargo xtask bench cluster`` runs. They take turns of a quarter of a second, so that
+both see the same machine. The one client at each leader overwrites 100 bytes in each transaction
+and waits for its commit. The output is the median of all turns' medians.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ TURN_MS = 250
 
 
 def node(number: int, addresses: list[str]) -> None:
-    """One of three in Python. Does what standard input says, until that ends."""
+    """One of three Python nodes. Runs the commands of standard input until that ends."""
     db = quorate.open("commits", SCHEMA, cluster=quorate.Cluster(number, addresses))
     for order in sys.stdin:
         answer: object = ""
@@ -62,7 +62,7 @@ def turn(db: quorate.Database) -> str:
 
 
 class Nodes:
-    """Three processes that are told what to do."""
+    """Three node processes that take commands."""
 
     def __init__(self, *commands: list[str]) -> None:
         pipe = subprocess.PIPE
@@ -75,7 +75,7 @@ class Nodes:
         self.leader = int(leader)
 
     def ask(self, order: str) -> str:
-        """What the leader answers; at first the first one."""
+        """The leader's answer. The first node is asked until the leader is known."""
         process = self.processes[self.leader]
         assert process.stdin and process.stdout
         print(order, file=process.stdin, flush=True)
@@ -83,12 +83,12 @@ class Nodes:
 
     def end(self) -> None:
         for process in self.processes:
-            process.kill()  # nobody wants its data any more
+            process.kill()  # its data is not needed any more
             process.wait()
 
 
 def median_us(counts: list[int]) -> float:
-    """Of latencies in ns, each followed by how often it was."""
+    """The median of a list of latencies in ns, each followed by its count."""
     pairs = list(zip(counts[::2], counts[1::2], strict=True))
     left = sum(count for _, count in pairs) // 2
     for ns, count in pairs:

@@ -1,9 +1,9 @@
-"""Quorate beside what Python programs would use instead, in one process, by turns.
+"""Quorate beside the usual alternatives for Python programs, in one process, by turns.
 
     python benches/compare.py [--quick]
 
 Each figure is the median of all rounds. SQLite keeps its data in memory, LMDB in a memory file
-system without syncing; both store what the others store: a key and 100 bytes. Redis runs if
+system without syncing; both store the same as the others: a key and 100 bytes. Redis runs if
 ``redis-server`` and the package ``redis`` are there.
 """
 
@@ -32,7 +32,7 @@ READS, UPDATES, SCANNED = 20_000, 5_000, 20_000
 
 
 class Contender(Protocol):
-    """What is measured. Each method does all of its work in one transaction, but for updates."""
+    """A store to measure. Each method uses one transaction, except for updates."""
 
     def load(self, items: list[tuple[str, bytes]]) -> None: ...
 

@@ -37,8 +37,8 @@ def load(db: quorate.Database, path: str) -> int:
 
 
 def watch(changes: quorate.Events) -> None:
-    """Tells each change, until the database is closed. Elsewhere in the cluster it would hear of
-    the same ones."""
+    """Prints each change, until the database is closed. On another node of a cluster it would see
+    the same changes."""
     for change in changes:
         print(f"{change.kind}: {change.after or change.before}")
 

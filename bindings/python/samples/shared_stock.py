@@ -21,7 +21,7 @@ class Order { autoid id; string item; unsigned<4> node; unique hash<id> by_id; }
 
 
 def order(db: quorate.Database, node: int, name: str) -> bool:
-    """Takes one, if there is one left."""
+    """Takes one item, if one is left."""
 
     def take(tx: quorate.Transaction) -> bool:
         item = tx.Item[name]
@@ -31,7 +31,7 @@ def order(db: quorate.Database, node: int, name: str) -> bool:
         tx.Order.insert(item=name, node=node)
         return True
 
-    # Somebody else may take the same at the same moment: then it is run again.
+    # If another node takes the same item at the same moment, this runs again.
     return db.run(take)
 
 

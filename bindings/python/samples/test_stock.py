@@ -19,7 +19,7 @@ def cluster() -> Iterator[LocalCluster]:
     with LocalCluster(3, SCHEMA) as cluster:
         with cluster[0].transaction() as tx:
             tx.Item.insert(name="tea", left=2)
-            tx.commit(everywhere=True)  # else a node may still have to hear of it
+            tx.commit(everywhere=True)  # else a node may not have it yet
         yield cluster
 
 

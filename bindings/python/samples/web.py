@@ -6,11 +6,11 @@
     curl -X POST localhost:8000/votes/tea
     curl localhost:8000/votes
 
-Every worker answers from its own memory. One that ends is started again, and has all votes before
-it takes the first request. They are gone with the last one: to keep them, give each node a folder
-by ``quorate.open(..., durable=...)``.
+Every worker answers from its own memory. A worker that ends is started again, and has all votes
+before it takes the first request. They are gone with the last one: to keep them, give each node a
+folder by ``quorate.open(..., durable=...)``.
 
-The secret of the user who runs it keeps all others on the machine out of the cluster.
+The cluster uses its user's secret, which keeps the machine's other users out.
 
 Gunicorn forks its workers, and a database belongs to the process that opened it: so it is opened in
 the worker, when that starts, and never while the module is imported.
@@ -36,11 +36,11 @@ class Choice { string name; unsigned<8> votes; unique tree<name> by_name; };
 
 
 async def join() -> quorate.aio.Database:
-    """Opens the first node that no other worker is."""
+    """Opens the first node id that no other worker has taken."""
     while True:
         for node in range(len(NODES)):
             cluster = quorate.Cluster(node, NODES, secret=True)
-            with suppress(quorate.OpenError):  # somebody has its address
+            with suppress(quorate.OpenError):  # another worker has its address
                 return await quorate.aio.open("votes", SCHEMA, cluster=cluster)
         await asyncio.sleep(0.1)
 
@@ -59,7 +59,7 @@ app = FastAPI(lifespan=lifespan)
 async def vote(name: str) -> None:
     def count(tx: quorate.Transaction) -> None:
         choice = tx.Choice.get(name) or tx.Choice.insert(name=name)
-        tx.add(choice, "votes", 1)  # two who add to the same do not conflict
+        tx.add(choice, "votes", 1)  # concurrent additions do not conflict
 
     await app.state.db.run(count)
 

@@ -1,5 +1,5 @@
-//! Records as columns, for data frames and whoever else reads [Apache Arrow]: they take over the
-//! memory, and no value becomes a Python object.
+//! Records as columns, for data frames and other readers of [Apache Arrow]. The reader takes over
+//! the memory, and no value becomes a Python object.
 //!
 //! | field | Arrow |
 //! | --- | --- |
@@ -8,7 +8,7 @@
 //! | `date`, `time`, `datetime` | `Date32`, `Time64(ns)`, `Timestamp(ns, UTC)` |
 //! | enum | a dictionary of the members' names |
 //! | struct, vector, array | `Struct`, `LargeList`, `FixedSizeList` |
-//! | `ref` | `Struct` of two numbers, which only the same record has |
+//! | `ref` | `Struct` of two numbers, which identify the record |
 //!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
@@ -38,7 +38,7 @@ const FITS: &str = "the column was made for this type";
 pub(crate) struct Batches {
     schema: SchemaRef,
     columns: Vec<Column>,
-    /// How many are in `columns`.
+    /// How many records are in `columns`.
     records: usize,
     full: Vec<RecordBatch>,
 }
@@ -54,7 +54,7 @@ impl Batches {
         for (position, column) in self.columns.iter_mut().enumerate() {
             let field = FieldId(position as u32);
             match column {
-                // Text and bytes are most of what there is: they need not be copied twice.
+                // Most data is text and bytes, so avoid copying these twice.
                 Column::Text(texts) => texts.append_option(record.text(field)),
                 Column::Bytes(all) => all.append_option(record.bytes(field)),
                 column => column.push(record.value(field)),
@@ -74,7 +74,7 @@ impl Batches {
         self.records = 0;
     }
 
-    /// All of them, as `__arrow_c_stream__` gives them.
+    /// All batches, as the capsule that `__arrow_c_stream__` returns.
     pub(crate) fn stream(mut self, py: Python<'_>) -> PyResult<Bound<'_, PyCapsule>> {
         if self.records > 0 {
             self.close_batch();
@@ -86,12 +86,12 @@ impl Batches {
 }
 
 fn fields(dictionary: &Dictionary, declared: &[FieldDef]) -> Fields {
-    // Whether a field may be null is left open: a struct that is null has fields that are.
+    // Every column is nullable, because the fields of a null struct are null.
     let field = |field: &FieldDef| Field::new(&field.name, data_type(dictionary, &field.ty), true);
     declared.iter().map(field).collect()
 }
 
-/// Places are used again, so a record is known by when it was created, too.
+/// A record's id is reused, so a reference also holds the record's creation.
 fn reference_fields() -> Fields {
     ["id", "creation"].map(|name| Field::new(name, DataType::UInt64, true)).to_vec().into()
 }
@@ -136,7 +136,7 @@ enum Column {
     Boolean(BooleanBuilder),
     Text(LargeStringBuilder),
     Bytes(LargeBinaryBuilder),
-    /// What has the same number of bytes in each record.
+    /// Values of a fixed width.
     Fixed {
         ty: DataType,
         bytes: MutableBuffer,
@@ -145,7 +145,7 @@ enum Column {
     Enum {
         numbers: Vec<i32>,
         names: ArrayRef,
-        /// Positions in both.
+        /// Each record's position in `numbers` and `names`.
         members: Vec<Option<i32>>,
     },
     Struct {
@@ -156,7 +156,7 @@ enum Column {
     List {
         item: Arc<Field>,
         items: Box<Column>,
-        /// How many each has.
+        /// The number of items in each list.
         lengths: Vec<usize>,
         nulls: NullBufferBuilder,
     },
@@ -265,7 +265,7 @@ impl Column {
         }
     }
 
-    /// What was pushed, and begins anew.
+    /// Returns the pushed values as an array, and empties the column.
     fn finish(&mut self) -> ArrayRef {
         match self {
             Column::Boolean(values) => Arc::new(values.finish()),
@@ -301,7 +301,7 @@ impl Column {
     }
 }
 
-/// Appends a value as so many bytes; zeros for null.
+/// Appends a value as `width` bytes; zeros for null.
 fn push_fixed(width: usize, value: &Value, to: &mut MutableBuffer) {
     let number = match value {
         Value::Null => 0,

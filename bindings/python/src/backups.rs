@@ -11,7 +11,7 @@ use crate::database::Database;
 use crate::errors::{OrRaise, at, error};
 use crate::waiting::patiently;
 
-/// Writes a backup to a new file, and gives the index it is at.
+/// Writes a backup to a new file, and returns its log index.
 pub(crate) fn save(
     py: Python<'_>,
     database: &Database,
@@ -31,8 +31,8 @@ pub(crate) fn save(
     patiently(py, write)??.or_raise(py)
 }
 
-/// As [`save`], to the file that this descriptor is of: another process opened it. That one closes
-/// it, and removes the file on an error.
+/// As [`save`], to a file descriptor that another process opened. That process closes the file, and
+/// removes it on an error.
 #[pyfunction]
 #[pyo3(signature = (database, descriptor, since=None))]
 pub(crate) fn backup_into(
@@ -63,7 +63,7 @@ fn write(
     Ok(info?.index.0)
 }
 
-/// The name, the schema and the index that stand in the head of a backup; the rest is not read.
+/// The name, the schema and the log index from a backup's header; the rest is not read.
 #[pyfunction]
 pub(crate) fn backup_head(py: Python<'_>, path: PathBuf) -> PyResult<(String, String, u64)> {
     let backup = read(std::slice::from_ref(&path))?.map_err(|wrong| {
@@ -74,7 +74,7 @@ pub(crate) fn backup_head(py: Python<'_>, path: PathBuf) -> PyResult<(String, St
     Ok((info.name.clone(), backup.dictionary().to_ddl(), info.index.0))
 }
 
-/// A backup and the increments behind it, in their order.
+/// A backup and the increments that follow it, in order.
 pub(crate) fn read(paths: &[PathBuf]) -> PyResult<Result<Backup<'static>, RestoreError>> {
     let read = |path: &PathBuf| {
         Ok::<_, PyErr>(Backup::read(File::open(path).map_err(|error| at(path, &error))?))

@@ -1,4 +1,4 @@
-//! How an event loop hears that there is something for it: no thread of Python waits.
+//! Wakes an event loop when a subscription has a change, so that no Python thread has to wait.
 
 use std::sync::Arc;
 use std::task::{Wake, Waker};
@@ -8,11 +8,12 @@ use pyo3::prelude::*;
 
 use crate::waiting::attached;
 
-/// Calls `ring()` when there is something for one of those who wait with it, each of whom has a
-/// number. That happens in the thread that the database has for its events, and once for all who
-/// are called before somebody listens.
+/// Calls `ring()` when a change is ready for one of the bell's waiters, each of which has a number.
+/// The call runs in the database's event thread, once for all waiters that become ready before the
+/// next `called()`.
 ///
-/// `ring` must not lead back to whoever has the bell: Python's collector does not look into it.
+/// `ring` must not refer back to the bell's owner: Python's garbage collector cannot see that
+/// reference.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Bell(Arc<Rope>);
 
@@ -28,7 +29,7 @@ impl Bell {
         Bell(Arc::new(Rope { ring, called: Mutex::default() }))
     }
 
-    /// The numbers of those for whom there is something. It rings again for the next one.
+    /// Takes the numbers of the ready waiters. The bell rings again for the next ready waiter.
     fn called(&self) -> Vec<u64> {
         std::mem::take(&mut *self.0.called.lock())
     }

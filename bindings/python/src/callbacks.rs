@@ -1,8 +1,7 @@
-//! A cluster's events and questions, on their way to Python.
+//! Calls a cluster's notification and quorum callbacks in Python.
 //!
-//! Callbacks are called from a thread of the library. What they raise goes where Python reports
-//! what nobody can catch (`sys.unraisablehook`), and the cluster goes on. Once the interpreter ends
-//! they are not called any more.
+//! Callbacks run in a thread of the library. Their exceptions go to `sys.unraisablehook`, and the
+//! cluster goes on. No callback is called once the interpreter is shutting down.
 
 use pyo3::prelude::*;
 use quorate::{ClusterEvent, ClusterParams, NodeInfo};
@@ -22,8 +21,8 @@ pub(crate) fn notify(params: ClusterParams, callback: Py<PyAny>) -> ClusterParam
     })
 }
 
-/// Asks `callback([node id, ...])` whether this node may take part. One that raises says yes, as no
-/// callback would.
+/// Asks `callback([node id, ...])` whether this node may take part. An exception counts as yes,
+/// which is also the answer without a callback.
 pub(crate) fn quorum(params: ClusterParams, limit_ms: u64, callback: Py<PyAny>) -> ClusterParams {
     params.with_quorum_callback(limit_ms, move |nodes: &[NodeInfo]| {
         let ids: Vec<u32> = nodes.iter().map(|node| node.node_id.0).collect();

@@ -1,4 +1,4 @@
-//! Waiting for commits: at once, or later for those that were handed over.
+//! Waiting for commits: at once, or later through a handle.
 
 use std::time::{Duration, Instant};
 
@@ -10,25 +10,25 @@ use crate::errors::OrRaise;
 use crate::transaction::{Committed, Transaction};
 use crate::waiting::{PATIENCE, let_go};
 
-/// A commit under way that nobody need wait for, from `Transaction.commit_async`.
+/// A pending commit, from `Transaction.commit_async`. Waiting for it is optional.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct CommitHandle {
     transaction: Py<Transaction>,
     id: Option<TransactionId>,
-    /// There until the end. Locked by who waits, without Python.
+    /// Some until the handle is dropped. A waiting thread locks it while detached from Python.
     underway: Mutex<Option<quorate::CommitHandle>>,
 }
 
 #[pymethods]
 impl CommitHandle {
-    /// Its name, by which `Database.outcome` can be asked; none if it wrote nothing replicated.
+    /// The id to pass to `Database.outcome`; None if the transaction wrote nothing replicated.
     #[getter]
     fn transaction_id(&self) -> Option<String> {
         self.id.map(|id| id.to_string())
     }
 
-    /// Waits until the commit is certain and visible here; none if that takes longer than `timeout`
-    /// seconds. Raises what `commit()` would.
+    /// Waits until the commit is certain and visible on this node; None if that takes longer than
+    /// `timeout` seconds. Raises the same errors as `commit()`.
     #[pyo3(signature = (timeout=None))]
     fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Committed>> {
         self.transaction.get().database.get().process.check(py)?;
@@ -66,7 +66,7 @@ impl Drop for CommitHandle {
     }
 }
 
-/// Waits for a commit until `end`, and hears Ctrl-C; true if its outcome is known.
+/// Waits for a commit until `end`, checking for Ctrl-C; true if its outcome is known.
 pub(crate) fn is_done(
     py: Python<'_>,
     id: Option<TransactionId>,

@@ -1,5 +1,5 @@
-//! Walking an index. A cursor of the engine borrows its transaction, which Python cannot; so what
-//! is kept here is where it stands, and each step begins there.
+//! Walking an index. The engine's cursor borrows its transaction, which a Python object cannot do.
+//! So only the position is kept here, and each step opens a cursor at that position.
 
 use std::collections::VecDeque;
 use std::ops::Bound as Limit;
@@ -22,10 +22,10 @@ use crate::waiting::give_turn;
 /// How many records an iterator reads at once.
 const AT_ONCE: usize = 64;
 
-/// How many are copied to columns before other threads may run.
+/// How many records are copied to columns before other threads may run.
 const MANY: usize = 1 << 12;
 
-/// What part of an index a cursor walks.
+/// The part of an index that a cursor walks.
 pub(crate) enum Range {
     All,
     /// The keys that start with these values.
@@ -33,7 +33,7 @@ pub(crate) enum Range {
     Between(Limit<Vec<Value>>, Limit<Vec<Value>>),
 }
 
-/// A place in the order of an index. Each step sees what its transaction wrote before it.
+/// A position in the order of an index. Each step sees the transaction's earlier writes.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Cursor {
     transaction: Py<Transaction>,
@@ -47,18 +47,18 @@ pub(crate) struct Cursor {
 
 #[pymethods]
 impl Cursor {
-    /// Moves to the first record, and gives it.
+    /// Moves to the first record, and returns it.
     pub(crate) fn first<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.step(py, |cursor| Ok(cursor.first()))
     }
 
-    /// Moves to the last record, and gives it.
+    /// Moves to the last record, and returns it.
     pub(crate) fn last<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.step(py, |cursor| Ok(cursor.last()))
     }
 
-    /// Moves to the next record, and gives it; none at the end. With a `moment` it passes over
-    /// those that the transaction inserted after that.
+    /// Moves to the next record, and returns it; None at the end. With a `moment` it skips the
+    /// records that the transaction inserted after that moment.
     #[pyo3(signature = (moment=None))]
     fn next<'py>(
         &self,
@@ -71,24 +71,24 @@ impl Cursor {
         })
     }
 
-    /// Now, for `next`.
+    /// The current moment, to pass to `next`.
     fn moment(&self, py: Python<'_>) -> PyResult<u64> {
         self.transaction.get().inside(py, |tx| tx.next_id())
     }
 
-    /// Moves to the record before, and gives it; none before the first.
+    /// Moves to the previous record, and returns it; None before the first.
     fn prev<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.step(py, |cursor| Ok(cursor.prev()))
     }
 
-    /// The record it is at, as it is now.
+    /// The current record, with its current values.
     fn current<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.step(py, |cursor| Ok(cursor.current()))
     }
 
-    /// Moves to the first record whose key is not before this one, and gives it; with `after`, to
-    /// the first one behind all whose key is this, or starts with it. With `equal` it gives none
-    /// whose key is neither.
+    /// Moves to the first record with a key at or after `key`, and returns it. With `after` it also
+    /// skips all keys that equal `key` or start with it. With `equal` it returns None unless the
+    /// record's key equals `key` or starts with it.
     #[pyo3(signature = (key, *, after=false, equal=false))]
     fn seek<'py>(
         &self,
@@ -157,7 +157,7 @@ impl Cursor {
     }
 
     /// # Errors
-    /// What is wrong with its range, before anybody walks it.
+    /// If the range is invalid. This reports the error before the first step.
     pub(crate) fn check(&self, py: Python<'_>) -> PyResult<()> {
         self.transaction.get().inside(py, |tx| self.open(tx).map(drop))?.or_raise(py)
     }
@@ -197,8 +197,8 @@ impl Cursor {
         found.map_or(Ok(None), |found| Row::make(transaction, found))
     }
 
-    /// Goes on over so many records in its direction, or to the end; gives how many. It passes over
-    /// those that its transaction inserted since `began`: with this number, or a greater one.
+    /// Passes up to `most` further records to `take`, in the cursor's direction, and returns their
+    /// count. Skips the records that the transaction inserted with an id of `began` or greater.
     fn walk(
         &self,
         py: Python<'_>,
@@ -230,13 +230,13 @@ impl Cursor {
     }
 }
 
-/// True unless its transaction inserted the record when it gave out this number, or later.
+/// True unless the transaction inserted the record with an id of `next_id` or greater.
 fn was_there(record: Handle, next_id: u64) -> bool {
     !record.is_provisional() || record.id < next_id
 }
 
-/// Records one after the other, each once, as it is by then. The loop may write what it likes: a
-/// record that it deletes before it comes to it is left out, and so are those that it inserts.
+/// An iterator that yields each record once, with its current values. The loop may write freely:
+/// records that it inserts, or deletes before reaching them, are left out.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Rows {
     transaction: Py<Transaction>,
@@ -244,7 +244,7 @@ pub(crate) struct Rows {
     cursor: Option<Cursor>,
     /// When the loop began: see `Cursor::walk`.
     began: OnceLock<u64>,
-    /// Records are read some at a time.
+    /// Records are read ahead in batches.
     ahead: Mutex<VecDeque<Found>>,
 }
 
@@ -257,7 +257,7 @@ impl From<Cursor> for Rows {
 }
 
 impl Rows {
-    /// These, and no more.
+    /// An iterator over exactly these records.
     pub(crate) fn of(transaction: Py<Transaction>, class: usize, found: VecDeque<Found>) -> Rows {
         Rows { transaction, class, cursor: None, began: OnceLock::new(), ahead: Mutex::new(found) }
     }
@@ -267,7 +267,7 @@ impl Rows {
         let first = lock()?.pop_front();
         let (None, Some(cursor)) = (&first, &self.cursor) else { return Ok(first) };
         give_turn(py)?;
-        // Held while more are read: of two threads that do so one would lose what it read.
+        // Locked during the read: if two threads read ahead at once, one would lose its records.
         let mut ahead = lock()?;
         if ahead.is_empty() {
             cursor.walk(py, &self.began, AT_ONCE, |handle, record| {
@@ -277,7 +277,7 @@ impl Rows {
         Ok(ahead.pop_front())
     }
 
-    /// Those that are left, as columns.
+    /// The remaining records, as columns.
     pub(crate) fn columns<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyCapsule>> {
         let transaction = self.transaction.get();
         let schema = &transaction.view.schema;
@@ -319,14 +319,14 @@ impl Rows {
         Ok(None)
     }
 
-    /// Those that are left, for data frames: `polars.DataFrame(rows)`. All are copied at once.
+    /// The remaining records, for data frames: `polars.DataFrame(rows)`. All are copied at once.
     #[pyo3(signature = (requested_schema=None))]
     fn __arrow_c_stream__<'py>(
         &self,
         py: Python<'py>,
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        let _ = requested_schema; // a wish, which need not be granted
+        let _ = requested_schema; // Arrow allows ignoring the request
         self.columns(py)
     }
 }

@@ -1,4 +1,4 @@
-//! Databases: what lives as long as the program uses the data.
+//! The native database object, which lives as long as the program uses the data.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -31,11 +31,11 @@ pub(crate) struct Database {
     /// Connections that no transaction uses.
     idle: Mutex<Vec<Connection>>,
     pub(crate) process: Process,
-    /// Of the newest dictionary that was asked for.
+    /// The view of the schema that was requested last.
     view: Mutex<Option<Arc<View>>>,
-    /// Of a database alone: its calls run one after the other, as a leader's do.
+    /// For a database without a cluster: makes calls run one after the other, as on a leader.
     turn: Option<Arc<Mutex<()>>>,
-    /// What runs a procedure, once it has any.
+    /// The Python function that runs procedures, once they are registered.
     pub(crate) procedures: OnceLock<Py<PyAny>>,
     pub(crate) tree: zookeeper::Slot,
     pub(crate) monitors: Mutex<Vec<status::Served>>,
@@ -47,7 +47,7 @@ pub(crate) struct Database {
 
 #[pymethods]
 impl Database {
-    /// Opens it. Waits for a cluster's quorum.
+    /// Opens a database. With a cluster it waits for a quorum.
     #[staticmethod]
     fn open(
         py: Python<'_>,
@@ -64,7 +64,7 @@ impl Database {
         })
     }
 
-    /// Opens it with what a backup holds, and the increments behind it, in their order.
+    /// Opens a database from a backup and the increments that follow it, in order.
     #[staticmethod]
     fn restore(
         py: Python<'_>,
@@ -93,7 +93,7 @@ impl Database {
         Ok(Database::new(inner, false, true))
     }
 
-    /// Its name.
+    /// The database's name.
     #[getter]
     fn name(&self) -> &str {
         &self.name
@@ -107,8 +107,8 @@ impl Database {
 
     /// Begins a transaction.
     ///
-    /// `serializable`: what it only read is protected too. `freshness`: "local", "linearizable" or
-    /// an index, and then it may wait for other nodes.
+    /// `serializable` also protects the records that were only read. `freshness` is "local",
+    /// "linearizable" or a log index; the last two may wait for other nodes.
     #[pyo3(signature = (*, write=true, serializable=false, freshness=None))]
     fn begin(
         slf: &Bound<'_, Self>,
@@ -129,7 +129,7 @@ impl Database {
             let mut fresh;
             (connection, fresh) = py.detach(move || ask(connection, Some(PATIENCE)));
             if matches!(fresh, Err(FreshError::TimedOut { .. } | FreshError::NoQuorum { .. })) {
-                // It needs longer, and Ctrl-C is to be heard; then the connection goes with it.
+                // Wait on in a thread, so that Ctrl-C works. An interrupt drops the connection.
                 (connection, fresh) = patiently(py, move || ask(connection, None))?;
             }
             if let Err(problem) = fresh {
@@ -145,7 +145,7 @@ impl Database {
         let database = self.get(py)?;
         let listen = move || {
             let listener = database.spawn_listener()?;
-            drop(database); // the node ends when nobody has it any more
+            drop(database); // the node ends when its last handle is dropped
             listener.join()
         };
         patiently(py, listen)?.or_raise(py)
@@ -156,7 +156,7 @@ impl Database {
         self.ask(py, |database| database.spawn_listener())?.or_raise(py).map(drop)
     }
 
-    /// Stops the cluster in order; waits until every live node called this.
+    /// Stops the cluster cleanly; waits until every live node has called this.
     fn stop(&self, py: Python<'_>) -> PyResult<()> {
         let connection = self.take(py)?;
         patiently(py, move || connection.stop())?.or_raise(py)
@@ -183,8 +183,9 @@ impl Database {
         Ok(())
     }
 
-    /// What became of the transaction with this id: "committed" and its index, "not committed",
-    /// which is final, "forgotten" if that was long ago, or "unknown". Waits for other nodes.
+    /// The outcome of the transaction with this id: "committed" with its log index, "not
+    /// committed", which is final, "forgotten" if it was long ago, or "unknown". Waits for other
+    /// nodes.
     fn outcome(&self, py: Python<'_>, transaction_id: &str) -> PyResult<(String, Option<u64>)> {
         let Some(id) = parse_id(transaction_id) else {
             let message = format!("{transaction_id:?} is no transaction's id");
@@ -199,7 +200,7 @@ impl Database {
         })
     }
 
-    /// The newest index that a transaction sees here.
+    /// The newest log index that a transaction on this node sees.
     #[getter]
     fn index(&self, py: Python<'_>) -> PyResult<u64> {
         // Shared objects ask at each read, so this keeps the interpreter and clones nothing.
@@ -208,7 +209,7 @@ impl Database {
         index.ok_or_else(|| closed(py))
     }
 
-    /// How the cluster is, as this node sees it; none without one.
+    /// The cluster's state as this node sees it; None without a cluster.
     fn status<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyDict>>> {
         let database = self.get(py)?;
         let Some(status) = py.detach(move || database.cluster_status()) else { return Ok(None) };
@@ -232,7 +233,7 @@ impl Database {
         status.map(|status| guests::status(py, &status)).transpose()
     }
 
-    /// Runs one statement of SQL as a transaction of its own.
+    /// Runs one SQL statement as a transaction of its own.
     #[pyo3(signature = (statement, parameters, interrupter=None))]
     fn sql<'py>(
         &self,
@@ -263,15 +264,15 @@ impl Database {
         Ok(told)
     }
 
-    /// Writes a backup to a new file, while the database is used; gives the index it is at. With
-    /// `since`, the index of the one before, it has what was committed behind that.
+    /// Writes a backup to a new file while the database stays in use, and returns its log index.
+    /// With `since`, the log index of an earlier backup, the file holds only the later commits.
     #[pyo3(signature = (path, since=None))]
     fn backup(&self, py: Python<'_>, path: PathBuf, since: Option<u64>) -> PyResult<u64> {
         backups::save(py, self, path, since)
     }
 
     /// Lets every node call these names while this node leads: `run(name, transaction, arguments)`
-    /// takes and answers bytes. Once, before the listener runs.
+    /// takes and returns bytes. Call this once, before the listener runs.
     fn register(slf: &Bound<'_, Self>, names: Vec<String>, run: Py<PyAny>) -> PyResult<()> {
         let inner = slf.get().get(slf.py())?;
         if slf.get().procedures.set(run).is_err() {
@@ -280,13 +281,13 @@ impl Database {
         names.into_iter().try_for_each(|name| procedures::register((slf, &inner), name))
     }
 
-    /// Procedures know databases, and may know this one.
+    /// Lets the garbage collector see the procedures, which may refer to this database.
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         self.procedures.get().map_or(Ok(()), |run| visit.call(run))
     }
 
-    /// Has the leader run a procedure, and waits until what it wrote is committed and visible here.
-    /// The limits are in seconds: for the outcome, and for the procedure itself.
+    /// Runs a procedure on the leader, and waits until its writes are committed and visible on this
+    /// node. The limits are in seconds: `limit` for the outcome, `run_limit` for the procedure.
     #[pyo3(signature = (name, arguments, *, limit=None, run_limit=None, max_bytes=None))]
     fn call(
         &self,
@@ -330,8 +331,8 @@ impl Database {
         Ok(called.or_raise(py)?.bytes)
     }
 
-    /// The changes of these classes, or of all, from now on: those of some kinds, and updates only
-    /// if one of these fields is another one then.
+    /// Subscribes to future changes of these classes, or of all. `kinds` selects kinds of changes,
+    /// and `fields` leaves out the updates that change none of these fields.
     #[pyo3(signature = (*classes, kinds=None, fields=None))]
     fn subscribe(
         slf: &Bound<'_, Self>,
@@ -393,7 +394,7 @@ impl Database {
         Ok(database)
     }
 
-    /// What rows under this dictionary need: it is one of the engine's.
+    /// The view that rows need for this schema, which must be a `Dictionary` owned by the engine.
     pub(crate) fn view(&self, py: Python<'_>, schema: &quorate::Dictionary) -> PyResult<Arc<View>> {
         let newest = self.view.lock().clone();
         if let Some(view) = newest.filter(|view| view.is_of(schema)) {
@@ -401,7 +402,7 @@ impl Database {
         }
         let view = Arc::new(View::new(py, schema)?);
         let old = self.view.lock().replace(Arc::clone(&view));
-        drop(old); // it has objects of Python's
+        drop(old); // outside the lock: it holds Python objects
         Ok(view)
     }
 
@@ -411,7 +412,8 @@ impl Database {
         database.ok_or_else(|| closed(py))
     }
 
-    /// Asks what takes no time. If another thread closes the database meanwhile, its end may.
+    /// Runs a quick query. If another thread closes the database meanwhile, dropping the last
+    /// handle may block, so the handle is dropped with `let_go`.
     fn ask<R>(&self, py: Python<'_>, ask: impl FnOnce(&quorate::Database) -> R) -> PyResult<R> {
         let database = self.get(py)?;
         let answer = ask(&database);
@@ -419,7 +421,7 @@ impl Database {
         Ok(answer)
     }
 
-    /// A connection that nobody uses.
+    /// An idle connection, or a new one.
     pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Connection> {
         self.process.check(py)?;
         let idle = self.idle.lock().pop();

@@ -1,8 +1,8 @@
-//! Which error of the library is which exception. The exceptions themselves stand in
-//! `quorate/_errors.py`, as a class made here can have one base only.
+//! Maps the library's errors to exceptions. The exceptions are defined in `quorate/_errors.py`,
+//! because a class defined in Rust can have only one base.
 //!
-//! What the library advises is said anew here where Python has another name for it, or does it by
-//! itself.
+//! The library's advice is reworded here where Python uses another name, or takes the step
+//! automatically.
 
 use std::fmt::Display;
 use std::io;
@@ -16,7 +16,7 @@ use quorate::{
     DurableError, Error, FreshError, OpenError, OutcomeError,
 };
 
-/// `quorate.open` has the library run the listener.
+/// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
 pub(crate) const NOT_LISTENING: &str = "the node takes no part in its cluster: its listener has \
                                         ended, or in a program of quorate.exdb no thread has \
                                         called `listen()`";
@@ -42,13 +42,13 @@ pub(crate) fn detailed<'py>(
     make().unwrap_or_else(|error: PyErr| error)
 }
 
-/// An error that Python can hear of.
+/// An error that can become a Python exception.
 pub(crate) trait Raise: Sized {
-    /// The exception it is.
+    /// The exception for this error.
     fn raise(self, py: Python<'_>) -> PyErr;
 }
 
-/// What a call gives, or the exception it ends with.
+/// Turns a result's error into its exception.
 pub(crate) trait OrRaise<T> {
     fn or_raise(self, py: Python<'_>) -> PyResult<T>;
 }
@@ -138,13 +138,13 @@ impl Raise for CloseError {
 
 impl Raise for FreshError {
     fn raise(self, py: Python<'_>) -> PyErr {
-        let as_it_is = "a transaction without `freshness` reads what is here";
+        let as_it_is = "a transaction without `freshness` reads the local data";
         let message = match self {
             FreshError::NoQuorum { reason } => {
                 format!("no quorum: {reason}; this node may be behind, {as_it_is}")
             }
             FreshError::TimedOut { limit_ms, visible } => format!(
-                "what was asked for is not here after {limit_ms} ms: this node holds everything up \
+                "the requested data is not here after {limit_ms} ms: this node holds everything up \
                  to index {visible}; try again, or {as_it_is}"
             ),
             FreshError::NotListening => format!("{NOT_LISTENING}; {as_it_is}"),
@@ -291,8 +291,7 @@ impl Raise for SchemaErrors {
     }
 }
 
-/// An error of the file system as Python's `open` raises it: of the class for its number, and with
-/// the path.
+/// A file system error as Python's `open` raises it: with the class for its errno, and the path.
 pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
     let Some(number) = error.raw_os_error() else {
         return io::Error::new(error.kind(), format!("{}: {error}", path.display())).into();
@@ -302,8 +301,8 @@ pub(crate) fn at(path: &Path, error: &io::Error) -> PyErr {
     PyOSError::new_err((number, text, path.as_os_str().to_owned()))
 }
 
-/// The library's parameters are no classes in Python, and both faces of the package name them in
-/// their own way.
+/// Rewords the names of parameters in a message. The library's parameter types are not classes in
+/// Python, and `quorate` and `quorate.exdb` name the parameters differently.
 fn in_python(message: &str) -> String {
     let message = message.replace("ClusterParams::with_", "cluster parameter ");
     let message = message.replace("ClusterParams.", "cluster parameter ");

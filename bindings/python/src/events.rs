@@ -18,8 +18,8 @@ const INSERT: &str = "insert";
 const UPDATE: &str = "update";
 const DELETE: &str = "delete";
 
-/// The changes that one subscriber hears of, in the order of their commits. As an iterator it waits
-/// for the next one, and ends when the database is closed.
+/// One subscriber's changes, in commit order. As an iterator it waits for the next change, and ends
+/// when the database is closed.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Events {
     database: Py<Database>,
@@ -27,12 +27,12 @@ pub(crate) struct Events {
     subscription: Mutex<Option<Subscription>>,
 }
 
-/// What one transaction did to one record.
+/// One transaction's change to one record.
 #[pyclass(frozen, get_all, module = "quorate")]
 pub(crate) struct Change {
     /// "insert", "update" or "delete".
     kind: &'static str,
-    /// The index of the transaction.
+    /// The transaction's log index.
     index: u64,
     /// The class of the record.
     class_name: String,
@@ -44,7 +44,7 @@ pub(crate) struct Change {
     changed: Py<PyTuple>,
 }
 
-/// The changes of a class that a subscriber wants to hear of.
+/// A subscriber's filter on the changes of a class.
 pub(crate) struct Kinds {
     /// None for all.
     kinds: Option<Vec<String>>,
@@ -54,7 +54,7 @@ pub(crate) struct Kinds {
 
 impl Kinds {
     /// # Errors
-    /// If there is no such kind, or nothing would ever be told.
+    /// If a kind is unknown, or the filter would match no change.
     pub(crate) fn new(
         py: Python<'_>,
         kinds: Option<Vec<String>>,
@@ -67,7 +67,7 @@ impl Kinds {
             return Err(error(py, "ParameterError", message));
         }
         if [&kinds, &fields].into_iter().flatten().any(Vec::is_empty) {
-            let message = "no change is of no kind, or of no field; leave it out to hear of all";
+            let message = "no change is of no kind, or of no field; leave it out to get all";
             return Err(error(py, "ParameterError", message));
         }
         Ok(Kinds { kinds, fields })
@@ -120,14 +120,14 @@ impl Events {
         self.subscription.lock().as_ref().is_some_and(Subscription::is_ended)
     }
 
-    /// The next change; none if none comes within `timeout` seconds, or none will come.
+    /// The next change; None if none arrives within `timeout` seconds, or the feed has ended.
     #[pyo3(signature = (timeout=None))]
     fn next(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Change>> {
         self.wait(py, timeout)
     }
 
-    /// The next change, if one waits. If none does, `bell` rings for `number` once there is one, or
-    /// none will come any more.
+    /// The next change, if one is queued. Otherwise `bell` rings for `number` once a change arrives
+    /// or the feed ends.
     fn poll(&self, py: Python<'_>, bell: &Bell, number: u64) -> PyResult<Option<Change>> {
         self.database.get().process.check(py)?;
         let waker = bell.waker(number);
@@ -179,8 +179,8 @@ impl Events {
             Err(Lagged { from, to, .. }) => {
                 let message = format!(
                     "changes of the indexes {from} to {to} are missing: too many waited, or the \
-                     node took over the state of another one; read again what you need, what comes \
-                     next is complete from there on"
+                     node took over the state of another one; read the records that you need \
+                     again, later changes are complete"
                 );
                 Err(error(py, "LaggedError", message))
             }
@@ -219,7 +219,7 @@ fn in_use(py: Python<'_>) -> PyErr {
     error(py, "ThreadError", message)
 }
 
-/// More than there is counts as for ever.
+/// A time too long for a `Duration` means no limit.
 fn seconds(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)
 }

@@ -1,8 +1,8 @@
-//! Records from data frames: what `arrow` does, the other way. The streams of
-//! [Apache Arrow] are read without a Python object for each value.
+//! Records from data frames, the reverse of `arrow`. The streams of [Apache Arrow] are read without
+//! a Python object for each value.
 //!
-//! Each type of Arrow's goes into the fields that can hold it, so a column need not be as wide as
-//! its field. The engine decides whether a value fits, as it does for values of Python's.
+//! Each Arrow type goes into any field that can hold it, so a column need not be as wide as its
+//! field. The engine decides whether a value fits, as it does for Python values.
 //!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
@@ -49,11 +49,11 @@ impl Frame {
         Ok(Frame { batches, names })
     }
 
-    /// The next records, some at a time; none at the end.
+    /// The next batch of records; `None` at the end.
     pub(crate) fn next(&mut self, py: Python<'_>) -> PyResult<Option<RecordBatch>> {
         let batch = self.batches.next().transpose();
         batch.map_err(|wrong| {
-            // Polars gives those in a form of its own.
+            // Polars exports untyped columns in a form of its own.
             let schema = self.batches.schema();
             let untyped = schema.fields().iter().find(|of| *of.data_type() == DataType::Null);
             let message = match untyped {
@@ -82,7 +82,7 @@ pub(crate) fn values(
                 let message = format!("{}.{}: {wrong}", class.name, of.name());
                 error(py, "FieldError", message)
             })?,
-            None => vec![Value::Null; batch.num_rows()], // the engine says what is wrong
+            None => vec![Value::Null; batch.num_rows()], // the engine reports the unknown field
         };
         columns.push(values.into_iter());
     }
@@ -129,7 +129,7 @@ fn read(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Value>,
     }
 }
 
-/// The values of the rows that have one.
+/// Converts each row with `value`, except for null rows.
 fn each(
     column: &ArrayRef,
     value: &dyn Fn(usize) -> Result<Value, String>,
@@ -210,7 +210,7 @@ fn read_nested(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<
     }
 }
 
-/// A number of a column of this type, which is not null there.
+/// The number in a row that is not null.
 fn at<T: ArrowPrimitiveType>(column: &ArrayRef, row: usize) -> T::Native {
     column.as_primitive::<T>().value(row)
 }
@@ -249,20 +249,20 @@ fn day(ns: i128) -> Result<Value, String> {
         return Err("a moment has a time of day, for which a date has no room".to_owned());
     }
     let days = ns.div_euclid(NS_PER_DAY).try_into();
-    days.map(Value::Date).map_err(|_| "a date is beyond what the field can hold".to_owned())
+    days.map(Value::Date).map_err(|_| "a date is beyond the range of the field".to_owned())
 }
 
 fn time(count: i64, ns: u64) -> Result<Value, String> {
     let ns = u64::try_from(count).ok().and_then(|count| count.checked_mul(ns));
-    ns.map(Value::Time).ok_or_else(|| "a time is beyond what the field can hold".to_owned())
+    ns.map(Value::Time).ok_or_else(|| "a time is beyond the range of the field".to_owned())
 }
 
 fn moment(ns: i128) -> Result<Value, String> {
     let ns = ns.try_into().map(Value::DateTime);
-    ns.map_err(|_| "a moment is beyond what the field can hold".to_owned())
+    ns.map_err(|_| "a moment is beyond the range of the field".to_owned())
 }
 
-/// Lists, of which each ends in `items` where the next one begins.
+/// Reads a column of lists. Each list ends in `items` where the next one begins.
 fn list(
     schema: &Dictionary,
     ty: &Type,

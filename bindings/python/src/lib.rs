@@ -1,13 +1,13 @@
 //! The native half of the Python package `quorate`.
 //!
 //! ```text
-//!   quorate, quorate.exdb   Python: what people see, names, defaults, conveniences
+//!   quorate, quorate.exdb   Python: the public API, names, defaults, conveniences
 //!   quorate._native         here: transactions, rows, conversion of values, waiting
 //! ```
 //!
-//! What lives here is what has to be quick or has to wait. Every call that can wait lets other
-//! Python threads run (`waiting`), and nothing is dropped that could wait for one of them.
-//! Nothing here decides anything about data: that is the engine's.
+//! This crate holds the code that must be fast or must wait. Every call that can wait lets other
+//! Python threads run (`waiting`), and so does dropping a value that could wait for one of them.
+//! All decisions about data are the engine's.
 
 mod arrow;
 mod backups;

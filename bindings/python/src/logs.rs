@@ -1,8 +1,8 @@
-//! Log events, to Python's `logging`.
+//! Forwards log events to Python's `logging`.
 //!
-//! Events come from threads that must not wait for Python. They go into a bounded queue, from which
-//! a thread of their own brings them; what finds it full is dropped. This library is loaded by
-//! Python alone, so the one subscriber that a program may install for all its events is set here.
+//! Events come from threads that must not wait for Python. They go into a bounded queue, and a
+//! dedicated thread delivers them; an event that finds the queue full is dropped. Only Python loads
+//! this library, so the process-wide `tracing` subscriber is installed here.
 
 use std::fmt::{Debug, Write};
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
@@ -21,17 +21,17 @@ use crate::waiting::{Process, attached};
 /// How many events may wait.
 const WAITING_MAX: usize = 4096;
 
-/// The least level that `logging` wants, in its numbers.
+/// The lowest level to forward, as a `logging` level number.
 static LEAST: AtomicU8 = AtomicU8::new(u8::MAX);
 
 /// The queue, and the process in which a thread empties it.
 static QUEUE: Mutex<Option<(Receiver<Line>, u32)>> = Mutex::new(None);
 
-/// How many lines found room in the queue, and how many were brought.
+/// How many lines were queued, and how many were delivered.
 static TAKEN: AtomicUsize = AtomicUsize::new(0);
 static BROUGHT: AtomicUsize = AtomicUsize::new(0);
 
-/// Brings events of this level and above, in the numbers of `logging`, to its logger `quorate`.
+/// Forwards events of this `logging` level and above to the logger `quorate`.
 #[pyfunction]
 pub(crate) fn forward_logs(level: u8) {
     LEAST.store(level, Ordering::Relaxed);
@@ -52,12 +52,12 @@ pub(crate) fn forward_logs(level: u8) {
         let thread = thread::Builder::new().name("quorate-logs".into());
         let _ = thread.spawn(move || bring(&lines)); // without it events are dropped
     }
-    // What each place in the code was told about its level holds no more.
+    // Each call site has cached whether its level is enabled.
     tracing::callsite::rebuild_interest_cache();
 }
 
-/// Waits until `logging` has what was told until now, at most so long: a program may end right
-/// after a warning that says why.
+/// Waits at most `limit` until all events so far have reached `logging`: a program may end right
+/// after the warning that says why.
 pub(crate) fn settle(limit: Duration) {
     let is_emptied_here =
         QUEUE.lock().as_ref().is_some_and(|(_, process)| *process == Process::this().number());
@@ -123,7 +123,7 @@ impl Subscriber for Forward {
     fn exit(&self, _: &Id) {}
 }
 
-/// The numbers of `logging`; it has none for what is below debug.
+/// The `logging` number of a level. `logging` has no level below debug, so trace gets 5.
 fn number(level: Level) -> u8 {
     match level {
         Level::ERROR => 40,
@@ -134,7 +134,7 @@ fn number(level: Level) -> u8 {
     }
 }
 
-/// An event as a line: its message, and its fields behind that.
+/// An event as a line: its message, followed by its fields.
 #[derive(Default)]
 struct Text {
     message: String,

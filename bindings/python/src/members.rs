@@ -1,4 +1,4 @@
-//! Changes of a cluster while it runs: its nodes, their ranks, who leads.
+//! Changes to a running cluster: its nodes, their ranks and addresses, and its leader.
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -8,7 +8,7 @@ use crate::database::Database;
 use crate::errors::{NOT_LISTENING, OrRaise, Raise, error};
 use crate::waiting::patiently;
 
-/// Lists a new node; gives its id.
+/// Adds a node, and returns its id.
 #[pyfunction]
 pub(crate) fn add_node(
     py: Python<'_>,
@@ -19,7 +19,7 @@ pub(crate) fn add_node(
     ask(py, database, move |cluster| cluster.add_node(&address, rank).map(|(node, _)| node.0))
 }
 
-/// Takes a node out, for good.
+/// Removes a node permanently.
 #[pyfunction]
 pub(crate) fn remove_node(py: Python<'_>, database: &Database, node: u32) -> PyResult<()> {
     ask(py, database, move |cluster| cluster.remove_node(NodeId(node)).map(drop))
@@ -31,7 +31,7 @@ pub(crate) fn set_rank(py: Python<'_>, database: &Database, node: u32, rank: u32
     ask(py, database, move |cluster| cluster.set_rank(NodeId(node), rank).map(drop))
 }
 
-/// Says where a node is from now on.
+/// Sets a node's address.
 #[pyfunction]
 pub(crate) fn set_address(
     py: Python<'_>,
@@ -42,13 +42,13 @@ pub(crate) fn set_address(
     ask(py, database, move |cluster| cluster.set_address(NodeId(node), &address).map(drop))
 }
 
-/// Lets another node lead.
+/// Makes another node the leader.
 #[pyfunction]
 pub(crate) fn transfer_leadership(py: Python<'_>, database: &Database, to: u32) -> PyResult<()> {
     ask(py, database, move |cluster| cluster.transfer_leadership(NodeId(to)))
 }
 
-/// Forms the cluster again from this node alone; gives what is known about what is lost.
+/// Forms the cluster again from this node alone, and reports the commits that may be lost.
 #[pyfunction]
 pub(crate) fn recover<'py>(py: Python<'py>, database: &Database) -> PyResult<Bound<'py, PyDict>> {
     let recovery = ask(py, database, Cluster::recover)?;

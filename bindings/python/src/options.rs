@@ -1,5 +1,5 @@
-//! How a database is opened, from what Python names: fields of the library's parameters, by their
-//! names there.
+//! Parses the options for opening a database. Python uses the field names of the library's
+//! parameters.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -63,7 +63,7 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
     Ok(options.database(database))
 }
 
-/// A folder, or a folder and how many ms may be lost with the power.
+/// A folder, or a folder and the milliseconds of commits that a power cut may lose.
 fn durability(given: &Bound<'_, PyAny>) -> PyResult<Durability> {
     let wrong = |why: &str| error(given.py(), "ParameterError", format!("durable {why}"));
     let (folder, every_ms) = match given.cast::<PyTuple>() {
@@ -77,7 +77,7 @@ fn durability(given: &Bound<'_, PyAny>) -> PyResult<Durability> {
     }
     let Some(every_ms) = every_ms else { return Ok(Durability::sync(folder)) };
     let every_ms: u64 = every_ms.extract().map_err(|_| {
-        wrong(&format!("says {every_ms} for what a power cut may lose: give whole milliseconds"))
+        wrong(&format!("has {every_ms} as the time that a power cut may lose: give whole ms"))
     })?;
     Ok(Durability::every(folder, Duration::from_millis(every_ms)))
 }

@@ -1,8 +1,8 @@
 //! Procedures in Python: functions that a node has under a name, and that the leader runs.
 //!
-//! The engine lends a procedure its transaction for the time of the call, while Python keeps
-//! objects for as long as it likes. So what Python has does not hold the transaction: it stays in a
-//! slot of the thread that runs the procedure, and is asked for there.
+//! The engine lends a procedure its transaction for the duration of the call, but Python may keep
+//! an object for any time. So the Python object does not hold the transaction. It stays in a
+//! thread-local slot of the procedure's thread, and each use fetches it there.
 
 #![allow(unsafe_code, reason = "the slot's macro, and the thread state that outlives a call")]
 
@@ -28,11 +28,11 @@ scoped_thread_local!(
     static LENT: for<'a> &'a quorate::Transaction<'a>
 );
 
-/// Does something in the transaction that was lent to this thread.
+/// Runs `work` in the transaction that was lent to this thread.
 ///
 /// # Panics
 ///
-/// If none was: who has a lent transaction knows its thread.
+/// If no transaction was lent. The caller knows a lent transaction's thread, and checks it first.
 pub(crate) fn in_lent<R>(work: impl FnOnce(&quorate::Transaction<'_>) -> R) -> R {
     LENT.with(work)
 }
@@ -42,20 +42,20 @@ pub(crate) fn is_one_running() -> bool {
     LENT.is_set()
 }
 
-/// Lets every node call `run(name, transaction, arguments)`, which takes and answers bytes, by this
+/// Lets every node call `run(name, transaction, arguments)`, which takes and returns bytes, by this
 /// name. The database keeps `run`.
 pub(crate) fn register(
     (database, inner): (&Bound<'_, Database>, &quorate::Database),
     name: String,
 ) -> PyResult<()> {
-    // The engine's database has the procedure, and must not have Python's.
+    // The engine's database owns the procedure, which must not keep Python's database alive.
     let database = PyWeakrefReference::new(database)?.unbind();
     inner.register(&name.clone(), move |tx, arguments, context| {
         let run = |py: Python<'_>| {
             KeptState::keep(py);
             let database = database.bind(py).upgrade_as::<Database>().ok()??;
             let answer = call(&database, &name, tx, arguments, context);
-            // What a call hears while its node closes says nothing of the call.
+            // An error while the node closes is caused by the closing, not by the procedure.
             let is_told = answer.is_ok() || database.get().is_open();
             is_told.then(|| answer.map_err(|raised| raised.to_string()))
         };
@@ -96,8 +96,8 @@ impl Drop for KeptState {
     }
 }
 
-/// Starts a call in a cluster and waits for it in this thread, which hears Ctrl-C. A thread for
-/// each call would take as long as the call.
+/// Starts a call in a cluster and waits for it in this thread, checking for Ctrl-C. Starting a
+/// thread for each call would take as long as the call.
 pub(crate) fn wait(
     py: Python<'_>,
     start: impl FnOnce() -> CallHandle + Send,
@@ -135,9 +135,8 @@ pub(crate) fn wait(
     }
 }
 
-/// How long the listener of a closed database may take to end. From then on nobody hears what a
-/// procedure of that node answers; before, the call would be answered, and not run by the next
-/// leader.
+/// How long the listener of a closed database may take to end. After that a procedure's answer goes
+/// nowhere. An earlier error would answer the call, and the next leader would not run it.
 const CLOSING: Duration = Duration::from_secs(3);
 
 fn call(

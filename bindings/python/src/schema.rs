@@ -1,4 +1,4 @@
-//! Dictionaries, as Python asks them.
+//! The `Dictionary` class: a parsed schema.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use quorate::schema::{
 
 use crate::errors::OrRaise;
 
-/// What a database holds, read from schema text.
+/// A database's schema, parsed from schema text.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Dictionary {
     pub(crate) schema: Arc<Schema>,
@@ -92,7 +92,7 @@ impl Dictionary {
     }
 }
 
-/// The type of a part of a key. `pass` is called with the name of each field on the way to it.
+/// The type of a key part. `pass` is called with the name of each field on the path to it.
 fn part_type<'s>(
     schema: &'s Schema,
     class: &'s ClassDef,

@@ -18,12 +18,12 @@ use crate::transaction::{Transaction, in_use, named, pairs};
 use crate::values;
 use crate::waiting::give_turn;
 
-/// How many rows are converted, inserted or looked up at once: they stay in the processor's cache,
-/// and other threads need not wait long.
+/// How many rows are converted, inserted or looked up at once: few enough that they stay in the
+/// processor's cache, and other threads need not wait long.
 const AT_ONCE: usize = 512;
 
-/// How many records a scan goes over before it lets other threads run. The transaction is in use
-/// meanwhile, for them as well.
+/// How many records a scan reads before it lets other threads run. The transaction stays in use
+/// meanwhile, so they cannot enter it.
 const SCANNED_AT_ONCE: usize = 1 << 12;
 
 /// A class in a transaction: `tx.Airport`. Keys are those of its first unique index; an index is an
@@ -35,14 +35,14 @@ const SCANNED_AT_ONCE: usize = 1 << 12;
 pub(crate) struct Table {
     transaction: Py<Transaction>,
     class: usize,
-    /// The index by which it finds; none if the class has none.
+    /// The index used for lookups; `None` if the class has no index.
     index: Option<usize>,
     lookup: Option<Lookup>,
 }
 
 #[pymethods]
 impl Table {
-    /// This class by another index, whose name may be one that this class has too.
+    /// The same class with another index. Use this if the index has the name of a method.
     fn index(&self, py: Python<'_>, name: &str) -> PyResult<Table> {
         let transaction = self.transaction.clone_ref(py);
         let class = &transaction.get().view.schema.classes()[self.class];
@@ -68,8 +68,8 @@ impl Table {
         self.index(py, name)
     }
 
-    /// The record with the least key, or `default` if there is none. With `key` only those that
-    /// `all(key)` gives count.
+    /// The record with the least key, or `default` if there is none. With `key` only the records of
+    /// `all(key)` count.
     #[pyo3(signature = (key=None, *, default=None))]
     fn min<'py>(
         &self,
@@ -80,7 +80,7 @@ impl Table {
         Ok(self.outermost(py, key, false)?.or(default))
     }
 
-    /// As `min`, of the greatest key.
+    /// As `min`, for the greatest key.
     #[pyo3(signature = (key=None, *, default=None))]
     fn max<'py>(
         &self,
@@ -117,8 +117,8 @@ impl Table {
         Ok(self.find(key)?.or(default))
     }
 
-    /// The records with these keys, in their order, none where there is none. Somewhat quicker than
-    /// one by one, with some hundred keys at once.
+    /// The records with these keys, in order, with None for a missing key. With some hundred keys
+    /// this is somewhat faster than single lookups.
     fn get_many<'py>(&self, keys: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
         let py = keys.py();
         let (class, index, lookup) = self.by(py)?;
@@ -152,7 +152,7 @@ impl Table {
         PyList::new(py, rows)
     }
 
-    /// Every record whose key is this, or starts with it, in the order of the index.
+    /// Every record with a key that equals `key` or starts with it, in the order of the index.
     fn all(&self, key: &Bound<'_, PyAny>) -> PyResult<Rows> {
         let key = self.key(key)?;
         Ok(self.range(key.py, Range::Prefix(key.values), false)?.into())
@@ -178,13 +178,14 @@ impl Table {
             )
         };
         let found = self.transaction.get().inside(py, insert)?.or_raise(py)?;
-        self.row(py, found)?.ok_or_else(|| in_use(py)) // which deleted it at once
+        self.row(py, found)?.ok_or_else(|| in_use(py)) // another thread deleted it
     }
 
-    /// Inserts a record for each row of values of these fields; gives how many. Twice as quick as
-    /// one by one. If a row has an error, those before it are inserted and none after it.
+    /// Inserts a record for each row of values of these fields, and returns the count. Twice as
+    /// fast as single inserts. If a row has an error, the rows before it are inserted and none
+    /// after it.
     ///
-    /// `insert_many(frame)` takes the columns of a data frame, or of whatever else gives Arrow's
+    /// `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
     /// streams, for the fields of the same names. After an error some of its first rows may be
     /// inserted.
     #[pyo3(signature = (fields, rows=None))]
@@ -196,7 +197,7 @@ impl Table {
     ) -> PyResult<usize> {
         let (fields, rows) = match rows {
             Some(rows) => (names(fields)?, rows),
-            // Arrow would have the index of such a frame as one more column.
+            // Arrow would export a pandas frame's index as one more column.
             None if fields.hasattr(intern!(py, "itertuples"))? => {
                 let rows = fields.call_method1("itertuples", (false, py.None()))?;
                 (names(fields)?, rows)
@@ -212,8 +213,8 @@ impl Table {
         self.insert_rows(py, &fields, &rows)
     }
 
-    /// A cursor before the first record in the order of the index; with a key, only over those that
-    /// `all(key)` gives.
+    /// A cursor before the first record in the order of the index; with a key, only over the
+    /// records of `all(key)`.
     #[pyo3(signature = (key=None))]
     fn cursor(&self, py: Python<'_>, key: Option<&Bound<'_, PyAny>>) -> PyResult<Cursor> {
         let range = match key {
@@ -223,7 +224,7 @@ impl Table {
         self.range(py, range, false)
     }
 
-    /// How many there are. Counts them all.
+    /// The number of records. This scans them all.
     fn __len__(&self, py: Python<'_>) -> PyResult<usize> {
         let mut count = 0;
         self.scan(py, |_, _| count += 1)?;
@@ -231,7 +232,7 @@ impl Table {
     }
 
     fn __bool__(&self) -> bool {
-        true // a table that is empty is still there
+        true // an empty table is true, too
     }
 
     fn __iter__(&self, py: Python<'_>) -> PyResult<Rows> {
@@ -252,7 +253,7 @@ impl Table {
         py: Python<'py>,
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
-        let _ = requested_schema; // a wish, which need not be granted
+        let _ = requested_schema; // Arrow allows ignoring the request
         self.__iter__(py)?.columns(py)
     }
 
@@ -278,14 +279,14 @@ impl Table {
         let schema = &transaction.get().view.schema;
         let position = schema.classes().iter().position(|class| class.name == name);
         let Some(position) = position else {
-            // The engine knows what may be meant.
+            // The engine's error suggests class names.
             database.lookup(py, name, "")?;
             unreachable!("there is no such class");
         };
         Table::of(transaction, position)
     }
 
-    /// Of the class at a position of the dictionary.
+    /// The table of the class at this position in the schema.
     pub(crate) fn of(transaction: &Bound<'_, Transaction>, position: usize) -> PyResult<Table> {
         let (py, database) = (transaction.py(), transaction.get().database.get());
         let class = &transaction.get().view.schema.classes()[position];
@@ -304,7 +305,7 @@ impl Table {
         Ok(Table { transaction, class: position, index, lookup })
     }
 
-    /// The index by which it finds.
+    /// The class, and the index used for lookups.
     fn by(&self, py: Python<'_>) -> PyResult<(&ClassDef, &IndexDef, Lookup)> {
         let class = &self.transaction.get().view.schema.classes()[self.class];
         match (self.index, self.lookup) {
@@ -347,7 +348,7 @@ impl Table {
         found.map_or(Ok(None), |found| Row::make(self.transaction.bind(py), found))
     }
 
-    /// Takes all records of the class, as the engine has them.
+    /// Passes every record of the class to `take`, in the engine's order.
     fn scan(
         &self,
         py: Python<'_>,
@@ -377,7 +378,7 @@ impl Table {
             step if step.eq(-1)? => true,
             _ => return Err(error(py, "UsageError", "a range of keys has the step 1 or -1")),
         };
-        // Backwards too it begins with the first, and ends before the second.
+        // In both directions the range includes `start` and excludes `stop`.
         let first = limit(end("start")?)?.map_or(Limit::Unbounded, Limit::Included);
         let second = limit(end("stop")?)?.map_or(Limit::Unbounded, Limit::Excluded);
         let (low, high) = if backwards { (second, first) } else { (first, second) };
@@ -398,7 +399,7 @@ impl Table {
             let mut add = |value: &Bound<'_, PyAny>| {
                 let ty = types.next().copied().flatten();
                 let value = ty.map(|ty| values::from_python(schema, ty, value));
-                values.push(value.unwrap_or(Ok(Value::Null))?); // the engine says what is wrong
+                values.push(value.unwrap_or(Ok(Value::Null))?); // the engine reports the field
                 Ok::<_, PyErr>(())
             };
             match row.cast::<PyTuple>() {
@@ -407,7 +408,7 @@ impl Table {
             }
         };
         let names: Vec<&str> = fields.iter().map(String::as_str).collect();
-        // Anything else may be reading this very table, and would find what is inserted.
+        // Any other iterable may be reading this table, and would see the inserted records.
         let is_fixed =
             rows.is_exact_instance_of::<PyList>() || rows.is_exact_instance_of::<PyTuple>();
         let at_once = if is_fixed { AT_ONCE } else { usize::MAX };
@@ -462,8 +463,8 @@ impl Table {
         Ok(count)
     }
 
-    /// The record with the least or the greatest key. Where greater values come first in the index
-    /// that is the other end; the first part that the key leaves open decides.
+    /// The record with the least or the greatest key. A descending index has it at the other end;
+    /// the first part that `key` leaves open decides the direction.
     fn outermost<'py>(
         &self,
         py: Python<'py>,
@@ -495,7 +496,7 @@ impl Table {
     }
 }
 
-/// The names of fields, from a list or from what data frames have for one.
+/// The names of fields, from a list or from a data frame's columns.
 fn names(given: &Bound<'_, PyAny>) -> PyResult<Vec<String>> {
     if given.is_instance_of::<PyString>() {
         return Err(PyTypeError::new_err("fields is a text; give a list of names"));

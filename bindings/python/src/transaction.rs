@@ -1,8 +1,7 @@
-//! Transactions. Each borrows one of the database's connections, which stays inside with it, and
-//! gives it back at its end.
+//! Transactions. Each holds one of the database's connections, and returns it at its end.
 //!
-//! A transaction serves one thread at a time. A thread that comes while another one is inside, or
-//! while it commits, gets a `ThreadError`.
+//! A transaction serves one thread at a time. A thread that uses it during another thread's call or
+//! commit gets a `ThreadError`.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,11 +34,11 @@ type Submitted = Result<quorate::CommitHandle, quorate::CommitError>;
 
 enum State {
     Running(Running),
-    /// It is a procedure's, which runs in this thread.
+    /// Lent to a procedure that runs in this thread.
     Lent(ThreadId),
-    /// A thread ends it.
+    /// A thread is committing it or rolling it back.
     Committing,
-    /// It ended like this.
+    /// Ended; the text says how.
     Over(&'static str),
 }
 
@@ -53,18 +52,19 @@ pub(crate) struct Transaction {
     pub(crate) view: Arc<View>,
     pub(crate) written: Written,
     state: Mutex<State>,
-    /// As `state` says. A mere question must not lock that: its user would hear that it is in use.
+    /// Mirrors `state`. A mere query must not lock `state`, or the thread that uses the transaction
+    /// would get a `ThreadError`.
     is_over: AtomicBool,
     has_failed: AtomicBool,
     committed: OnceLock<quorate::Committed>,
-    /// When the procedure was called whose transaction it is, ms since the Unix epoch.
+    /// For a procedure's transaction, the time of the call, ms since the Unix epoch.
     called_at_ms: Option<u64>,
 }
 
 /// A transaction that committed.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Committed {
-    /// Its place in the order of all.
+    /// The transaction's log index.
     #[pyo3(get)]
     index: u64,
     id: Option<TransactionId>,
@@ -78,7 +78,7 @@ impl Committed {
 
 #[pymethods]
 impl Committed {
-    /// Its name, by which `Database.outcome` can be asked; none if it wrote nothing replicated.
+    /// The id to pass to `Database.outcome`; None if the transaction wrote nothing replicated.
     #[getter]
     fn transaction_id(&self) -> Option<String> {
         self.id.map(|id| id.to_string())
@@ -91,7 +91,7 @@ impl Committed {
 
 #[pymethods]
 impl Transaction {
-    /// The index it reads at.
+    /// The log index of the snapshot that the transaction reads.
     #[getter]
     fn snapshot(&self, py: Python<'_>) -> PyResult<u64> {
         self.inside(py, |tx| tx.snapshot().0)
@@ -103,14 +103,14 @@ impl Transaction {
         !self.is_over.load(Ordering::Acquire)
     }
 
-    /// In a procedure, when it was called: by the leader's clock, but never before any call that is
-    /// done already. None elsewhere.
+    /// In a procedure, the time of the call: by the leader's clock, but never earlier than a
+    /// completed call. None elsewhere.
     #[getter]
     fn called_at<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.called_at_ms.map(|ms| values::datetime_of_ms(py, ms)).transpose()
     }
 
-    /// The answer of `commit()`; none before, and if it did not commit.
+    /// The result of `commit()`; None before the commit, and if it failed.
     #[getter]
     fn committed(&self) -> Option<Committed> {
         self.committed.get().map(Committed::new)
@@ -124,13 +124,13 @@ impl Transaction {
         Ok(tree)
     }
 
-    /// The records of a class, whose name may be one that this class has too.
+    /// The records of a class. Use this if the class has the name of a method.
     fn table(slf: &Bound<'_, Self>, name: &str) -> PyResult<Table> {
         Table::new(slf, name)
     }
 
-    /// Classes first: they are asked for most. To have none of that name otherwise costs an
-    /// exception, which nobody sees.
+    /// Classes come first: they are the most frequent lookups, and falling back to `__getattr__`
+    /// would cost a hidden exception each time.
     fn __getattribute__<'py>(
         slf: &Bound<'py, Self>,
         name: &Bound<'py, PyAny>,
@@ -145,8 +145,8 @@ impl Transaction {
         Table::new(slf, name)
     }
 
-    /// The record with this handle, or of this row from any transaction, as it is in this one; none
-    /// if there is none any more, and for none, as references have it.
+    /// The record with this handle, or of a row from any transaction, as this transaction sees it.
+    /// Returns None if the record is deleted, or if the argument is None, as a null reference is.
     fn get<'py>(
         slf: &Bound<'py, Self>,
         handle: &Bound<'py, PyAny>,
@@ -168,7 +168,7 @@ impl Transaction {
         }
     }
 
-    /// The lasting name of a record; of a new one, once it is committed.
+    /// A record's lasting handle. A new record's handle is lasting once it is committed.
     #[staticmethod]
     fn handle(row: &Bound<'_, Row>) -> Handle {
         Handle(row.get().handle())
@@ -182,15 +182,15 @@ impl Transaction {
         fields: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<()> {
         let (Some(fields), row) = (fields, row.get()) else { return Ok(()) };
-        // A row of another database may be of a class that is none here: the engine says so.
+        // A row of another database may have a class that does not exist here; the engine reports
+        // that.
         let class = slf.get().view.rows.get(row.handle().class.0 as usize);
         let class = class.unwrap_or_else(|| row.class());
         let (names, values) = named(&class.schema, class.class(), fields)?;
         row.write(slf, &pairs(&names, values))
     }
 
-    /// Adds a number to an integer field that is in no index. Transactions that do that at the same
-    /// time do not conflict.
+    /// Adds a number to an integer field that is in no index. Concurrent additions do not conflict.
     fn add(slf: &Bound<'_, Self>, row: &Bound<'_, Row>, field: &str, delta: i128) -> PyResult<()> {
         row.get().count(slf, field, Count::Add(delta))
     }
@@ -205,12 +205,12 @@ impl Transaction {
         row.get().count(slf, field, Count::Max(bound))
     }
 
-    /// Deletes a record. This row of it can still be read, its others say that it is gone.
+    /// Deletes a record. This row can still be read; its other rows raise `GoneError`.
     fn delete(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<()> {
         row.get().delete(slf)
     }
 
-    /// Commits, and waits until that is certain and visible here.
+    /// Commits, and waits until the commit is certain and visible on this node.
     ///
     /// With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
     #[pyo3(signature = (*, everywhere=false, limit=None))]
@@ -224,16 +224,16 @@ impl Transaction {
             }
             underway.wait().or_raise(py)
         });
-        self.database.get().give_back(connection); // not before: somebody uses the database
+        self.database.get().give_back(connection); // not earlier: it blocks `close`
         self.ended(ended)
     }
 
-    /// Hands the commit over and does not wait for it: what this gives can, later. So one thread
-    /// can have many under way; what is begun before their end reads without them. Wait for them
-    /// before the database is closed: only then `committed` and rows know how it ended.
+    /// Starts the commit and returns a handle to wait for it later, so one thread can have many
+    /// commits pending. A transaction begun meanwhile does not see their writes. Wait for them
+    /// before closing the database: `committed` and the rows learn the outcome only from that wait.
     ///
-    /// Raises what is known at once. If too many are under way it waits for room, some seconds in a
-    /// cluster, and does not hear Ctrl-C meanwhile.
+    /// Raises the errors that are known immediately. If too many commits are pending it waits for
+    /// room, some seconds in a cluster, and ignores Ctrl-C meanwhile.
     #[pyo3(signature = (*, everywhere=false, limit=None))]
     fn commit_async(
         slf: &Bound<'_, Self>,
@@ -253,7 +253,7 @@ impl Transaction {
         }
     }
 
-    /// Ends it without a trace.
+    /// Ends the transaction and discards its writes.
     fn rollback(&self, py: Python<'_>) -> PyResult<()> {
         let running = self.leave(py)?;
         let connection = py.detach(move || running.into_owner().into_inner());
@@ -274,7 +274,7 @@ impl Transaction {
         exception: &Bound<'_, PyAny>,
         _rest: &Bound<'_, PyTuple>,
     ) -> PyResult<bool> {
-        let is_lent = self.called_at_ms.is_some(); // its end is the procedure's
+        let is_lent = self.called_at_ms.is_some(); // it ends with the procedure
         if is_lent || !self.is_open() || !self.database.get().process.is_this() {
             return Ok(false);
         }
@@ -319,7 +319,7 @@ impl Transaction {
         }
     }
 
-    /// One for the procedure that runs in this thread, in which `lent` is; until `take_back`.
+    /// Wraps `lent`, the transaction of the procedure that runs in this thread, until `take_back`.
     pub(crate) fn lend(
         py: Python<'_>,
         database: Py<Database>,
@@ -347,7 +347,7 @@ impl Transaction {
         self.end("a procedure's, which has returned");
     }
 
-    /// Does something in the transaction. Runs no Python, which could come back to it.
+    /// Runs `work` in the transaction. `work` must run no Python, which could re-enter it.
     pub(crate) fn inside<R>(
         &self,
         py: Python<'_>,
@@ -364,14 +364,14 @@ impl Transaction {
         }
     }
 
-    /// A record that was read inside, for rows.
+    /// Copies a record that was read in this transaction, for a row.
     pub(crate) fn found(&self, handle: quorate::Handle, record: &quorate::Record<'_>) -> Found {
         let mut found = Found::new(handle, record);
         found.count = self.written.count(handle);
         found
     }
 
-    /// A record that was found once, as it is by now; none if this transaction deleted it since.
+    /// The current state of a record found earlier; `None` if this transaction deleted it since.
     pub(crate) fn present(&self, py: Python<'_>, found: Found) -> PyResult<Option<Found>> {
         let handle = found.handle;
         if self.written.count(handle) == found.count || !self.is_open() {
@@ -395,7 +395,7 @@ impl Transaction {
         }
     }
 
-    /// Ends it as a commit, and waits for that as long as `limit`.
+    /// Submits the commit, and waits at most `limit` for its outcome.
     fn submit(
         &self,
         py: Python<'_>,
@@ -418,7 +418,7 @@ impl Transaction {
         self.is_over.store(true, Ordering::Release);
     }
 
-    /// Its commit is known.
+    /// Records the outcome of the commit.
     pub(crate) fn ended(&self, ended: PyResult<quorate::Committed>) -> PyResult<Committed> {
         let told = ended.map(|committed| {
             let told = Committed::new(&committed);
@@ -438,12 +438,12 @@ impl Transaction {
         self.has_failed.load(Ordering::Acquire)
     }
 
-    /// Where a record of it is: of one it inserted, the lasting place once it committed.
+    /// A record's lasting handle. An inserted record has one once the transaction has committed.
     pub(crate) fn lasting(&self, handle: quorate::Handle) -> quorate::Handle {
         self.committed.get().and_then(|done| done.resolve(handle)).unwrap_or(handle)
     }
 
-    /// Where a reference to a record leads that it inserted; none if it deleted that again.
+    /// The target of a reference to an inserted record; `None` if that record was deleted again.
     pub(crate) fn target(&self, handle: quorate::Handle) -> Option<quorate::Handle> {
         (!self.written.is_deleted(handle)).then(|| self.lasting(handle))
     }
@@ -460,7 +460,7 @@ impl Drop for Transaction {
         self.database.get().give_back(running.into_owner().into_inner());
         Python::try_attach(|py| {
             if PyErr::occurred(py) {
-                return; // it is what ended the transaction, and must not be lost
+                return; // that exception ended the transaction, and must not be lost
             }
             let kind = py.get_type::<PyResourceWarning>();
             let message = c"a transaction was never committed or rolled back: use it with `with`";
@@ -483,14 +483,14 @@ pub(crate) fn named<'s>(
             Some((_, field)) => {
                 (Cow::Borrowed(&*field.name), from_python(schema, &field.ty, &value)?)
             }
-            // The engine says which fields there are instead.
+            // The engine's error lists the fields that exist.
             None => (Cow::Owned(name.to_owned()), Value::Null),
         })
     };
     fields.iter().map(value).collect()
 }
 
-/// The fields that [`named`] gave, for the engine.
+/// Pairs up the result of [`named`] for the engine.
 pub(crate) fn pairs<'n>(names: &'n [Cow<'_, str>], values: Vec<Value>) -> Vec<(&'n str, Value)> {
     names.iter().map(|name| &**name).zip(values).collect()
 }
@@ -516,8 +516,8 @@ fn commit_options(py: Python<'_>, everywhere: bool, limit: Option<f64>) -> PyRes
     Ok(options)
 }
 
-/// Why a transaction in this state cannot be used here. To say so runs Python: not while the state
-/// is locked, or a thread that has the interpreter waits for it.
+/// The error for a transaction that cannot be used in this state. Building it runs Python, so the
+/// state is unlocked first: a thread that holds the interpreter could be waiting for that lock.
 fn refuse(py: Python<'_>, state: MutexGuard<'_, State>) -> PyErr {
     let (how, lender) = match &*state {
         State::Over(how) => (Some(*how), None),

@@ -4,12 +4,12 @@
 //! | --- | --- |
 //! | `boolean`, numbers, `autoid` | `bool`, `int`, `float` |
 //! | `char`, `string` / `binary`, `blob` | `str` / `bytes` |
-//! | `date`, `time`, `datetime` | of `datetime`; in UTC, and cut to microseconds |
+//! | `date`, `time`, `datetime` | the types of `datetime`; in UTC, cut to microseconds |
 //! | enum | the member's name |
 //! | struct / vector, array | `dict` / `tuple`; copies, so a field is assigned as a whole |
 //! | `ref` | `Handle`, or a row when it is written |
 //!
-//! Values of other libraries count as what they stand for: see [`standing_for`].
+//! Values of other libraries are converted to plain Python values: see [`standing_for`].
 
 use pyo3::exceptions::PyOverflowError;
 use pyo3::intern;
@@ -25,8 +25,8 @@ use quorate::schema::{ClassId, Dictionary as Schema, FieldId, RecordRef, Type};
 use crate::errors::error;
 use crate::row::Row;
 
-/// A record by its place: what `ref` fields hold. It outlives transactions, and finds nothing once
-/// its record is deleted.
+/// Identifies a record; the value of a `ref` field. It outlives transactions, and finds nothing
+/// once its record is deleted.
 #[pyclass(frozen, eq, hash, module = "quorate")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Handle(pub(crate) quorate::Handle);
@@ -38,7 +38,7 @@ impl Handle {
         Handle(quorate::Handle { class: ClassId(class_), id, creation })
     }
 
-    /// It can be pickled: it means the same in every process that has the database.
+    /// A handle can be pickled: it means the same in every process that has the database.
     fn __reduce__<'py>(slf: &Bound<'py, Self>) -> (Bound<'py, PyType>, (u32, u64, u64)) {
         let quorate::Handle { class, id, creation } = slf.get().0;
         (slf.get_type(), (class.0, id, creation))
@@ -49,7 +49,7 @@ impl Handle {
     }
 }
 
-/// The attribute that an object's type has under a name, for types that look elsewhere first.
+/// The ordinary attribute lookup, for types that override `__getattribute__`.
 pub(crate) fn own_attribute<'py>(
     of: &Bound<'py, PyAny>,
     name: &Bound<'py, PyAny>,
@@ -67,7 +67,7 @@ pub(crate) fn field<'py>(
     position: usize,
 ) -> PyResult<Bound<'py, PyAny>> {
     let (ty, id) = (&record.class().fields[position].ty, FieldId(position as u32));
-    // Text and bytes are most of what there is: they need not be copied twice.
+    // Most data is text and bytes, so avoid copying these twice.
     if matches!(ty, Type::String | Type::Char(_))
         && let Some(text) = record.text(id)
     {
@@ -128,11 +128,11 @@ pub(crate) fn to_python<'py>(
     })
 }
 
-/// The value that a field of this type is to hold. The engine decides whether it fits, where that
-/// can be said in its terms.
+/// Converts a Python value for a field of this type. The engine decides whether the value fits, if
+/// it can be expressed as a `Value` at all.
 ///
 /// # Errors
-/// As the engine's, they name the field.
+/// If the value cannot be converted. Like the engine's errors, the message names the field.
 pub(crate) fn from_python(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Value> {
     convert(schema, ty, value).map_err(|raised| match field_of(schema, ty) {
         Some(field) => about(value.py(), &field, raised),
@@ -140,8 +140,8 @@ pub(crate) fn from_python(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) 
     })
 }
 
-/// The field with this very type. The callers have a type of the schema, which is at one place
-/// there; only an error needs to know more.
+/// The name of the field that owns `ty`, found by address. Callers pass only a type from the
+/// schema, because only an error needs the name.
 fn field_of(schema: &Schema, ty: &Type) -> Option<String> {
     schema.classes().iter().find_map(|class| {
         let field = class.fields.iter().find(|field| std::ptr::eq(&field.ty, ty))?;
@@ -149,7 +149,7 @@ fn field_of(schema: &Schema, ty: &Type) -> Option<String> {
     })
 }
 
-/// Puts the name of a field before what an error of this package says.
+/// Prefixes the message of one of this package's errors with the name of a field.
 fn about(py: Python<'_>, field: &str, raised: PyErr) -> PyErr {
     let tell = || {
         let error = raised.value(py);
@@ -203,7 +203,7 @@ fn convert(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Val
     if let Ok(handle) = value.cast::<Handle>() {
         return reference(schema, ty, value, handle.get().0);
     }
-    // An array has what numbers have, too.
+    // An array has `__index__` and `__float__`, too.
     if !matches!(ty, Type::Vector(_) | Type::Array(..) | Type::Struct(_))
         && let Some(plain) = standing_for(value, Some(ty))?
     {
@@ -212,9 +212,9 @@ fn convert(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Val
     compound(schema, ty, value)
 }
 
-/// The value of Python's own that one of another library stands for; none if it stands for itself.
-/// Numbers are what has `__index__` or `__float__`; scalars of arrays know best what they are; what
-/// data frames have for a missing value is `None`. No library need be there for that.
+/// The plain Python value for a value of another library; `None` if it needs no conversion. An
+/// object with `__index__` or `__float__` is a number, an array scalar converts itself with
+/// `item()`, and a data frame's missing value becomes Python's `None`. No library is imported.
 fn standing_for<'py>(
     value: &Bound<'py, PyAny>,
     ty: Option<&Type>,
@@ -242,7 +242,7 @@ fn standing_for<'py>(
             return Ok(Some(item));
         }
     }
-    // Some have both, and say by an error which one is meant.
+    // Some types have both methods, and raise in the one that does not apply.
     if kind.hasattr(intern!(py, "__index__"))?
         && let Ok(whole) = operator_index(py)?.call1((value,))
     {
@@ -265,7 +265,7 @@ fn moment<'py>(value: &Bound<'py, PyAny>, ty: Option<&Type>) -> PyResult<Bound<'
     foreign.call_method1("moment", (value, ty.map(|ty| *ty == Type::Date)))
 }
 
-/// As fields take it, for a value that goes to another process first, where its library may not be.
+/// Converts a value before it is sent to another process, which may lack the value's library.
 #[pyfunction]
 pub(crate) fn plain<'py>(value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
     if let Some(plain) = standing_for(value, None)? {
@@ -320,7 +320,7 @@ fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Va
     }
 }
 
-/// An error for a text that UTF-8 has no bytes for.
+/// The error for a string that cannot be encoded as UTF-8.
 pub(crate) fn half_a_character(text: &Bound<'_, PyString>, raised: &PyErr) -> PyErr {
     let py = text.py();
     let make = || {
@@ -348,11 +348,11 @@ where
 {
     let py = given.py();
     times(py)?.call_method1(how, (given,))?.extract().map_err(|_: PyErr| {
-        error(py, "FieldError", format!("{given} is beyond what the field can hold"))
+        error(py, "FieldError", format!("{given} is beyond the range of the field"))
     })
 }
 
-/// A reference does not say of which class it is: a record of another one would be found by it.
+/// A reference does not store its class, so a handle of another class would find a wrong record.
 fn reference(
     schema: &Schema,
     ty: &Type,
@@ -379,7 +379,7 @@ fn real(ty: &Type, given: &Bound<'_, PyAny>) -> PyResult<Value> {
         Type::Double | Type::Float | Type::Signed(_) | Type::Unsigned(_) | Type::Autoid
     );
     if value.is_nan() && !is_of_numbers {
-        return Ok(Value::Null); // data frames have that for a missing text, too
+        return Ok(Value::Null); // data frames also use NaN for missing text
     }
     if *ty != Type::Float {
         return Ok(Value::Double(value));
@@ -392,7 +392,7 @@ fn real(ty: &Type, given: &Bound<'_, PyAny>) -> PyResult<Value> {
     }
 }
 
-/// A number as the field counts. One that no number of a database can be is refused here.
+/// Converts an integer for a field of this type. Refuses an integer that does not fit 64 bits.
 fn number(ty: &Type, value: &Bound<'_, PyInt>) -> PyResult<Value> {
     let py = value.py();
     if matches!(ty, Type::Double | Type::Float) {
@@ -477,8 +477,7 @@ pub(crate) fn push_key<'s>(
     Ok(())
 }
 
-/// The Python half of what is said about dates: what this library's stable interface to Python
-/// lacks.
+/// The module that converts dates and times, for which Python's stable ABI has no functions.
 fn times(py: Python<'_>) -> PyResult<&Bound<'_, PyAny>> {
     static TIMES: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let module = || Ok::<_, PyErr>(py.import("quorate._times")?.into_any().unbind());

@@ -1,5 +1,5 @@
-//! Waiting without standing in anybody's way: other Python threads run meanwhile, Ctrl-C is heard,
-//! and a process that was forked leaves its parent's things alone.
+//! Cooperative waiting: other Python threads run meanwhile, Ctrl-C interrupts the wait, and a
+//! forked process leaves its parent's resources alone.
 
 use std::hint::black_box;
 use std::mem::ManuallyDrop;
@@ -15,16 +15,16 @@ use quorate::Canceller;
 use crate::errors::error;
 use crate::logs;
 
-/// How long Ctrl-C may go unheard.
+/// The longest time between two checks for Ctrl-C.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(20);
 
-/// The note on an interruption of a wait.
-pub(crate) const GOES_ON: &str = "what it waited for goes on";
+/// The note added to the exception that interrupts a wait.
+pub(crate) const GOES_ON: &str = "the interrupted operation goes on";
 
 /// How many forks lie between this process and the first that loaded the module.
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
-/// Called in a forked child before anything else: what was opened before is its parent's.
+/// Called first in a forked child: everything opened so far belongs to the parent.
 #[pyfunction]
 pub(crate) fn forked() {
     FORKS.fetch_add(1, Ordering::Relaxed);
@@ -36,7 +36,7 @@ pub(crate) fn forked() {
 pub(crate) struct Process(u32);
 
 impl Process {
-    /// How many forks lie before it.
+    /// The number of forks that led to the process.
     pub(crate) fn number(self) -> u32 {
         self.0
     }
@@ -67,11 +67,11 @@ pub(crate) fn limit_of(py: Python<'_>, seconds: f64) -> PyResult<Duration> {
         .map_err(|problem| error(py, "ParameterError", format!("limit is {seconds}: {problem}")))
 }
 
-/// Runs something that may take long in a thread of its own, and waits for it.
+/// Runs `work`, which may take long, in a thread of its own, and waits for it.
 ///
 /// # Errors
-/// What a signal handler raises, as `KeyboardInterrupt`. The work goes on then, as a note says, and
-/// what it gives is dropped.
+/// A signal handler's exception, such as `KeyboardInterrupt`. The work then goes on, as a note on
+/// the exception says, and its result is dropped.
 pub(crate) fn patiently<T: Send + 'static>(
     py: Python<'_>,
     work: impl FnOnce() -> T + Send + 'static,
@@ -79,8 +79,8 @@ pub(crate) fn patiently<T: Send + 'static>(
     until_cancelled(py, None, work)
 }
 
-/// As [`patiently`], but if it is interrupted, `canceller` ends the work, and it waits a while for
-/// that.
+/// As [`patiently`], but an interrupt cancels the work with `canceller` and waits a while for it to
+/// end.
 pub(crate) fn until_cancelled<T: Send + 'static>(
     py: Python<'_>,
     canceller: Option<&Canceller>,
@@ -110,15 +110,16 @@ pub(crate) fn until_cancelled<T: Send + 'static>(
     }
 }
 
-/// Lets other threads of Python run if they wait for the interpreter, and hears Ctrl-C. Calls that
-/// may take long do this every some hundred records.
+/// Lets other Python threads run if they wait for the interpreter, and checks for Ctrl-C. Long
+/// calls do this every few hundred records.
 ///
 /// Leaving the interpreter for a moment is not enough: this thread would mostly be back before a
-/// waiting thread is awake. A function in Python, however short, does what Python does between any
-/// two instructions: a thread that has waited for `sys.getswitchinterval()` gets the interpreter.
+/// waiting thread is awake. A function in Python, however short, runs the check that Python makes
+/// between any two instructions: a thread that has waited for `sys.getswitchinterval()` gets the
+/// interpreter.
 ///
 /// # Errors
-/// What a signal handler raises, as `KeyboardInterrupt`.
+/// A signal handler's exception, such as `KeyboardInterrupt`.
 pub(crate) fn give_turn(py: Python<'_>) -> PyResult<()> {
     static NOTHING: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let nothing = NOTHING
@@ -138,7 +139,7 @@ impl PyCanceller {
         PyCanceller::default()
     }
 
-    /// Every ``open`` with it that is not done raises an ``OpenError``, now or later.
+    /// Makes every unfinished or future ``open`` with this canceller raise an ``OpenError``.
     fn cancel(&self) {
         self.0.cancel();
     }
@@ -150,8 +151,8 @@ static ATTACHED: AtomicU32 = AtomicU32::new(0);
 /// True once the interpreter ends. A thread that wants to run Python then is ended by force.
 static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 
-/// How long the end of the interpreter waits for callbacks that run, and an interrupted call for
-/// what it cancelled.
+/// How long the interpreter's shutdown waits for running callbacks, and an interrupted call for the
+/// work that it cancelled.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
 /// Runs Python in a thread of the library; not at all once the interpreter ends.
@@ -163,7 +164,8 @@ pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
         }
     }
     /// Python up to 3.13 ends a thread that comes back to an interpreter which is gone, by
-    /// unwinding it, and aborts when that meets a guard of the interpreter's lock. So it ends here.
+    /// unwinding it, and aborts when that meets a guard of the interpreter's lock. So the thread is
+    /// parked here instead.
     struct Stays;
     impl Drop for Stays {
         fn drop(&mut self) {
@@ -177,8 +179,8 @@ pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
     if HAS_ENDED.load(Ordering::SeqCst) {
         return None;
     }
-    // Python's functions are said never to unwind. If the code with the guard called them itself,
-    // optimisation would leave the guard out: so it calls what the compiler does not know.
+    // Python's functions are declared never to unwind. If the code with the guard called them
+    // directly, the optimiser would remove the guard, so the call goes through an opaque pointer.
     let call: fn(F, Python<'_>) -> R = black_box(|run, py| run(py));
     Python::try_attach(|py| {
         let stays = Stays;
@@ -188,15 +190,15 @@ pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
     })
 }
 
-/// For threads of a program that ends.
+/// Parks a thread until the program ends.
 pub(crate) fn sleep_for_good() -> ! {
     loop {
         thread::park();
     }
 }
 
-/// Called when the interpreter is about to end: forbids new callbacks, and waits a while for those
-/// that run.
+/// Called when the interpreter is about to end: forbids new callbacks, and waits a while for
+/// running ones.
 #[pyfunction]
 pub(crate) fn interpreter_ends(py: Python<'_>) {
     py.detach(|| {
@@ -209,8 +211,8 @@ pub(crate) fn interpreter_ends(py: Python<'_>) {
     });
 }
 
-/// Drops something that may wait for a thread which wants to run Python. In a forked child it is
-/// left alone: dropping it would speak to the parent's peers.
+/// Drops a value while detached, because its drop may wait for a thread that needs Python. A forked
+/// child leaks the value instead: dropping it would send messages to the parent's peers.
 pub(crate) fn let_go<T: Send>(thing: T, process: Process) {
     if !process.is_this() {
         let _parents = ManuallyDrop::new(thing);

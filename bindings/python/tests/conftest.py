@@ -70,7 +70,7 @@ def db() -> Iterator[quorate.Database]:
 
 
 def together(*works: Callable[[], object]) -> None:
-    """Runs each in a thread of its own, from one moment on; raises what the first one raised."""
+    """Runs the functions in threads that start together; raises the first exception."""
     ready, wrong = threading.Barrier(len(works)), list[BaseException]()
 
     def run(work: Callable[[], object]) -> None:

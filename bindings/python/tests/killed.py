@@ -35,7 +35,7 @@ def numbers(place: str, folder: str, address: str) -> list[int]:
     return lines
 
 
-#: What is open until the process ends.
+#: Objects that stay open until the process ends.
 KEPT: list[object] = []
 
 

@@ -54,7 +54,7 @@ def test_commits_are_awaited_and_changes_come() -> None:
     asyncio.run(main())
 
 
-def test_it_has_all_that_the_other_interface_has() -> None:
+def test_the_async_interface_has_every_method() -> None:
     def public(of: object) -> set[str]:
         return {name for name in dir(of) if not name.startswith("_")}
 
@@ -134,7 +134,7 @@ with quorate.testing.LocalCluster(3, SCHEMA, connect_timeout_ms=600_000) as clus
 
 
 @pytest.mark.parametrize(("program", "says"), [(WAITING, "cancelled"), (MISSING, "True")])
-def test_nobody_waits_for_a_cluster_that_is_not_wanted(program: str, says: str) -> None:
+def test_a_cancelled_open_stops_waiting(program: str, says: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", f"SCHEMA = {SCHEMA!r}\n{program}"],
         capture_output=True,

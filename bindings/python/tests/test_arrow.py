@@ -108,7 +108,7 @@ def test_a_frame_that_does_not_fit_is_refused_with_the_field(db: quorate.Databas
             tx.Item.insert_many("name", [("a",)])
 
 
-def test_what_a_frame_has_is_what_the_transaction_sees(db: quorate.Database) -> None:
+def test_a_frame_has_the_transactions_view(db: quorate.Database) -> None:
     with db.transaction() as tx:
         tx.Item.insert_many(["name", "amount"], [(f"n{i:02}", i) for i in range(10)])
         tx.Line.insert(text="a class without an index")

@@ -1,4 +1,4 @@
-"""Nodes of a cluster: what one writes, all have."""
+"""Nodes of a cluster: every node has every node's writes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def on_all(work: Callable[[int], quorate.Database | None]) -> list[quorate.Datab
         return list(pool.map(work, range(3)))
 
 
-def test_what_one_node_writes_another_reads(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_node_reads_another_nodes_write(monkeypatch: pytest.MonkeyPatch) -> None:
     raised: list[object] = []
     monkeypatch.setattr(sys, "unraisablehook", lambda told: raised.append(told.exc_value))
     addresses, heard, lock = free_addresses(3), [set[str]() for _ in range(3)], threading.Lock()
@@ -56,7 +56,7 @@ def test_what_one_node_writes_another_reads(monkeypatch: pytest.MonkeyPatch) -> 
     with pytest.raises(quorate.StoppedError):
         nodes[0].transaction()
     with nodes[0].transaction(write=False) as tx:
-        assert len(tx.Item) == 1, "what there is can be read on"
+        assert len(tx.Item) == 1, "the data stays readable"
     for node in nodes:
         node.close()
     assert all({"connected", "formed"} <= events for events in heard)
@@ -125,7 +125,7 @@ def test_programs_with_different_schemas_run_side_by_side() -> None:
     first.close()
 
 
-def test_of_two_nodes_one_goes_on_while_the_other_is_restarted() -> None:
+def test_one_of_two_nodes_goes_on_while_the_other_restarts() -> None:
     with LocalCluster(2, SCHEMA) as cluster:
         for restarted, other in ((1, 0), (0, 1)):
             cluster[restarted].detach()
@@ -147,7 +147,7 @@ def test_members_come_and_go_while_it_runs() -> None:
 
         for leader in (1, 2):
             cluster[0].transfer_leadership(leader)
-            deadline = time.monotonic() + 30  # this node has to hear of it
+            deadline = time.monotonic() + 30  # wait until this node learns of it
             while status()["leader"] != leader:
                 assert time.monotonic() < deadline
                 time.sleep(0.01)
@@ -166,7 +166,7 @@ def test_members_come_and_go_while_it_runs() -> None:
             cluster[0].recover()
 
 
-def test_commits_under_way_are_heard_of_later() -> None:
+def test_pending_commits_are_awaited_later() -> None:
     with LocalCluster(3, SCHEMA) as cluster:
         pending = []
         for number in range(50):

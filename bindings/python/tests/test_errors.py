@@ -1,4 +1,4 @@
-"""Errors speak of what a Python program has: its functions, fields and files."""
+"""Error messages use a Python program's terms: its functions, fields and files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from conftest import SCHEMA
 from quorate import _native, exdb
 from quorate.testing import free_addresses
 
-#: Names of the Rust library, and what only that has.
+#: Names and features that only the Rust library has.
 FOREIGN = re.compile(
     r"::|\w+Params\b|CallOptions|spawn_listener|resynchronise|connections? (is|are)\b"
 )

@@ -1,4 +1,4 @@
-"""The face of eXtremeDB."""
+"""The eXtremeDB interface."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_objects_are_inserted_once_their_fields_are_there(db: exdb.Database) -> 
         with pytest.raises(UniqueViolation):
             con.flush()
         with pytest.raises(UniqueViolation):
-            con.commit()  # what stands behind it is not forgotten
+            con.commit()  # the failed insert is still pending
         con.startTransaction()
         assert con.cursor().find("Item", "by_name", "item9") is None
         for text in "xy":
@@ -153,7 +153,7 @@ def test_a_node_listens_elsewhere_than_others_reach_it() -> None:
         database.close()
 
 
-def test_what_cannot_be_honoured_is_refused_by_name(db: exdb.Database) -> None:
+def test_unsupported_arguments_are_refused_by_name(db: exdb.Database) -> None:
     refused: list[tuple[dict[str, Any], str]] = [
         ({"tmgr": "mursiw"}, "mvcc"),
         ({"ha": True}, "cluster=True"),

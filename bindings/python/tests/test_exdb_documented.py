@@ -1,5 +1,5 @@
-"""Programs like those in eXtremeDB's documentation, written anew, and others that use what its
-pages list."""
+"""Programs like those in eXtremeDB's documentation, written anew, and others that use the features
+that it lists."""
 
 from __future__ import annotations
 
@@ -347,7 +347,7 @@ def test_an_empty_file_is_not_listed_as_a_backup(db: exdb.Database, tmp_path: Pa
         assert [backup.Label for backup in con.listBackup(tmp_path / "shop")] == [""]
 
 
-def test_the_main_thread_ends_those_that_wait_for_events(db: exdb.Database) -> None:
+def test_the_main_thread_releases_event_waits(db: exdb.Database) -> None:
     heard: list[list[int]] = [[], []]
 
     def handle(own: list[int]) -> None:
@@ -365,7 +365,7 @@ def test_the_main_thread_ends_those_that_wait_for_events(db: exdb.Database) -> N
         fill(con, number := number + 1)
         time.sleep(0.001)
     with db.connect():
-        pass  # that one connection is closed ends no wait of others
+        pass  # closing one connection ends no other connection's wait
     fill(con, number + 1)
     while not all(number + 1 in own for own in heard):
         time.sleep(0.001)
@@ -391,7 +391,7 @@ def test_writers_take_turns() -> None:
                 found = con.cursor().find("Person", "pk", "Anna")
                 assert found is not None
                 found.salary += 1
-                con.commit()  # nobody looks for conflicts
+                con.commit()  # no conflict is possible
 
     together(*[raise_salary] * 4)
     with db.connect() as con, db.connect() as other:
@@ -406,7 +406,7 @@ def test_writers_take_turns() -> None:
         con.commit()
         other.startTransaction()
         other.rollback()
-    # A forgotten transaction holds nobody up.
+    # A forgotten transaction blocks no other writer.
     forgotten = db.connect()
     forgotten.startTransaction()
     with pytest.warns(ResourceWarning, match="never committed"):
@@ -467,7 +467,7 @@ def test_schemas_include_files(tmp_path: Path) -> None:
         exdb.load_dictionary(schema, include_dir=str(tmp_path))
 
 
-def test_what_has_no_meaning_is_refused_in_one_sentence(db: exdb.Database) -> None:
+def test_meaningless_options_are_refused_in_one_sentence(db: exdb.Database) -> None:
     schema = exdb.load_dictionary(SCHEMA)
     refused: list[tuple[Callable[[], object], str]] = [
         (lambda: exdb.init_runtime(tmgr="other"), "tmgr .* 'mursiw'"),

@@ -1,4 +1,4 @@
-"""Values of numpy, pandas and other libraries count as what they stand for."""
+"""Values of numpy, pandas and other libraries count as their plain Python values."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ VALUES: list[tuple[str, Any, Any]] = [
 
 
 @pytest.mark.parametrize(("field", "given", "read"), VALUES, ids=lambda value: repr(value)[:40])
-def test_a_value_counts_as_what_it_stands_for(field: str, given: Any, read: Any) -> None:
+def test_a_foreign_value_becomes_its_plain_value(field: str, given: Any, read: Any) -> None:
     with quorate.open("frames", SCHEMA) as db, db.transaction() as tx:
         row = tx.Row.insert(id=1, **{field: given})
         assert row[field] == read and type(row[field]) is type(read)
@@ -113,7 +113,7 @@ def test_a_value_counts_as_what_it_stands_for(field: str, given: Any, read: Any)
         ("whole", numpy.datetime64("2026-01-02", "ns")),
         ("whole", numpy.timedelta64(5, "ns")),
         ("whole", numpy.array([5])),
-        ("whole", float("nan")),  # of a sum that went wrong
+        ("whole", float("nan")),  # the result of a failed sum
         ("real", numpy.complex64(1)),
         ("real", numpy.datetime64("2026-01-02", "ns")),
         ("day", numpy.datetime64("2026-01-02T03")),
@@ -124,7 +124,7 @@ def test_a_value_counts_as_what_it_stands_for(field: str, given: Any, read: Any)
     ],
     ids=repr,
 )
-def test_nothing_is_taken_for_what_it_is_not(field: str, given: Any) -> None:
+def test_a_value_of_another_kind_is_refused(field: str, given: Any) -> None:
     with quorate.open("frames", SCHEMA) as db, db.transaction() as tx:
         with pytest.raises(quorate.FieldError):
             tx.Row.insert(id=1, **{field: given})
@@ -183,7 +183,7 @@ with quorate.open("a", "declare database a; class A { signed<8> id; unique tree<
     assert done.stdout == "5 set()\n", done.stderr
 
 
-def test_a_frame_of_pandas_is_inserted_with_what_it_lacks() -> None:
+def test_a_pandas_frame_is_inserted_with_its_missing_values() -> None:
     frame = pandas.DataFrame(
         {
             "id": [1, 2, 3],

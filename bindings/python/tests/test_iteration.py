@@ -1,4 +1,4 @@
-"""Loops that write to what they walk: each record is met once, and the loop ends."""
+"""Loops that write to the records that they walk: each record is met once, and the loop ends."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Named {
 };
 """
 
-#: A loop reads some records ahead, so those that are many go another way than those that are few.
+#: A loop reads some records ahead, so many records take another code path than few.
 COUNTS = [1, 10, 63, 64, 65, 1000]
 
 #: By the class.
@@ -102,7 +102,7 @@ def test_each_record_is_met_once(staff: quorate.Database, kind: str, count: int)
                     tx.delete(row)
 
 
-def test_a_loop_leaves_out_what_it_deleted_ahead(staff: quorate.Database) -> None:
+def test_a_loop_skips_records_that_it_deleted(staff: quorate.Database) -> None:
     tx = staff.transaction()
     tx.Person.insert_many(["id", "name"], [(number, str(number)) for number in range(100)])
     met = []

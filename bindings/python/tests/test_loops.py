@@ -1,4 +1,4 @@
-"""Event loops: what waits for changes and calls, and who never has to wait for that."""
+"""Event loops: waiting for changes and calls blocks neither commits nor other tasks."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LISTENERS = 100
 
 @pytest.fixture
 def rings(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[int]]:
-    """Grows with each time that an event loop is told that there are changes."""
+    """Grows each time an event loop is woken for changes."""
     told: list[int] = []
     ring = _loops.Loop.ring
 
@@ -55,7 +55,7 @@ def test_a_commit_waits_for_none_of_many_listeners(rings: list[int]) -> None:
             assert threads() < before + 10, "one thread hands over all changes"
             async with db.transaction() as tx:
                 tx.Line.insert(text="of another class")
-            assert not rings, "nobody is woken for what he does not listen to"
+            assert not rings, "no listener is woken for another class"
             await put(db, "second")
             heard = await asyncio.gather(*steps)
             assert [change.after.name for change in heard] == ["second"] * LISTENERS
@@ -105,7 +105,7 @@ def test_a_cancelled_step_loses_no_change() -> None:
     asyncio.run(main())
 
 
-def test_a_listener_that_is_too_slow_is_told_and_goes_on() -> None:
+def test_a_slow_listener_gets_an_error_and_goes_on() -> None:
     async def main() -> None:
         async with await quorate.aio.open("slow", SCHEMA) as db:
             changes = db.changes("Item")
@@ -121,7 +121,7 @@ def test_a_listener_that_is_too_slow_is_told_and_goes_on() -> None:
     asyncio.run(main())
 
 
-def test_a_listener_that_has_much_to_hear_lets_others_run() -> None:
+def test_a_listener_with_a_backlog_lets_other_tasks_run() -> None:
     async def main() -> None:
         async with await quorate.aio.open("much", SCHEMA) as db:
             changes = db.changes("Item")
@@ -208,7 +208,7 @@ def test_one_task_at_a_time_takes_changes_from_an_iterator() -> None:
     asyncio.run(main())
 
 
-def test_a_loop_waits_at_its_end_for_what_was_begun() -> None:
+def test_a_loop_waits_at_its_end_for_unfinished_calls() -> None:
     done: list[str] = []
     with quorate.open("ending", SCHEMA) as blocking:
 

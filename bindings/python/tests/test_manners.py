@@ -34,7 +34,7 @@ def test_transactions_that_meet_are_run_again(db: quorate.Database) -> None:
         assert tx.Item["counter"].amount == 200
 
 
-def test_who_is_second_hears_of_the_conflict(db: quorate.Database) -> None:
+def test_the_second_commit_gets_the_conflict(db: quorate.Database) -> None:
     with db.transaction() as tx:
         tx.Item.insert(name="contested")
     first, second = db.transaction(), db.transaction()
@@ -49,7 +49,7 @@ def test_who_is_second_hears_of_the_conflict(db: quorate.Database) -> None:
     assert not second.is_open
 
 
-def test_events_come_in_order_and_say_what_changed(db: quorate.Database) -> None:
+def test_events_come_in_order_and_name_changed_fields(db: quorate.Database) -> None:
     events = db.subscribe("Item")
     with db.transaction() as tx:
         tx.Item.insert(name="tea", amount=1)
@@ -106,7 +106,7 @@ def test_events_can_be_chosen_by_class_kind_and_field(db: quorate.Database) -> N
         db.subscribe("Item", fields="amuont")
 
 
-def test_a_database_closes_when_nobody_uses_it() -> None:
+def test_a_database_closes_only_when_it_is_idle() -> None:
     db = quorate.open("closing", SCHEMA)
     tx = db.transaction()
     with pytest.raises(quorate.BusyError, match="1 transaction is open"):
@@ -118,7 +118,7 @@ def test_a_database_closes_when_nobody_uses_it() -> None:
         db.transaction()
 
 
-def test_a_transaction_that_is_forgotten_is_told(db: quorate.Database) -> None:
+def test_a_forgotten_transaction_warns(db: quorate.Database) -> None:
     with pytest.warns(ResourceWarning, match="never committed"):
         tx = db.transaction()
         tx.Item.insert(name="lost")
@@ -127,7 +127,7 @@ def test_a_transaction_that_is_forgotten_is_told(db: quorate.Database) -> None:
         assert "lost" not in tx.Item
 
 
-def test_what_went_wrong_is_not_hidden_by_what_it_left_open() -> None:
+def test_an_open_transaction_does_not_hide_an_exception() -> None:
     with pytest.raises(KeyError), quorate.open("errors", SCHEMA) as db:
         tx = db.transaction()
         _ = tx.Item["nothing"]
@@ -151,7 +151,7 @@ def test_many_threads_have_a_transaction_each(db: quorate.Database) -> None:
     assert not meeting.broken
 
 
-def test_a_node_ends_with_who_its_callbacks_lead_to() -> None:
+def test_a_node_ends_though_its_callbacks_refer_to_its_owner() -> None:
     address = free_addresses(1)
 
     class Program:
@@ -167,7 +167,7 @@ def test_a_node_ends_with_who_its_callbacks_lead_to() -> None:
     Program().db.close()  # its address is free again
 
 
-def test_a_forked_child_is_told_and_does_no_harm(db: quorate.Database) -> None:
+def test_a_forked_child_is_refused_and_does_no_harm(db: quorate.Database) -> None:
     with db.transaction() as tx:
         tx.Item.insert(name="parent's")
     child = os.fork()
@@ -204,7 +204,7 @@ def test_a_closed_node_is_gone_though_a_forked_child_lives() -> None:
         os.waitpid(child, 0)
 
 
-def test_ctrl_c_is_heard_while_a_cluster_is_waited_for() -> None:
+def test_ctrl_c_interrupts_the_wait_for_a_cluster() -> None:
     nodes = free_addresses(3)
     program = (
         "import quorate, socket, sys\n"
@@ -253,7 +253,7 @@ def test_warnings_are_shown_though_a_program_sets_up_no_logging() -> None:
 
 
 @pytest.mark.parametrize("name", ["inventory.db", "data/inventory"])
-def test_a_name_like_a_files_is_told_to_keep_nothing(
+def test_a_name_like_a_path_warns_that_nothing_is_kept(
     name: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with quorate.open(name, SCHEMA) as db, db.transaction() as tx:

@@ -60,13 +60,13 @@ def test_an_object_from_before_shows_the_record_as_it_is(db: Any) -> None:
         con.remove(made)
         con.commit()
         con.startTransaction()
-        assert made.name == "tea", "what was removed can be told"
+        assert made.name == "tea", "a removed record can be read"
         with pytest.raises(GoneError):
             made.amount = 1
         con.rollback()
 
 
-def test_what_was_worked_out_before_overwrites_nothing(db: Any) -> None:
+def test_a_value_from_a_stale_read_overwrites_nothing(db: Any) -> None:
     with db.connect() as con, db.connect() as other:
         made = insert(con, "tea")
         attempts = 0
@@ -90,7 +90,7 @@ def test_what_was_worked_out_before_overwrites_nothing(db: Any) -> None:
         with pytest.raises(exdb.ConflictError):
             con.commit()
         con.startTransaction()
-        made.balance = 5  # nobody else wrote that
+        made.balance = 5  # no other transaction wrote this field
         con.commit()
         con.startTransaction()
         assert (made.amount, made.balance) == (3, 5)

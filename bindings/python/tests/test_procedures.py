@@ -1,4 +1,4 @@
-"""Procedures: the leader runs them, whoever calls, one after the other."""
+"""Procedures: the leader runs them for any caller, one after the other."""
 
 from __future__ import annotations
 
@@ -143,7 +143,7 @@ def test_calls_of_all_nodes_never_conflict_and_outlive_their_leader() -> None:
             cluster.kill(leader)
             assert sorted([first, *answers]) == list(range(61, 461))
         with others[0].transaction(write=False) as tx:
-            assert tx.Item["tea"].amount == 460, "what a call wrote is visible when it returns"
+            assert tx.Item["tea"].amount == 460, "a call's writes are visible when it returns"
 
 
 LEADER = """
@@ -206,7 +206,7 @@ def test_a_program_ends_though_a_procedure_does_not() -> None:
     ended = subprocess.run(
         command, capture_output=True, text=True, timeout=60, cwd=Path(__file__).parent
     )
-    assert "what it waited for goes on" in ended.stderr
+    assert "the interrupted operation goes on" in ended.stderr
     assert "Fatal" not in ended.stderr
     assert ended.returncode == -signal.SIGINT
 

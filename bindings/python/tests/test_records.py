@@ -1,4 +1,4 @@
-"""Records: values of every type, keys, ranges, and what is refused."""
+"""Records: values of every type, keys, ranges, and refused values."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_every_type_comes_back_as_it_went_in(db: quorate.Database) -> None:
         assert row.stamp.tzinfo == timezone.utc
 
 
-def test_what_is_not_named_gets_its_default(db: quorate.Database) -> None:
+def test_an_omitted_field_gets_its_default(db: quorate.Database) -> None:
     with db.transaction() as tx:
         row = tx.Item.insert(name="plain")
         assert (row.amount, row.weight, row.sold, row.colour) == (0, None, False, "Red")
@@ -106,7 +106,7 @@ def test_ranges_follow_their_index_both_ways(db: quorate.Database) -> None:
         ]
 
 
-def test_a_cursor_goes_both_ways_and_sees_what_is_written(db: quorate.Database) -> None:
+def test_a_cursor_goes_both_ways_and_sees_writes(db: quorate.Database) -> None:
     with db.transaction() as tx:
         tx.Item.insert_many(["name"], [["a"], ["c"], ["e"]])
         cursor = tx.Item.cursor()
@@ -139,7 +139,7 @@ def test_a_class_without_index_is_walked(db: quorate.Database) -> None:
             _ = tx.Line["x"]
 
 
-def test_what_does_not_fit_is_refused_and_says_why(db: quorate.Database) -> None:
+def test_an_unfit_value_is_refused_with_the_reason(db: quorate.Database) -> None:
     with db.transaction() as tx:
         wrong: list[tuple[dict[str, Any], str]] = [
             ({"amount": 2**32}, "amount"),

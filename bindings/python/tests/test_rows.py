@@ -1,4 +1,4 @@
-"""Several rows of one record: what is written through one of them shows in all."""
+"""Several rows of one record: a write through one of them shows in all."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def items(db: quorate.Database) -> quorate.Database:
     return db
 
 
-def test_every_row_of_a_record_shows_what_was_written(items: quorate.Database) -> None:
+def test_every_row_of_a_record_shows_a_write(items: quorate.Database) -> None:
     with items.transaction() as tx:
         rows = {name: way(tx) for name, way in WAYS.items()}
         total = 2
@@ -77,7 +77,7 @@ def test_a_loop_meets_a_record_that_the_program_has_too(db: quorate.Database) ->
         assert sum(item.balance for item in tx.Item) == 200_000
 
 
-def test_what_is_refused_leaves_the_rows_as_they_were(items: quorate.Database) -> None:
+def test_a_refused_write_leaves_the_rows_as_they_were(items: quorate.Database) -> None:
     with items.transaction() as tx:
         one, same = tx.Item["b"], tx.Item["b"]
         one.amount = 7
@@ -92,7 +92,7 @@ def test_other_rows_of_a_deleted_record_say_so(items: quorate.Database) -> None:
         one, same, by_key = tx.Item["b"], tx.Item["b"], tx.Item["a"]
         same.amount = 5
         tx.delete(one)
-        assert (one.name, one.amount) == ("b", 5), "what was deleted can be told"
+        assert (one.name, one.amount) == ("b", 5), "a deleted record can be read"
         del tx.Item["a"]
         for gone in (same, by_key):
             with pytest.raises(quorate.GoneError, match="Item of this row was deleted"):
@@ -113,7 +113,7 @@ def test_other_rows_of_a_deleted_record_say_so(items: quorate.Database) -> None:
         _ = same.amount
 
 
-def test_what_was_rolled_back_deletes_nothing(items: quorate.Database) -> None:
+def test_a_rolled_back_delete_deletes_nothing(items: quorate.Database) -> None:
     tx = items.transaction()
     one, same = tx.Item["b"], tx.Item["b"]
     tx.delete(one)
@@ -167,7 +167,7 @@ def test_an_older_row_is_written_where_nothing_is_lost(items: quorate.Database) 
         assert (same.amount, read[1].amount) == (2, 2), "now it is a row of this transaction"
     with items.transaction() as tx:
         tx.Item["a"].balance = 1
-        tx.add(read[0], "balance", 7)  # which needs not know what was there
+        tx.add(read[0], "balance", 7)  # which does not read the old value
         assert read[0].balance == tx.Item["a"].balance == 8
 
 
@@ -203,7 +203,7 @@ def test_a_list_from_before_is_written_once_though_the_commit_is_tried_twice(
         for item in everybody:
             tx.update(item, amount=item.amount + 1)
         for item in some:
-            tx.delete(item)  # what it overwrites is this transaction's own
+            tx.delete(item)  # it overwrites only this transaction's own write
         if attempts == 1:
             with items.transaction() as other:
                 other.Item["n000"].balance = 1
@@ -247,7 +247,7 @@ def test_an_event_is_no_newer_state(items: quorate.Database) -> None:
             tx.update(told.before, balance=2)
 
 
-def test_a_mistaken_field_is_told_with_those_that_are_there(db: quorate.Database) -> None:
+def test_an_unknown_field_lists_the_known_ones(db: quorate.Database) -> None:
     with db.transaction() as tx:
         row = tx.Item.insert(name="tea")
         with pytest.raises(AttributeError, match="class Item has no field stok: name, amount"):

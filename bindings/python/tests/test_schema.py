@@ -56,7 +56,7 @@ def test_objects_come_back_as_they_went_in() -> None:
     assert sorted(found, key=lambda item: item.name) == [items[1], Item("defaults"), items[0]]
 
 
-def test_what_no_schema_has_is_refused_by_name() -> None:
+def test_unsupported_declarations_are_refused_by_name() -> None:
     @dataclass
     class Odd:
         what: dict[str, int]
@@ -105,7 +105,7 @@ class Article:
     __drop__ = ["note", "amount", "place", "tags", "day", "parent", "sold"]
 
 
-def test_a_newer_class_finds_what_an_older_one_wrote(tmp_path: Path) -> None:
+def test_a_newer_class_reads_older_records(tmp_path: Path) -> None:
     older, newer = quorate.schema("typed", Item), quorate.schema("typed", Article, drop=["Box"])
     items = [Item("cup"), Item("tea", colour=Colour.Red, note="hot")]
     with quorate.open("typed", older, durable=tmp_path) as db, db.transaction() as tx:

@@ -16,7 +16,7 @@ SECRET = "2c5e8f0b91d3a746"
 KEY = "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMGByqGSM49AgEGCCqGSM49\n-----END PRIVATE KEY-----\n"
 
 
-def test_only_who_knows_the_secret_takes_part() -> None:
+def test_only_a_node_with_the_secret_takes_part() -> None:
     nodes: list[tuple[str, int]] = [
         (address, 1 - node) for node, address in enumerate(free_addresses(2))
     ]

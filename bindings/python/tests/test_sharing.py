@@ -64,7 +64,7 @@ def count(con, times):
 
 
 def run(program: str) -> subprocess.Popen[str]:
-    """Another process, which says a line once it is ready."""
+    """Another process, which prints a line once it is ready."""
     program = PROGRAM + textwrap.dedent(program)
     pipe = subprocess.PIPE
     started = subprocess.Popen([sys.executable, "-c", program], text=True, stdout=pipe)
@@ -87,14 +87,14 @@ def close(database: exdb.Database) -> None:
     while True:
         try:
             return database.close()
-        except BusyError:  # it has not heard of the end of a guest yet
+        except BusyError:  # the owner has not noticed a guest's end yet
             if time.monotonic() > deadline:
                 raise
         time.sleep(0.01)
 
 
 class Guests:
-    """What every other process sees, in this one."""
+    """Connects as another process would, but from this one."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -113,7 +113,7 @@ class Guests:
         test_exdb.test_an_autoid_is_there_after_the_commit,
         test_objects.test_objects_of_one_record_are_one,
         test_objects.test_an_object_from_before_shows_the_record_as_it_is,
-        test_objects.test_what_was_worked_out_before_overwrites_nothing,
+        test_objects.test_a_value_from_a_stale_read_overwrites_nothing,
         test_objects.test_a_moment_comes_back_as_it_was_given,
     ],
 )
@@ -190,7 +190,7 @@ def test_waits_end_in_all_processes(db: exdb.Database, who: str) -> None:
         con.close()
 
 
-def test_what_a_killed_guest_began_is_rolled_back(db: exdb.Database) -> None:
+def test_a_killed_guests_transaction_is_rolled_back(db: exdb.Database) -> None:
     guest = run("""
         con = exdb.connect(NAME)
         con.startTransaction()
@@ -208,7 +208,7 @@ def test_what_a_killed_guest_began_is_rolled_back(db: exdb.Database) -> None:
         assert con.cursor().find("Item", "by_name", "half") is None
 
 
-def test_a_guest_hears_that_its_owner_is_gone() -> None:
+def test_a_guest_notices_that_its_owner_is_gone() -> None:
     owner = run("""
         db = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
         print("ready", flush=True)
@@ -247,7 +247,7 @@ def test_a_forked_child_makes_a_connection_of_its_own(db: exdb.Database) -> None
     con.close()
 
 
-def test_what_is_no_message_ends_its_line_only(db: exdb.Database) -> None:
+def test_a_malformed_message_ends_only_its_connection(db: exdb.Database) -> None:
     shared = _sharing.Shared(db.name)
     odd: list[Any] = [
         (None, 0, "begin"),
@@ -260,7 +260,7 @@ def test_what_is_no_message_ends_its_line_only(db: exdb.Database) -> None:
         guest = _sharing.Shared(db.name)
         guest._line.send(len(data).to_bytes(4) + data)
         with pytest.raises(OSError):
-            guest._line._peer.sendall(bytes(1 << 20))  # which nobody reads any more
+            guest._line._peer.sendall(bytes(1 << 20))  # the owner reads no more
     assert shared.call(0, "statistics"), "the others go on"
     for method in ("__class__", "close", "listen"):
         with pytest.raises(exdb.Error, match="for the process that has the database"):
@@ -301,7 +301,7 @@ class Colour(StrEnum):
     BLUE = "Blue"
 
 
-def test_values_of_other_classes_go_over_as_what_they_are(db: exdb.Database) -> None:
+def test_values_of_other_classes_are_sent_as_plain_ones(db: exdb.Database) -> None:
     with Guests(db.name).connect() as con:
         con.startTransaction()
         made = con.new("Item")
@@ -391,9 +391,7 @@ def test_a_connection_that_is_forgotten_ends(db: exdb.Database) -> None:
         gc.enable()
 
 
-def test_guests_that_come_after_a_restore_find_what_it_brought(
-    db: exdb.Database, tmp_path: Path
-) -> None:
+def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Path) -> None:
     file, other = tmp_path / "backup", tmp_path / "other"
     with quorate.open("other", "declare database other; class A { string b; list; };") as unlike:
         unlike.backup(other)
@@ -492,7 +490,7 @@ def test_the_place_is_one_that_nobody_else_can_enter(
 
 
 def as_another_user(work: Callable[[], None]) -> int:
-    """The status with which a child ends that is one, 0 if it does the work."""
+    """Runs the work in a child as another user; returns its exit status, 0 on success."""
     child = os.fork()
     if child == 0:
         status = 1
@@ -573,7 +571,7 @@ def test_another_release_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     place.leave()
 
 
-def test_a_user_whom_others_look_like_shares_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_overflow_user_of_a_namespace_shares_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     texts = {"/proc/sys/kernel/overflowuid": "65534\n"}
     monkeypatch.setattr(_places, "_read", lambda path: texts[path])
     monkeypatch.setattr(os, "getuid", lambda: 65534)

@@ -1,4 +1,4 @@
-"""Threads that share what belongs to one of them: where Python runs them in parallel, too."""
+"""Threads that share objects meant for one thread, also where Python runs them in parallel."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ THREADS = 4
 
 
 def insisting(work: Callable[..., Any], *args: Any, **named: Any) -> Any:
-    """Does it again as long as another thread is there."""
+    """Retries as long as another thread uses the object."""
     while True:
         try:
             return work(*args, **named)
@@ -41,7 +41,7 @@ def test_a_shared_iterator_gives_each_record_once(db: quorate.Database) -> None:
     assert sorted(taken) == names
 
 
-def test_a_shared_row_shows_all_that_was_written(db: quorate.Database) -> None:
+def test_a_shared_row_shows_all_writes(db: quorate.Database) -> None:
     meeting = threading.Barrier(2)
     with db.transaction() as tx:
         row = tx.Item.insert(name="shared")
@@ -58,7 +58,7 @@ def test_a_shared_row_shows_all_that_was_written(db: quorate.Database) -> None:
         together(lambda: write("amount"), lambda: write("balance"))
 
 
-def test_a_shared_transaction_has_all_that_was_said_to_be_written(db: quorate.Database) -> None:
+def test_a_shared_transaction_has_every_successful_write(db: quorate.Database) -> None:
     with db.transaction() as tx:
 
         def insert(thread: int) -> None:
@@ -71,7 +71,7 @@ def test_a_shared_transaction_has_all_that_was_said_to_be_written(db: quorate.Da
         assert len(tx.Item) == 300 * THREADS
 
 
-def test_who_only_looks_at_a_transaction_is_in_nobodys_way(db: quorate.Database) -> None:
+def test_inspecting_a_transaction_blocks_no_thread(db: quorate.Database) -> None:
     is_over = threading.Event()
 
     def look() -> None:

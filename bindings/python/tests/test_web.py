@@ -23,7 +23,7 @@ def ask(address: str, path: str, method: str = "GET") -> object:
 
 
 def await_votes(address: str, votes: int) -> None:
-    """Until so many were counted by whoever answers, ten times in a row: workers take turns."""
+    """Waits until ten answers in a row have this many votes: workers take turns."""
     deadline, agreed = time.monotonic() + 60, 0
     while agreed < 10:
         try:

@@ -78,7 +78,7 @@ def test_moments_keep_their_place_in_time() -> None:
         over(time(12, tzinfo=ZoneInfo("Europe/Vienna")))
 
 
-def test_values_of_other_classes_come_as_what_they_are() -> None:
+def test_values_of_other_classes_arrive_as_plain_ones() -> None:
     class Day(date): ...
 
     class Moment(datetime): ...
@@ -101,13 +101,13 @@ def test_values_of_other_classes_come_as_what_they_are() -> None:
         assert over(moments) == [date(2026, 1, 2), datetime(2026, 1, 2, 3, tzinfo=timezone.utc)]
 
 
-def test_what_stays_goes_by_its_name() -> None:
+def test_a_remote_object_is_sent_by_name() -> None:
     assert over([Named(), 1]) == [("named", 7), 1]
     with pytest.raises(quorate.FieldError, match="no field can hold"):
         over({"a": object()})
 
 
-def test_errors_keep_their_class_and_what_they_tell() -> None:
+def test_errors_keep_their_class_and_attributes() -> None:
     error = quorate.UniqueViolation("taken")
     error.class_name, error.index = "Item", "by_name"
     error.add_note("noted")
@@ -118,7 +118,7 @@ def test_errors_keep_their_class_and_what_they_tell() -> None:
     assert (type(missing), missing.filename) == (FileNotFoundError, "backup")
 
     class Own(quorate.ConflictError):
-        """Of a program."""
+        """A program's own exception class."""
 
     assert type(over(Own("lost"))) is quorate.ConflictError
     namesake = type("OpenError", (KeyError,), {})

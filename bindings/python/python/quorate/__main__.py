@@ -9,11 +9,11 @@ from ._native import command
 
 
 def main() -> int:
-    """Runs it with the arguments of this process; gives the exit status."""
-    # Python would note Ctrl-C and wait until the command returns.
+    """Runs the command with this process's arguments and returns its exit status."""
+    # Python's own handler would defer Ctrl-C until the command returns.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    # The command has other processes for the nodes of its demo. With -P they do not take a file in
-    # the current folder for this package.
+    # The demo starts its nodes as further processes. With -P they cannot mistake a file in the
+    # current folder for this package.
     again = [sys.executable, "-P", "-m", "quorate"]
     return command(["quorate", *sys.argv[1:]], again)
 

@@ -25,12 +25,12 @@ from .zookeeper import Server, Session
 T = TypeVar("T")
 P = ParamSpec("P")
 
-# A child of this process must not touch what belongs to it.
+# A forked child must not touch the parent's databases.
 os.register_at_fork(after_in_child=_native.forked)
-# Threads of the library call back into Python: not once there is none any more.
+# The library's threads call back into Python, and must stop before the interpreter ends.
 atexit.register(_native.interpreter_ends)
 
-#: The default of ``max_connections``: one for each transaction that is open.
+#: The default of ``max_connections``. Each open transaction needs one connection.
 _CONNECTIONS = 1000
 
 #: Without any handler, so that Python prints warnings of programs that set up no logging.
@@ -40,15 +40,12 @@ _log = logging.getLogger("quorate")
 class Cluster:
     """This node's place in a cluster.
 
-    ``nodes`` lists every node, this one too, in the same order everywhere: ``"host:port"``, or
-    ``("host:port", rank)``. The rest are the fields of the library's ``ClusterParams`` by name,
-    such as ``commit_limit_ms``; ``tls`` is a dict of ``cert_file_pem``, ``pkey_file_pem`` and
-    ``ca_file_pem``, each a path or the text itself.
     ``secret`` is text that a node or operator has to know; without it and ``tls`` every user of the
-    machine can take part. ``secret=True`` is one that all programs of this user know.
-    ``listen`` is where this node listens if others reach it at another address, as in a container.
-    ``notify_callback(event, details, node)`` hears of everything that happens to the cluster.
-    ``canceller``, a ``quorate.Canceller``, lets another thread end an ``open`` that waits for it.
+    machine can take part. ``secret=True`` uses a secret that all programs of this user share.
+    ``listen`` is the address to bind if the other nodes reach this node at another one, as in a
+    container. ``notify_callback(event, details, node)`` is called for every cluster event.
+    ``canceller``, a ``quorate.Canceller``, lets another thread end an ``open`` that is waiting for
+    the cluster.
     """
 
     def __init__(
@@ -58,10 +55,10 @@ class Cluster:
             raise ParameterError(f"nodes is {nodes!r}; give a list with every node's address")
         ranked = [(node, 1) if isinstance(node, str) else node for node in nodes]
         self._options = {"node_id": node_id, "nodes": ranked, **options}
-        self._options.setdefault("connect_timeout_ms", 60_000)  # people start them by hand
+        self._options.setdefault("connect_timeout_ms", 60_000)  # people start nodes by hand
 
     def _cancellable(self, canceller: Canceller) -> tuple[Canceller, Cluster]:
-        """The same with this canceller, unless it has one; and the one that counts."""
+        """The canceller in effect, and a copy that uses ``canceller`` unless it has its own."""
         same = copy.copy(self)
         same._options = {**self._options, "canceller": self._options.get("canceller") or canceller}
         return same._options["canceller"], same
@@ -72,11 +69,12 @@ class Cluster:
 
 
 class Callbacks:
-    """A cluster's callbacks, for the native half to call without keeping them.
+    """Holds a cluster's callbacks, so that the extension can call them without owning them.
 
-    They often lead back to whoever has the database. The library has them from before there is a
-    database in which Python's collector could find them, so a node that kept them would never end
-    by itself. Procedures come later, and are found there.
+    Callbacks often refer back to the database's owner. The library receives them before a database
+    object exists through which Python's garbage collector could find them, so a node that owned
+    them would never be collected. Procedures are registered later, and the collector does find
+    them.
     """
 
     def __init__(self, options: dict[str, Any]) -> None:
@@ -84,7 +82,7 @@ class Callbacks:
         self.by_name = {name: options[name] for name in names if options.get(name) is not None}
 
     def weak(self) -> dict[str, Callable[..., Any]]:
-        """What calls them as long as this object is there."""
+        """Wrappers that call the callbacks as long as this object is alive."""
         own = weakref.ref(self)
 
         def call(name: str, *args: Any) -> Any:
@@ -95,7 +93,7 @@ class Callbacks:
 
 
 class Database:
-    """A database that is open. Threads may share it; each transaction belongs to one.
+    """An open database. Threads may share it; each transaction belongs to one thread.
 
     As a context manager it is closed at the end of the block.
     """
@@ -109,12 +107,12 @@ class Database:
 
     @property
     def name(self) -> str:
-        """Its name."""
+        """The database's name."""
         return self._native.name
 
     @property
     def index(self) -> int:
-        """The newest index that a transaction sees here."""
+        """The newest log index that a transaction on this node sees."""
         return self._native.index
 
     def transaction(
@@ -127,16 +125,16 @@ class Database:
         """Begins a transaction on the newest state that this node has.
 
         ``with db.transaction() as tx:`` commits at the end of the block, or rolls back if an
-        exception leaves it. ``serializable`` protects what was only read, too. ``freshness`` may be
-        ``"linearizable"``, to see everything that any node had acknowledged, or the index of a
-        commit; then it may wait for other nodes.
+        exception leaves it. ``serializable`` also protects the records that were only read.
+        ``freshness`` may be ``"linearizable"``, to see every commit that any node has acknowledged,
+        or the log index of a commit; the call may then wait for other nodes.
         """
         return self._native.begin(write=write, serializable=serializable, freshness=freshness)
 
     def run(
         self, body: Callable[[Transaction], T], *, serializable: bool = False, attempts: int = 100
     ) -> T:
-        """Runs ``body(tx)``, commits, and gives what it returned; again if another one was first.
+        """Runs ``body(tx)``, commits, and returns the body's result. Retries after a conflict.
 
         So ``body`` may run many times, and should have no other effects.
         """
@@ -151,11 +149,10 @@ class Database:
         raise ParameterError(f"attempts is {attempts}; at least one is needed")
 
     def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
-        """Runs one statement of SQL as a transaction of its own, and gives all its rows.
+        """Runs one SQL statement as a transaction of its own, and returns all its rows.
 
         ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
-        is run again if another transaction was first. For transactions of several statements there
-        is ``quorate.dbapi``.
+        is retried after a conflict. For transactions of several statements use ``quorate.dbapi``.
 
         >>> with open("demo", "declare database demo; class Note { string text; list; };") as db:
         ...     db.sql("INSERT INTO Note VALUES (?), (?)", ("hello", "world")).changes
@@ -172,17 +169,18 @@ class Database:
         limit: float | None = None,
         run_limit: float | None = None,
     ) -> Any:
-        """Has the cluster's leader run one of its ``procedures`` (see ``quorate.open``), and gives
-        its answer once what it wrote is committed and visible here.
+        """Runs one of the ``procedures`` (see ``quorate.open``) on the cluster's leader, and
+        returns its result once its writes are committed and visible on this node.
 
-        Calls run one after the other on the newest state, so they never conflict with each other.
-        What one writes is committed once or not at all; but the procedure itself is run again if
-        other transactions were first, so it should have no other effects. ``ProcedureError`` tells
-        what it raised: then nothing was written. Arguments and answer are what JSON can say.
+        Calls run one after the other on the newest state, so they never conflict with each other. A
+        call's writes are committed once or not at all. The procedure itself runs again after a
+        conflict with another transaction, so it should have no other effects. If it raises, nothing
+        is written and ``ProcedureError`` reports the exception. Arguments and result must be
+        representable as JSON.
 
-        ``run_limit`` is how many seconds the procedure may take, one if nothing is said: if it took
-        longer, what it did is refused, but nobody can interrupt it. ``limit`` is how many seconds
-        to wait for the other nodes.
+        ``run_limit`` is how many seconds the procedure may take, one by default. It cannot be
+        interrupted, but its writes are refused if it took longer. ``limit`` is how many seconds to
+        wait for the other nodes.
         """
         given = _procedures.encode(arguments)
         return json.loads(self._native.call(procedure, given, limit=limit, run_limit=run_limit))
@@ -193,10 +191,10 @@ class Database:
         kinds: str | Iterable[str] | None = None,
         fields: str | Iterable[str] | None = None,
     ) -> Events:
-        """Every change of these classes, or of all, from now on: an iterator that waits.
+        """A blocking iterator over all future changes of these classes, or of all classes.
 
-        ``kinds`` are those to hear of, of "insert", "update" and "delete"; ``fields`` leaves out
-        updates after which each of these is what it was before.
+        ``kinds`` selects among "insert", "update" and "delete". ``fields`` leaves out the updates
+        that change none of these fields.
         """
         return self._native.subscribe(*classes, kinds=_names(kinds), fields=_names(fields))
 
@@ -243,13 +241,14 @@ class Database:
         self._objects.remove(name)
 
     def outcome(self, transaction_id: str) -> tuple[str, int | None]:
-        """Tells how a transaction in doubt ended: "committed" and its index, "not committed", which
-        means that it never will, or "unknown". It is "forgotten" once its own node has heard how it
-        ended and has committed something else since. Waits for other nodes."""
+        """Returns the outcome of a transaction in doubt: "committed" with its log index, "not
+        committed" (it never will be), or "unknown". The answer is "forgotten" once the
+        transaction's own node has learned the outcome and committed something else since. Waits for
+        other nodes."""
         return self._native.outcome(transaction_id)
 
     def status(self) -> dict[str, Any] | None:
-        """How the cluster is, as this node sees it; None without one.
+        """The cluster's state as this node sees it; None without a cluster.
 
         ``can_lose`` is how many more nodes may fail, None if commits cannot go on now. ``problems``
         lists all that is wrong. Each of the ``members`` has its ``health``, its ``lag`` in
@@ -282,63 +281,64 @@ class Database:
         return _native.serve_status(self._native, address, insecure, _names(host_names) or [])
 
     def statistics(self) -> dict[str, Any]:
-        """Counts and sizes."""
+        """The database's counters and sizes."""
         return self._native.statistics()
 
     def backup(self, path: str | os.PathLike[str], *, since: int | None = None) -> int:
-        """Writes a backup to a new file, while the database is used; gives the index it is at. Not
-        in it are classes that are ``local`` to a node.
+        """Writes a backup to a new file while the database stays in use, and returns its log index.
+        ``local`` classes are left out.
 
-        ``since`` is what the backup before gave: then this one has what was committed behind it.
-        That is for databases alone on disk, as far back as their log goes; ``BackupError`` says if
-        it does not.
+        With ``since``, the log index that an earlier backup returned, the file holds only the later
+        commits. This needs a durable database without a cluster, and a log that still reaches back
+        that far; otherwise it raises ``BackupError``.
         """
         return self._native.backup(path, since)
 
     def add_node(self, address: str, rank: int = 1) -> int:
-        """Lets one more node in; gives its id. Start it with that id, and with its address at the
-        end of the list of nodes: it gets the data, and then its rank.
+        """Adds a node and returns its id. Start the node with that id, and with its address at the
+        end of the list of nodes: it receives the data, and then its rank.
 
-        This and the calls below are for clusters. They wait until it is done, and it stays done
-        whoever leads. ``UsageError`` says that it cannot be, ``ClusterError`` that it was not now.
+        This call and those below are for clusters. They wait until the change is made, and it
+        survives a change of leader. ``UsageError`` means that the change is impossible,
+        ``ClusterError`` that it failed this time.
         """
         return _native.add_node(self._native, address, rank)
 
     def remove_node(self, node: int) -> None:
-        """Takes a node out for good: no quorum needs it any more."""
+        """Removes a node permanently: no quorum needs it any more."""
         _native.remove_node(self._native, node)
 
     def set_rank(self, node: int, rank: int) -> None:
-        """Says how much a node counts in a quorum."""
+        """Sets a node's weight in a quorum."""
         _native.set_rank(self._native, node, rank)
 
     def set_address(self, node: int, address: str) -> None:
-        """Tells all nodes where one is from now on. Then start it there."""
+        """Announces a node's new address to all nodes. Start the node there afterwards."""
         _native.set_address(self._native, node, address)
 
     def transfer_leadership(self, to: int) -> None:
-        """Lets another node lead."""
+        """Makes another node the leader."""
         _native.transfer_leadership(self._native, to)
 
     def recover(self) -> dict[str, Any]:
         """Forms the cluster again from this node alone, because the majority is lost for good.
 
-        Choose the survivor with the greatest ``index``. What the others had behind that is lost;
-        the answer says in ``may_be_lost`` what is known.
+        Choose the survivor with the greatest ``index``. Later commits that only the other nodes had
+        are lost; ``may_be_lost`` in the result describes them as far as they are known.
         """
         return _native.recover(self._native)
 
     def stop(self) -> None:
-        """Stops the whole cluster: waits until every live node called this. Data can be read on."""
+        """Stops the whole cluster once every live node has called this. Data stays readable."""
         self._native.stop()
 
     def detach(self) -> None:
-        """Leaves the cluster in order; the others go on."""
+        """Leaves the cluster cleanly; the other nodes go on."""
         self._native.detach()
 
     def close(self) -> None:
-        """Closes it; refused while transactions are open. A node that did not ``detach()``
-        counts as lost to the others."""
+        """Closes the database; refused while transactions are open. If a node did not ``detach()``,
+        the other nodes count it as lost."""
         with self._objects.paused():
             self._native.close()
 
@@ -354,9 +354,9 @@ class Database:
         try:
             self.close()
         except ForkedError:
-            pass  # it is the parent's
+            pass  # the database belongs to the parent
         except BusyError:
-            if error is None:  # else that is what went wrong
+            if error is None:  # otherwise report the block's own error
                 raise
 
     def __repr__(self) -> str:
@@ -379,15 +379,14 @@ def open(
 ) -> Database:
     """Opens a database in memory, alone or as a node of a ``cluster``, which it waits for.
 
-    ``name`` is what messages call it, and no file.
-    ``schema`` is its text, or a ``Path`` to a file with that. With ``fields_by_name=True`` an older
-    schema also opens a folder whose newer one has changed the order of a row's values.
-    ``durable`` is a folder to keep it in; with a pair of folder and milliseconds a power cut may
-    lose that much. ``procedures`` are functions of a transaction and more, which every node can
-    ``call`` by their names while this one leads; so give every node the same. The rest are the
-    fields of the library's ``DatabaseParams``, such as ``segment_size_bytes``.
-    ``coordination`` adds ZooKeeper's tree (see ``quorate.zookeeper``): True, or a dict of the
-    tree's options. Give it to every node.
+    ``name`` identifies the database in messages; it is not a file name. ``schema`` is the schema's
+    text, or a ``Path`` to a file that holds it. With ``fields_by_name=True`` an older schema also
+    opens a folder after a schema change that reordered a row's values. ``durable`` is a folder to
+    keep the data in; with a pair of folder and milliseconds, a power cut may lose the commits of
+    that many milliseconds. ``procedures`` are functions that take a transaction and further
+    arguments. Every node can ``call`` them by name while this node leads, so give every node the
+    same ones. The other options are the fields of the library's ``DatabaseParams``, such as
+    ``segment_size_bytes``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
     >>> with db.transaction() as tx:
@@ -416,11 +415,12 @@ def restore(
     coordination: bool | dict[str, Any] = False,
     **options: Any,
 ) -> Database:
-    """Opens a database with what ``Database.backup`` wrote: a backup, and the increments that were
-    made ``since``, in their order. The schema is the backup's, the rest as for ``open``.
+    """Opens a database from files that ``Database.backup`` wrote: a full backup, then the
+    increments made with ``since``, in order. The schema is the backup's; the other arguments are as
+    for ``open``.
 
-    The folder of one that is ``durable`` must be empty; later it is opened like any other. In a
-    ``cluster`` that begins with a backup one node restores it, and the others open without data.
+    A ``durable`` folder must be empty; afterwards it is opened like any other. To start a
+    ``cluster`` from a backup, one node restores it and the others open without data.
     """
     _check_name(name, is_kept=durable is not None or cluster is not None)
     options["coordination"] = _tree_options(coordination)
@@ -469,8 +469,8 @@ def _tree_options(coordination: bool | dict[str, Any]) -> dict[str, Any] | None:
 
 
 def _check_name(name: str, *, is_kept: bool) -> None:
-    """Tells users of databases that are files how to keep data. A name may be any text, and some
-    have dots on purpose, so it is no error."""
+    """Warns users who expect the name to be a file, and explains how to keep data. A name may be
+    any text, and some have dots on purpose, so this is not an error."""
     if isinstance(name, os.PathLike):
         path = os.fspath(name)
         raise TypeError(f"a database has a name, no path; to keep it there give durable={path!r}")
@@ -509,8 +509,8 @@ def _open(
 def open_native(
     opens: _Opens, cluster: Cluster | None, durable: Any, options: dict[str, Any]
 ) -> tuple[_native.Database, Callbacks]:
-    """As ``open``, but a cluster's listener is the caller's to run. The callbacks are called as
-    long as the caller keeps them."""
+    """As ``open``, but the caller runs a cluster's listener. The callbacks are called as long as
+    the caller keeps them alive."""
     _native.forward_logs(min(_log.getEffectiveLevel(), 255))
     given = dict(options, durable=durable)
     callbacks = Callbacks({} if cluster is None else cluster._options)

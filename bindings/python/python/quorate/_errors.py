@@ -1,7 +1,7 @@
-"""What can go wrong, one tree of exceptions.
+"""The package's exceptions, all derived from ``Error``.
 
-Each message says what happened, what state the data is in and what to do next. The classes are for
-programs; ``code`` is the number that eXtremeDB has for it, where it has one.
+Each message gives the cause, the state of the data and the next step. The classes are for programs;
+``code`` is eXtremeDB's number for the error, if it has one.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ class Error(Exception):
 
     #: True if the same transaction, run again, may well succeed.
     retryable: bool = False
-    #: The number that eXtremeDB gives it, or 0.
+    #: eXtremeDB's number for the error, or 0.
     code: int = 0
 
 
@@ -46,21 +46,21 @@ class ClosedError(Error):
 
 
 class BusyError(Error):
-    """Somebody uses it: too many transactions at once, or some are open while it is closed."""
+    """The database is busy: too many transactions at once, or open ones during ``close``."""
 
     code = 906
 
 
 class ForkedError(Error):
-    """It belongs to the process that forked this one."""
+    """The object belongs to the process that forked this one."""
 
 
 class ThreadError(Error):
-    """Another thread uses it."""
+    """Another thread is using the object."""
 
 
 class UsageError(Error):
-    """What was asked makes no sense there; nothing was done."""
+    """The call is not valid in this state or with these arguments; nothing was done."""
 
 
 class TransactionOverError(UsageError):
@@ -72,7 +72,7 @@ class UnknownNameError(UsageError, AttributeError):
 
 
 class SqlError(UsageError):
-    """A statement of SQL, or its parameters, are wrong. It changed nothing."""
+    """An SQL statement or its parameters are wrong. The statement changed nothing."""
 
     #: The place of the mistake in the statement, in characters from 0, if it is known.
     offset: int | None = None
@@ -87,15 +87,15 @@ class FieldError(Error, ValueError):
 
 
 class ConstraintError(FieldError):
-    """A statement of SQL would violate a constraint, as by a NULL where none may be."""
+    """An SQL statement would violate a constraint, such as NOT NULL."""
 
 
 class FieldTypeError(FieldError, TypeError):
-    """A value is of a type from which its field cannot be made; nothing was written."""
+    """A value's type cannot be converted to its field's type; nothing was written."""
 
 
 class FieldTextError(FieldError, UnicodeEncodeError):
-    """A text has half of a character (a surrogate), as names of files may; nothing was written."""
+    """A string contains a lone surrogate, as file names may; nothing was written."""
 
     def __init__(self, message: str, text: str = "", at: int = 0) -> None:
         super().__init__("utf-8", text, at, at + 1, "surrogates not allowed")
@@ -118,45 +118,44 @@ class UniqueViolation(Error):
 
 
 class LaggedError(Error):
-    """Events were missed, as too many waited, or the node took over another one's state. What comes
-    next is complete again."""
+    """Events were missed, because too many were queued or the node received a state transfer. Later
+    events are complete again."""
 
 
 class CommitError(Error):
-    """The transaction did not commit. Nothing of it is anywhere, unless a subclass says so."""
+    """The transaction did not commit and left no trace, unless a subclass says otherwise."""
 
 
 class ConflictError(CommitError):
-    """Another transaction was first. Run it again, as ``Database.run`` does."""
+    """Another transaction committed first. Run this one again, as ``Database.run`` does."""
 
     retryable = True
     code = 87
 
 
 class SegmentFullError(CommitError):
-    """There is no room for it: delete records, or open with a greater
-    ``segment_size_bytes``."""
+    """The database is full: delete records, or open it with a greater ``segment_size_bytes``."""
 
 
 class ExpiredError(CommitError):
-    """It was open for longer than a transaction may be."""
+    """The transaction was open for longer than its time limit."""
 
 
 class InDoubtError(CommitError):
-    """Its outcome is not known yet: ask ``Database.outcome(error.transaction_id)``."""
+    """The outcome is not known yet: ask ``Database.outcome(error.transaction_id)``."""
 
     transaction_id: str
 
 
 class NotEverywhereError(CommitError):
-    """It committed, and some live nodes do not show it yet. Do not run it again."""
+    """The transaction committed, but some live nodes do not show it yet. Do not run it again."""
 
     index: int
     missing: list[int]
 
 
 class ProcedureError(Error):
-    """A procedure raised, took too long, or is not there. Nothing was written."""
+    """A procedure raised, took too long, or does not exist. Nothing was written."""
 
     #: "unknown" or "run limit" if it was not the procedure that raised.
     _cause: str | None = None
@@ -176,20 +175,20 @@ class EncodingError(Error, TypeError, ValueError):
 
 
 class AnswerLostError(CommitError):
-    """The call is done, but nobody knows its answer any more. Do not call again: read what it
+    """The call committed, but its result is lost. Do not call again: read the records that it
     wrote."""
 
     index: int
 
 
 class ClusterError(Error):
-    """The node cannot go on, or cannot do that."""
+    """The node cannot go on, or cannot carry out the request."""
 
     code = 900
 
 
 class NoQuorumError(CommitError, ClusterError):
-    """Too few nodes are connected. Nothing was written; run it again when they are back."""
+    """Too few nodes are connected. Nothing was written; retry when more nodes are back."""
 
     code = 905
 
@@ -201,10 +200,10 @@ class StoppedError(CommitError, ClusterError):
 
 
 class NotListeningError(CommitError, ClusterError):
-    """The node takes no part in its cluster: nobody runs its listener."""
+    """The node takes no part in its cluster, because no thread runs its listener."""
 
     code = 901
 
 
 class NotFreshError(ClusterError):
-    """The node could not make sure in time that it has what was asked for."""
+    """The node could not confirm in time that its data is as fresh as requested."""

@@ -1,4 +1,4 @@
-"""Moments of numpy and pandas, for programs that have them: nothing here imports either."""
+"""Converts numpy's and pandas' timestamps without importing either package."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from ._errors import FieldError
 
 
 def moment(given: Any, is_for_date: bool | None = None) -> date | datetime | None:
-    """A ``datetime64`` or a ``Timestamp`` as Python has it; None if it is ``NaT``.
+    """Converts a ``datetime64`` or a ``Timestamp`` to Python's type; None for ``NaT``.
 
-    For a field that holds a date it must be the beginning of a day, as a column of days has it.
-    Where no field is known yet, a ``datetime64`` that counts days is one.
+    For a date field the value must be midnight, as in a column of days. If the field is not known
+    yet, a ``datetime64`` in units of days counts as a date.
     """
     found = given if isinstance(given, datetime) else _of_numpy(given)
     if found is None:
@@ -27,7 +27,7 @@ def moment(given: Any, is_for_date: bool | None = None) -> date | datetime | Non
 
 
 def _of_numpy(given: Any) -> datetime | None:
-    """Without a time zone, as numpy knows none."""
+    """The result is naive, because numpy has no time zones."""
     day = given.astype("datetime64[D]").item()
     if day is None:
         return None

@@ -1,4 +1,4 @@
-"""The help that event loops need for calls that block and for changes of records.
+"""Lets event loops await blocking calls and changes of records.
 
 ::
 
@@ -6,8 +6,7 @@
                                                                      +--> call_soon_threadsafe
     a task  -- next() -->  the thread that a database has for events --+
 
-Nothing here is asked of a loop's own executor: it has few threads, and the rest of the program
-wants them, too.
+The loop's own executor is never used: it has few threads, and the rest of the program needs them.
 """
 
 from __future__ import annotations
@@ -30,13 +29,14 @@ from ._native import Bell, Change, Events, Transaction
 P = ParamSpec("P")
 T = TypeVar("T")
 
-#: How long a thread waits for the next call, seconds.
+#: How long an idle thread waits for the next call, seconds.
 _REST = 10.0
 
 
 class Threads:
-    """Threads for calls that block: one for each, at most ``most`` at a time. Without ``most`` no
-    call waits for another one that may be waiting for it, as nodes of a cluster do."""
+    """Threads for blocking calls: one per call, at most ``most`` at a time. Without ``most`` no
+    call is queued, so calls that wait for each other, as the nodes of a cluster do, cannot
+    deadlock."""
 
     def __init__(self, most: int | None = None) -> None:
         self._most = most
@@ -44,13 +44,13 @@ class Threads:
         _threads.add(self)
 
     def forget(self) -> None:
-        """Begins anew: in a forked process there are no threads."""
+        """Resets the pool: a forked process has none of its threads."""
         self._changed = threading.Condition()
         self._waiting: deque[Callable[[], None]] = deque()
         self._count = self._idle = 0
 
     def run(self, work: Callable[[], None]) -> None:
-        """Has a thread do it, now or when one is free."""
+        """Runs ``work`` in a thread, now or when a thread is free."""
         with self._changed:
             self._waiting.append(work)
             if self._idle >= len(self._waiting):
@@ -60,7 +60,7 @@ class Threads:
             self._count += 1
         try:
             threading.Thread(target=self._serve, name="quorate-call", daemon=True).start()
-        except RuntimeError:  # the system gives no more
+        except RuntimeError:  # the system's limit of threads
             with self._changed:
                 self._count -= 1
                 if self._count == 0:
@@ -79,7 +79,7 @@ class Threads:
                     return
                 work = self._waiting.popleft()
             work()
-            del work  # what it has is not to live as long as this thread waits
+            del work  # release its references before this thread waits
 
     def finish(self) -> None:
         """Waits until nothing is left to do."""
@@ -97,7 +97,7 @@ def _forked() -> None:
 
 
 def _finish() -> None:
-    """A program ends when all that was begun is done, as with threads of its own."""
+    """Delays the program's exit until all calls are done, as non-daemon threads would."""
     for threads in list(_threads):
         threads.finish()
 
@@ -107,7 +107,7 @@ atexit.register(_finish)
 
 
 class Loop:
-    """The things that the tasks of a loop share. ``here()`` gives those of the running loop."""
+    """The state that the tasks of one event loop share. ``here()`` returns it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -115,14 +115,14 @@ class Loop:
         self._numbers = itertools.count()
         #: Tasks that wait for a change, by their numbers.
         self._listening: dict[int, asyncio.Future[None]] = {}
-        #: Calls that are not done, also if nobody waits for them any more.
+        #: Unfinished calls, including those that no task awaits any more.
         self._underway: set[asyncio.Future[None]] = set()
         self._end: AsyncGenerator[None, None] | None = None
 
     async def call(
         self, threads: Threads, work: Callable[P, T], *args: P.args, **named: P.kwargs
     ) -> T:
-        """Does it in a thread, and gives what it gives. If this is cancelled the thread goes on."""
+        """Runs ``work`` in a thread and returns its result. Cancelling does not stop it."""
         if self._end is None:
             self._end = self._until_the_end()
             await anext(self._end)
@@ -132,7 +132,7 @@ class Loop:
 
         def run() -> None:
             settle = partial(_settle, answer, ended, *_outcome(bound))
-            with contextlib.suppress(RuntimeError):  # the loop was closed: nobody waits any more
+            with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
                 self._loop.call_soon_threadsafe(settle)
 
         self._underway.add(ended)
@@ -145,8 +145,8 @@ class Loop:
         return await answer
 
     async def _until_the_end(self) -> AsyncGenerator[None, None]:
-        """A loop that ends in order, as by ``asyncio.run``, ends its generators: so it waits for
-        calls that are under way, as it does for those in its own threads."""
+        """A loop that shuts down cleanly, as with ``asyncio.run``, closes its generators. This one
+        makes it wait for unfinished calls, as it does for calls in its own executor."""
         try:
             yield
         finally:
@@ -154,7 +154,7 @@ class Loop:
                 await asyncio.wait(self._underway)
 
     async def next(self, events: Events) -> Change | None:
-        """The next change; none if none will come. If this is cancelled, no change is lost."""
+        """The next change, or None at the end of the feed. Cancelling loses no change."""
         number = next(self._numbers)
         while True:
             change = events.poll(self._bell, number)
@@ -167,8 +167,8 @@ class Loop:
                 del self._listening[number]
 
     def ring(self) -> None:
-        """From any thread: has the loop look who was called."""
-        with contextlib.suppress(RuntimeError):  # it was closed: nobody waits any more
+        """Makes the loop wake the tasks that have a change. Any thread may call this."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
             self._loop.call_soon_threadsafe(self._wake)
 
     def _wake(self) -> None:
@@ -187,7 +187,7 @@ def _ring(of: weakref.ref[Loop]) -> None:
 def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:
     try:
         return work(), None
-    except StopIteration as stop:  # which would end the coroutine that hears of it
+    except StopIteration as stop:  # it would end the awaiting coroutine
         error = RuntimeError(f"the call raised {stop!r}")
         error.__cause__ = stop
         return None, error
@@ -220,7 +220,7 @@ _here = _Here()
 
 
 def here() -> Loop:
-    """That of the loop that runs in this thread."""
+    """The shared state of the event loop that runs in this thread."""
     running = asyncio.get_running_loop()
     if _here.loop is None or _here.loop[0] is not running:
         _here.loop = running, Loop(running)

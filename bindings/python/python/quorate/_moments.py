@@ -1,7 +1,7 @@
-"""Moments in ``quorate.exdb``: programs written for eXtremeDB have them without a time zone.
+"""Datetimes in ``quorate.exdb``. Programs written for eXtremeDB use naive ones.
 
-Such a one is stored as if it were in UTC, and given back as it was. A program may also give moments
-with their zone to a field: from then on that field gives them back in UTC.
+A naive datetime is stored as if it were in UTC, and returned unchanged. If a program assigns an
+aware datetime to a field, that field returns aware datetimes in UTC from then on.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from typing import Any
 #: A field: the names of its database, its class, and its own.
 Field = tuple[str, str, str]
 
-#: Those to which this program gives moments with a time zone.
+#: The fields to which this program assigns aware datetimes.
 _with_zone: set[Field] = set()
 
 
 def stored(value: datetime, field: Field | None = None) -> datetime:
-    """The moment as a field, or a key, takes it."""
+    """The datetime as a field or a key stores it."""
     is_naive = value.utcoffset() is None
     if field is not None:
         (_with_zone.discard if is_naive else _with_zone.add)(field)

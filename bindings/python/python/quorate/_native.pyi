@@ -1,4 +1,4 @@
-"""What the native half has. Its classes are described where ``quorate`` gives them out."""
+"""Types of the extension module. Its classes are documented where ``quorate`` exports them."""
 
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
@@ -17,7 +17,7 @@ def plain(value: object) -> Any: ...
 
 @type_check_only
 class _ArrowStream(Protocol):
-    """A data frame, or something else that gives its columns to others."""
+    """A data frame, or any other object that exports its columns as an Arrow stream."""
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
 
@@ -207,7 +207,7 @@ class Table:
 
 @final
 class Rows:
-    """What goes over records one after the other; data frames take all that are left."""
+    """An iterator over records. A data frame takes all the remaining ones."""
 
     def __iter__(self) -> Rows: ...
     def __next__(self) -> Any: ...

@@ -1,5 +1,5 @@
-"""The form in SQL of a parameter that is no number, text or bytes. It is the form that a field of
-the same type has there, so the two can be compared."""
+"""Converts an SQL parameter that is not a number, text or bytes. It gets the form that a field of
+the same type has in SQL, so the two can be compared."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from . import _native, _times
 from ._errors import FieldError
 
-#: How deep lists and dicts may lie in each other. One that holds itself has no end.
+#: How deeply lists and dicts may nest. The limit also stops at a list that contains itself.
 _DEPTH_MAX = 64
 
 

@@ -1,12 +1,12 @@
-"""Where the processes of one user find each other: sockets in a folder that nobody else enters.
+"""Where the processes of one user find each other: sockets in a private folder.
 
 The folder is ``quorate`` in ``$XDG_RUNTIME_DIR`` or in ``/run/user/ID``, else one in ``/tmp`` or
 ``/dev/shm``, or at last in the user's home. Not every process of a user has the same environment,
-so all of these are looked at; one that belongs to somebody else, or is open to others, counts as
-none.
+so all of these are searched. A folder that belongs to another user, or is open to others, is
+ignored.
 
-The process that has a database under a name holds a lock beside the socket, because a socket alone
-is still there after its process was killed.
+The process that owns a database's name holds a lock beside the socket, because the socket file
+remains after its process is killed.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from collections.abc import Iterator
 
 from ._errors import ClosedError, OpenError
 
-#: What fits into an address, without the zero byte at its end.
+#: The longest socket address, bytes, without the final zero byte.
 _PATH_MAX = 107
 
 #: Names that are file names as they are. Others are hashed.
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,39}")
 
-#: Ids that there are, all of them.
+#: The number of possible user ids.
 _IDS = 2**32 - 1
 
 
@@ -39,7 +39,7 @@ class _Unusable(OSError):
 
 
 class _Folder:
-    """A folder of this user's that is open, whatever becomes of its name."""
+    """A private folder of this user, held open so that a rename does not affect it."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -54,19 +54,19 @@ class _Folder:
             raise _Unusable(f"the folder {path} has mode {mode:04o}, not 0700")
 
     def address(self, file: str) -> str:
-        """That of a socket in it, however long its name is."""
+        """The address of a socket in the folder, even if the path is too long for one."""
         path = os.path.join(self.path, file)
         is_short = len(os.fsencode(path)) <= _PATH_MAX
         return path if is_short else f"/proc/self/fd/{self.number}/{file}"
 
     def lock(self, file: str, *, make: bool) -> int | None:
-        """Locks a file until it is closed; none if another process has it."""
+        """Locks a file until the descriptor is closed; None if another process holds it."""
         flags = os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC | (os.O_CREAT if make else 0)
         while True:
             lock = os.open(file, flags, 0o600, dir_fd=self.number)
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                # Its last owner may have removed it meanwhile: then this is a lock on nothing.
+                # The last owner may have removed the file meanwhile; then the lock is void.
                 if os.fstat(lock).st_nlink:
                     return lock
             except BaseException as error:
@@ -77,7 +77,7 @@ class _Folder:
             os.close(lock)
 
     def answers(self, file: str) -> bool:
-        """True if somebody listens there."""
+        """True if a process listens on the socket."""
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as peer:
             try:
                 peer.connect(self.address(file))
@@ -120,8 +120,8 @@ class Place:
             undo.push(
                 lambda failed, *_: self._folder.remove(f"{self._file}.lock") if failed else None
             )
-            # A process with another environment has another folder. And locks can get lost, as by
-            # a program that tidies up: so who answers counts as well.
+            # A process with another environment has another folder. A cleanup program may also
+            # remove the lock file, so a socket that answers counts as taken, too.
             others = (folder for folder in _folders() if folder.path != self._folder.path)
             if any(one.is_taken(self._file) for one in others) or self._folder.answers(self._file):
                 raise taken
@@ -134,13 +134,13 @@ class Place:
             self._held = undo.pop_all()
 
     def leave(self) -> None:
-        """Gives the name back, once nobody listens there any more."""
+        """Releases the name. The listener must have stopped."""
         self._folder.remove(self._file)
         self._folder.remove(f"{self._file}.lock")
         self.forget()
 
     def forget(self) -> None:
-        """Closes what a forked process has of it; the name is still the parent's."""
+        """Closes a forked child's descriptors; the parent keeps the name."""
         self._held.close()
 
 
@@ -177,13 +177,13 @@ def is_mine(peer: socket.socket) -> bool:
 
 
 def refuse_shared_id(error: type[Exception]) -> None:
-    """All users whom a user namespace does not know look like one there, usually ``nobody``. A
-    process that is that one itself cannot tell them from its own user."""
+    """In a user namespace all unmapped users appear as one user, usually ``nobody``. A process that
+    runs as that user cannot distinguish them from its own user."""
     user, unknown = os.getuid(), _read("/proc/sys/kernel/overflowuid") or "65534"
     if user == int(unknown) and not _knows_all(_read("/proc/self/uid_map")):
         raise error(
-            f"is_shm: this process is user {user} of a user namespace, and so is everybody whom "
-            "the namespace does not know: they could not be kept out; run it as another user"
+            f"is_shm: this process is user {user} of a user namespace, and so are all users that "
+            "the namespace does not map: they could not be kept out; run it as another user"
         )
 
 
@@ -226,7 +226,7 @@ def _is_owned(folder: str, user: int) -> bool:
 
 
 def _is_shared_by_older_release(name: str) -> bool:
-    """Quorate had abstract sockets for this before, which have no folder."""
+    """Older releases used abstract sockets, which have no folder."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as peer:
         try:
             peer.connect(f"\0quorate/{os.getuid()}/{name}")
@@ -236,7 +236,7 @@ def _is_shared_by_older_release(name: str) -> bool:
 
 
 def _folder_to_use(name: str) -> _Folder:
-    """The first that this user can have, made if it is missing."""
+    """The first folder that this user can have alone, created if it is missing."""
     causes = []
     for path in _paths():
         try:
@@ -252,7 +252,7 @@ def _folder_to_use(name: str) -> _Folder:
 
 
 def _folders() -> Iterator[_Folder]:
-    """Each that is there, open as long as it is looked at."""
+    """Yields each usable folder that exists, open until the next step."""
     for path in _paths():
         try:
             folder = _Folder(path)

@@ -1,4 +1,4 @@
-"""Procedures: functions that nodes have by name, and that the leader runs for whoever calls them.
+"""Procedures: functions that nodes register by name, and that the leader runs for any caller.
 
 Arguments and answers travel as JSON: the arguments as an array, the answer as one value. So nodes
 that are written in other languages can call them, and offer their own.
@@ -18,7 +18,7 @@ _log = logging.getLogger("quorate")
 
 
 def by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, Callable[..., Any]]:
-    """Each under its own name."""
+    """The functions by their names, which must differ."""
     named: dict[str, Callable[..., Any]] = {}
     for function in functions:
         if function.__name__ in named:
@@ -48,8 +48,8 @@ def register(
 
 
 def encode(value: Any) -> bytes:
-    """What travels.
+    """Encodes arguments or a result as JSON.
 
-    Raises: ``TypeError`` or ``ValueError`` if JSON cannot say it.
+    Raises: ``TypeError`` or ``ValueError`` if JSON cannot represent the value.
     """
     return json.dumps(value, allow_nan=False).encode()

@@ -1,4 +1,4 @@
-"""The result of a statement of SQL: its rows, their names, and how it shows itself."""
+"""The result of an SQL statement: its rows, their names, and how it shows itself."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ class NamedRow(tuple[Any, ...]):
 
 @lru_cache(maxsize=256)
 def row_type(columns: tuple[str, ...]) -> type[NamedRow]:
-    """The class of rows with these columns. Of two columns with one name the first has it."""
+    """The class of rows with these columns. If two share a name, it means the first one."""
     places = reversed([*enumerate(columns)])
     values = {name: property(itemgetter(at)) for at, name in places if not name.startswith("__")}
     return type("Row", (NamedRow,), values | {"__slots__": (), "_fields": columns})

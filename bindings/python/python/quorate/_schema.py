@@ -33,9 +33,9 @@ _PLAIN = {
 
 
 def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
-    """The schema of a database whose records are these dataclasses.
+    """A database's schema, with one class for each of these dataclasses.
 
-    ``int`` is ``signed<8>``; another type is said by ``Annotated[int, "unsigned<4>"]``.
+    ``int`` is ``signed<8>``; choose another type with ``Annotated[int, "unsigned<4>"]``.
     ``X | None`` may be None, ``list[X]`` is a vector, an ``Enum`` with whole numbers is an enum. A
     dataclass that is among ``classes`` is a reference to its record, another one is a struct.
     ``__indexes__`` declares indexes as schema text does:
@@ -55,9 +55,9 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
         list;
     };
 
-    A dataclass names former names in ``__was__``, the newest first, and fields whose values are to
-    be lost in ``__drop__``; so does an ``Enum`` with its members. ``drop`` names lost classes. All
-    these words stay in the program, since the data keeps the first names.
+    A dataclass lists former names in ``__was__``, the newest first, and dropped fields in
+    ``__drop__``; an ``Enum`` does the same for its members. ``drop`` lists dropped classes. These
+    declarations must stay in the program, because the stored data keeps the original names.
 
     >>> @dataclass
     ... class Airport:
@@ -80,7 +80,7 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
 
 
 def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
-    """The dictionary of a schema, of which a program has the text or the path to a file."""
+    """The ``Dictionary`` for a schema given as text or as the path to a file."""
     if isinstance(given, Dictionary):
         return given
     if isinstance(given, os.PathLike):
@@ -104,7 +104,7 @@ def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
 def text_of(file: os.PathLike[str]) -> str:
     """The text of a schema's file."""
     try:
-        return Path(file).read_text("utf-8-sig")  # some editors write a mark before it
+        return Path(file).read_text("utf-8-sig")  # some editors write a byte order mark
     except UnicodeDecodeError as error:
         raise ParameterError(f"{os.fspath(file)} is no text in UTF-8: {error}") from error
 
@@ -146,7 +146,7 @@ def _declare(cls: type, classes: tuple[type, ...], declared: dict[str, str], is_
 
 
 def _named(cls: type, name: str) -> str:
-    """A name with those before it, as schema text has them."""
+    """A name followed by its former names, in schema syntax."""
     former = getattr(cls, "__was__", {}).get(name, ())
     return " was ".join([name, *([former] if isinstance(former, str) else former)])
 
@@ -154,7 +154,7 @@ def _named(cls: type, name: str) -> str:
 def _type(
     hint: Any, place: str, classes: tuple[type, ...], declared: dict[str, str]
 ) -> tuple[str, bool]:
-    """A type as schema text has it, and whether it may be None."""
+    """A type in schema syntax, and whether it is nullable."""
     origin, args = get_origin(hint), get_args(hint)
     if origin is Annotated:
         return str(args[1]), type(None) in get_args(args[0])

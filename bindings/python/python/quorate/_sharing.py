@@ -1,18 +1,18 @@
-"""A database that other processes of the machine use, too: eXtremeDB's ``is_shm``.
+"""Sharing a database with other processes of the machine: eXtremeDB's ``is_shm``.
 
 ::
 
-    the process that has it                      another one
-    Owner: a thread for each line  <-- line -->  Shared, which stands in for _native.Database
+    the owner's process                            a guest's process
+    Owner: a thread for each guest  <-- _Line -->  Shared, which stands in for _native.Database
 
-What a guest asks for is done in the owner's process, by the objects of ``_native``. Rows come with
-their fields; transactions, tables and cursors stay there, and the guest has a number for each. What
-only makes one of these is not answered: it goes along with the next question. When a line ends,
-whoever ended it, its transaction is rolled back.
+A guest's calls run in the owner's process, on the objects of ``_native``. Rows are sent with their
+fields; transactions, tables and cursors stay with the owner, and the guest has a number for each. A
+request that only creates a table or a cursor gets no answer, and travels with the next call. When
+either side ends a connection, its transaction is rolled back.
 
-A line is a Unix socket in a folder that only this user can enter (``_places``), and each end asks
-who the other one is. ``_wire`` says how values go over it. A guest that wants a backup opens the
-file itself and hands it over: the owner may see another file under that name.
+A connection is a Unix socket in a folder that only this user can enter (``_places``), and each end
+checks the other's user id. ``_wire`` encodes the values. For a backup the guest opens the file
+itself and passes the descriptor, because the owner may see another file under that name.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from ._errors import (
 from ._places import Place, connected, is_mine
 from ._wire import Malformed, Names, Reader, encode
 
-#: What is said on a line. A process with another one is refused.
+#: The version of the protocol. A process with another version is refused.
 _VERSION = 2
 
 #: The longest message, bytes. A value has at most 64 MiB.
@@ -59,22 +59,22 @@ _FILES_MAX = 1
 
 
 class _Line:
-    """What is said over a socket. ``names`` has, by type, what is not sent as it is but by a name;
-    ``find`` gives what the other end means by one."""
+    """One end of a connection between two processes. ``names`` gives, by type, the name to send for
+    an object that stays in its process; ``find`` resolves the other end's names."""
 
     def __init__(self, peer: socket.socket, names: Names, find: Callable[..., Any]) -> None:
         self._peer, self._names, self._find = peer, names, find
         self._process = os.getpid()
         self.is_open = True
-        #: The files that came and were not taken, by their descriptors.
+        #: The descriptors of received files that are still open.
         self.files: list[int] = []
 
     def encoded(self, message: Any) -> bytes:
-        """The message as ``packed`` takes it. Nothing is sent of one that cannot be encoded."""
+        """Encodes a message for ``packed``. A message that cannot be encoded sends nothing."""
         return encode(message, self._names)
 
     def packed(self, *messages: bytes) -> bytes:
-        """The messages as ``send`` takes them."""
+        """Frames encoded messages for ``send``."""
         data = b"".join(messages)
         if len(data) > _MESSAGE_MAX:
             raise FieldError(f"{len(data)} bytes are too many for one call; nothing was done")
@@ -89,7 +89,7 @@ class _Line:
         self._peer.sendall(packed)
 
     def receive(self, *, takes_files: bool = False) -> Iterator[Any]:
-        """The messages that were sent together. Each may name what the one before it made."""
+        """Yields the messages of one frame. Each may name an object that an earlier one made."""
         data, end = bytearray(), _LENGTH.size
         while len(data) < end:
             piece = self._piece(max(end - len(data), 1 << 16), takes_files)
@@ -107,7 +107,7 @@ class _Line:
 
     def _piece(self, size: int, takes_files: bool) -> bytes:
         if not takes_files:
-            return self._peer.recv(size)  # the kernel closes what comes with it
+            return self._peer.recv(size)  # the kernel closes any attached files
         files = array.array("i")
         space = socket.CMSG_LEN(_FILES_MAX * files.itemsize)
         data, beside, _, _ = self._peer.recvmsg(size, space, socket.MSG_CMSG_CLOEXEC)
@@ -118,12 +118,12 @@ class _Line:
         return data
 
     def close_files(self) -> None:
-        """Closes those that nobody took."""
+        """Closes the received files."""
         while self.files:
             os.close(self.files.pop())
 
     def close(self) -> None:
-        """Ends it; a process that was forked only gives back its copy."""
+        """Closes the connection. A forked child closes only its own descriptor."""
         self.is_open = False
         self.close_files()
         if self._process == os.getpid():
@@ -137,7 +137,7 @@ _shared: weakref.WeakSet[Shared] = weakref.WeakSet()
 
 
 def _forget() -> None:
-    """A child does not hold the lines of its parent, which would never end."""
+    """Closes the parent's connections in a forked child, which would otherwise keep them open."""
     for owner in _owners:
         owner.forget()
     for shared in _shared:
@@ -148,7 +148,7 @@ os.register_at_fork(after_in_child=_forget)
 
 
 class Owner:
-    """Lets other processes use a database under its name, which nobody else can have meanwhile."""
+    """Lets other processes use a database by its name, which it reserves meanwhile."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -166,8 +166,8 @@ class Owner:
         connect: Callable[[], AbstractContextManager[Any]],
         together: Any,
     ) -> None:
-        """From now on others are let in. ``connect()`` is entered for each, and says by an error if
-        one more is too many. ``together`` is what all connections share (``_exdb.turns``)."""
+        """Starts to accept guests. ``connect()`` is entered for each guest, and raises if there are
+        too many. ``together`` is the state that all connections share (``_exdb.turns``)."""
         self._dictionary, self._database, self._connect = dictionary, database, connect
         self._together = together
         self._socket.listen()
@@ -176,21 +176,21 @@ class Owner:
         self._listener.start()
 
     def take(self, database: _native.Database) -> None:
-        """Guests that come from now on work with this database."""
+        """Gives future guests this database."""
         self._database = database
 
     def close(self) -> None:
-        """Lets nobody in any more."""
+        """Stops accepting guests, and releases the name."""
         _owners.discard(self)
         self._is_open = False
-        with contextlib.suppress(OSError):  # nobody may wait there
+        with contextlib.suppress(OSError):  # it may not be listening yet
             self._socket.shutdown(socket.SHUT_RDWR)
         if self._listener is not None:
             self._listener.join()
         self._place.leave()
 
     def forget(self) -> None:
-        """Closes what a forked process has of it; the parent goes on."""
+        """Closes a forked child's descriptors; the parent goes on."""
         self._place.forget()
         for line in self._lines:
             line.close()
@@ -203,7 +203,7 @@ class Owner:
             except OSError:
                 if not self._is_open:
                     return
-                time.sleep(0.1)  # there may be too many open files: not for ever
+                time.sleep(0.1)  # perhaps too many open files, which will pass
                 continue
             if not is_mine(peer):
                 peer.close()
@@ -213,7 +213,7 @@ class Owner:
             self._lines.add(line)
             try:
                 threading.Thread(target=self._serve, args=(line, guest), daemon=True).start()
-            except RuntimeError:  # there are too many
+            except RuntimeError:  # too many threads
                 self._lines.discard(line)
                 line.close()
 
@@ -226,14 +226,14 @@ class Owner:
             except Error as error:
                 line.tell((error, None))
         except (EOFError, OSError, Malformed):
-            pass  # the line ended, or its guest is none
+            pass  # the connection ended, or the peer is not a guest
         finally:
             guest.end()
             self._lines.discard(line)
             line.close()
 
 
-#: What stays with the owner.
+#: The types of objects that stay in the owner's process.
 _KEPT = (
     _native.Transaction,
     _native.Committed,
@@ -243,7 +243,7 @@ _KEPT = (
     _native.Events,
 )
 
-#: What guests may ask of the database itself.
+#: The methods that guests may call on the database itself.
 _OF_THE_DATABASE = {
     (_native.Database, method)
     for method in ("outcome", "statistics", "status", "stop", "subscribe")
@@ -251,7 +251,7 @@ _OF_THE_DATABASE = {
 
 
 class _Guest:
-    """Works for one line. Number 0 is the database."""
+    """Serves one guest, and keeps its objects by number. Number 0 is the database."""
 
     line: _Line
 
@@ -322,8 +322,8 @@ class _Guest:
                 self._together.ended()
 
     def _backup(self, since: int | None = None) -> int:
-        """Into the file that came along, which the guest may write to: its name could be that of
-        another file here."""
+        """Writes a backup into the file that the guest sent, which must be writable. A path would
+        not do: it could name another file in this process."""
         if not self.line.files:
             raise UsageError("a backup wants a file")
         file = self.line.files[0]
@@ -333,13 +333,13 @@ class _Guest:
         return _native.backup_into(self._database, file, since)
 
     def find(self, number: Any) -> Any:
-        """What the guest means by a number."""
+        """The object that the guest names by this number."""
         if number in self._objects:
             return self._objects[number]
         raise Malformed(f"a message names {number}, which is nothing")
 
     def names(self) -> Names:
-        """What does not go over a line as it is: a row has its fields with it, the rest stays."""
+        """The types that are sent by name. Rows and changes carry their values along."""
         return {
             _native.Row: lambda row: ("row", self._keep(row), _fields(row), repr(row)),
             _native.Change: lambda it: ("change", it.kind, it.before, it.after, it.changed),
@@ -361,15 +361,15 @@ class _Guest:
 
 
 class _Failed:
-    """In place of what could not be made: whoever uses it hears why."""
+    """Stands in for an object that could not be made; using it raises the error."""
 
     def __init__(self, error: Exception) -> None:
         self.error = error
 
 
 def _fields(row: Any) -> dict[str, Any]:
-    """All that can be told: an autoid is known once its record is committed, and Python has not
-    every date. Who asks for one of the others hears why."""
+    """The row's readable fields. An autoid is unknown before the commit, and some dates are outside
+    Python's range. A guest that asks for such a field gets the error then."""
     with contextlib.suppress(UsageError, FieldError):
         return dict(iter(row))  # it may have a field `keys`, which `dict` would call
     fields = {}
@@ -380,11 +380,11 @@ def _fields(row: Any) -> dict[str, Any]:
 
 
 class Shared:
-    """A line to a database of another process. Stands in for ``_native.Database``."""
+    """A connection to a database of another process. Stands in for ``_native.Database``."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        #: How often a transaction wrote or ended, which changes what its rows show.
+        #: How often a transaction wrote or ended. Either may change the values of its rows.
         self.writes = 0
         self._process = os.getpid()
         self._lock = threading.Lock()
@@ -392,7 +392,7 @@ class Shared:
         self._unsent: list[bytes] = []
         self._numbers = itertools.count(-1, -1)  # the owner counts up
         names: Names = {kind: lambda value: (value._number,) for kind in (Kept, Row)}
-        # Else it would be there until somebody looks for circles, and its transaction with it.
+        # A reference cycle would keep this object and its transaction until the next collection.
         own = weakref.ref(self)
         self._line = _Line(connected(name), names, lambda *name: _found(own(), *name))
         _shared.add(self)
@@ -424,7 +424,7 @@ class Shared:
             index: int = self._call(0, "backup", (since,), {}, file)
             sync_names(os.path.dirname(path) or ".")
         except BaseException:
-            os.unlink(path)  # no backup, and in the way of one
+            os.unlink(path)  # it is incomplete, and would block the next backup
             raise
         finally:
             os.close(file)
@@ -435,7 +435,7 @@ class Shared:
             self._line.close()
 
     def forget_line(self) -> None:
-        """Closes what a forked process has of it; the parent goes on."""
+        """Closes a forked child's descriptor; the parent goes on."""
         self._line.close()
 
     def __getattr__(self, method: str) -> Callable[..., Any]:
@@ -448,19 +448,19 @@ class Shared:
             self._line.close()
 
     def forget(self, number: int) -> None:
-        """The owner need not keep it any more: it hears of that with the next call."""
+        """Lets the owner drop an object. The next call carries the notice."""
         self._forgotten.append(number)
 
     def make(self, target: int, method: str, *args: Any) -> Kept:
-        """Has the owner make something and keep it, by the time it is used. If that fails, whoever
-        uses it hears why."""
+        """Asks the owner to create and keep an object. The request goes with the next call; if it
+        fails, using the object raises the error."""
         number = next(self._numbers)
         asked = self._line.encoded((number, Kept(self, target, False), method, args, {}, []))
         self._unsent.append(asked)
         return Kept(self, number)
 
     def call(self, target: int, method: str, /, *args: Any, **named: Any) -> Any:
-        """Has the owner do something, and waits for it."""
+        """Calls a method in the owner's process, and waits for the result."""
         return self._call(target, method, args, named)
 
     def _call(
@@ -476,7 +476,7 @@ class Shared:
         with self._lock:
             if not self._line.is_open:
                 raise ClosedError(f"the connection to {self.name!r} is closed; make another one")
-            # Others append meanwhile, which an iterator would not bear.
+            # Other threads append meanwhile, which would break an iterator.
             forgotten = [self._forgotten[at] for at in range(len(self._forgotten))]
             asked = (None, Kept(self, target, False), method, args, named, forgotten)
             packed = self._line.packed(*self._unsent, self._line.encoded(asked))
@@ -487,20 +487,20 @@ class Shared:
 
     def _ask(self, packed: bytes, file: int | None = None) -> Any:
         try:
-            if packed:  # else it may be refused already, and an end that is closed takes nothing
+            if packed:  # the owner may have refused and closed, so send nothing
                 self._line.send(packed, file)
             error, value = next(self._line.receive())
         except (EOFError, OSError) as ended:
             self._line.close()
             raise _LineEnded(
-                f"the process that has {self.name!r} ended the connection; nothing is written but "
-                "what was committed"
+                f"the process that has {self.name!r} ended the connection; only committed "
+                "transactions are written"
             ) from ended
         except Malformed as odd:
             self._line.close()
             raise _LineEnded(f"the process that has {self.name!r} sent no answer: {odd}") from odd
         except BaseException:
-            self._line.close()  # the answer would be taken for the next one's
+            self._line.close()  # the next call would get this answer
             raise
         if error is not None:
             raise error
@@ -508,7 +508,7 @@ class Shared:
 
 
 def sync_names(folder: str | os.PathLike[str]) -> None:
-    """Waits until the names of a folder's files are on the disk, where it can."""
+    """Syncs a folder's entries to disk, if its file system supports that."""
     opened = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(opened)
@@ -520,11 +520,11 @@ def sync_names(folder: str | os.PathLike[str]) -> None:
 
 
 class _LineEnded(ClosedError):
-    """While something was asked."""
+    """The connection ended during a call."""
 
 
 def _found(shared: Shared | None, *name: Any) -> Any:
-    """What the owner means by a name."""
+    """The proxy for an object that the owner names."""
     match name:
         case "row", number, fields, text:
             return Row(shared, number, fields, text)
@@ -536,9 +536,9 @@ def _found(shared: Shared | None, *name: Any) -> Any:
 
 
 class Kept:
-    """Something of the owner's."""
+    """A proxy for an object in the owner's process."""
 
-    #: Of a table its indexes that were asked for, by name.
+    #: For a table, the indexes that were used so far, by name.
     _indexes: dict[str, Kept] | None = None
 
     def __init__(self, shared: Any, number: int, is_forgotten: bool = True) -> None:
@@ -571,7 +571,7 @@ class Kept:
 
 
 class Transaction:
-    """A transaction of the owner's."""
+    """A proxy for a transaction in the owner's process."""
 
     def __init__(self, shared: Shared, kept: Kept) -> None:
         self._shared, self._kept = shared, kept
@@ -600,13 +600,13 @@ class Transaction:
         except _LineEnded as ended:
             doubt = InDoubtError(
                 f"the process that has {self._shared.name!r} ended while this was committed: look "
-                "for what it wrote"
+                "for its writes"
             )
             doubt.transaction_id = ""  # only that process knew it
             raise doubt from ended
         except BaseException as interrupted:
             if not self._shared.is_open:
-                interrupted.add_note("it may have committed: look for what it wrote")
+                interrupted.add_note("it may have committed: look for its writes")
             raise
 
     def rollback(self) -> None:
@@ -616,14 +616,14 @@ class Transaction:
 
 
 class Row:
-    """A row of the owner's, with its fields as they were read."""
+    """A proxy for a row in the owner's process, with a copy of its fields."""
 
     def __init__(self, shared: Any, number: int, fields: dict[str, Any], text: str) -> None:
         self._shared, self._number, self._text = shared, number, text
         self._fields, self._read_after = fields, shared.writes
 
     def _look_again(self) -> None:
-        """Reads it again if this process wrote since: that may have been this record."""
+        """Reads the fields again if this process has written since, perhaps to this record."""
         writes = self._shared.writes
         if self._read_after != writes and self._shared.is_open:
             self._fields, self._text = self._shared.call(self._number, "now")
@@ -644,7 +644,7 @@ class Row:
 
 
 class Change:
-    """What an event tells."""
+    """A change of a record, as an event reports it."""
 
     def __init__(self, kind: str, before: Any, after: Any, changed: tuple[str, ...]) -> None:
         self.kind, self.before, self.after, self.changed = kind, before, after, changed

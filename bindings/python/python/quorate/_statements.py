@@ -1,4 +1,4 @@
-"""Statements of SQL in transactions that begin by themselves, as PEP 249 has them. ``dbapi`` and
+"""SQL statements in transactions that begin by themselves, as PEP 249 has them. ``dbapi`` and
 ``exdb`` both run theirs here."""
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ _HINT = (
 
 
 def date_of_days(days: int) -> date:
-    """Raises an ``OverflowError`` for what Python's dates do not reach."""
+    """Raises ``OverflowError`` for a day outside the range of Python's dates."""
     if not date.min.toordinal() <= days + _EPOCH_DAYS <= date.max.toordinal():
         raise OverflowError(days)
     return date.fromordinal(days + _EPOCH_DAYS)
@@ -38,7 +38,7 @@ def time_of_ns(ns: int) -> time:
 
 def ns_of_time(given: time) -> int:
     if not isinstance(given, time) or given.tzinfo is not None:
-        raise _wrong("time", given)  # without a day nobody knows what it is in UTC
+        raise _wrong("time", given)  # without a date it cannot be converted to UTC
     seconds = (given.hour * 60 + given.minute) * 60 + given.second
     return (seconds * 1_000_000 + given.microsecond) * 1000
 

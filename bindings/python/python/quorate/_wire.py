@@ -1,4 +1,4 @@
-"""How values stand in the messages between processes that use one database.
+"""The encoding of values in the messages between processes that share a database.
 
 ::
 
@@ -9,11 +9,11 @@
     tuple, list, dict    a letter, the count, the items
     Handle               a letter, its three numbers
     an exception         a letter, its class by name, its arguments and attributes
-    what stays put       a letter and a tuple, from which the other end makes what stands for it
+    a remote object      a letter and a tuple, from which the other end makes a proxy
 
-Bytes that are no message are a ``Malformed`` error, whatever they are. No name in a message leads
-to anything but the exceptions of this package and of Python, and what is made of a message takes
-some dozen times its size at most.
+Any bytes that are not a valid message raise ``Malformed``. The only classes that a message can name
+are the exceptions of this package and of Python. A decoded message takes at most some dozen times
+its encoded size.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from . import _errors, _native, _times
 from ._errors import FieldError
 from ._native import Handle
 
-#: By type, what stands in a message for something that stays where it is.
+#: By type, the function that gives the tuple to send for an object that stays in its process.
 Names = dict[type, Callable[[Any], tuple[Any, ...]]]
 
-#: How deep values may stand in each other. Schemas allow less.
+#: How deeply values may nest. Schemas allow less.
 _DEPTH_MAX = 64
 
 #: Classes of exceptions by name: ours and Python's own, but for those that end programs.
@@ -45,7 +45,7 @@ _EXCEPTIONS: dict[str, type[Exception]] = {
 _U32 = struct.Struct("!I")
 _I64 = struct.Struct("!q")
 _DOUBLE = struct.Struct("!d")
-#: As those, behind a letter.
+#: The same three, after a letter.
 _COUNTED, _SMALL, _REAL = struct.Struct("!cI"), struct.Struct("!cq"), struct.Struct("!cd")
 _HANDLE = struct.Struct("!IQQ")
 #: Hour, minute, second, microsecond, fold, whether there is an offset, the offset's microseconds.
@@ -54,11 +54,11 @@ _MICROSECOND = timedelta(microseconds=1)
 
 
 class Malformed(Exception):
-    """This is no message."""
+    """The bytes are not a valid message."""
 
 
 def encode(value: Any, names: Names) -> bytes:
-    """A value in bytes. ``FieldError`` says which one cannot go."""
+    """Encodes a value. ``FieldError`` names a value that cannot be sent."""
     to = bytearray()
     _put(to, value, names, 0)
     return bytes(to)
@@ -74,7 +74,7 @@ def _put(to: bytearray, value: Any, names: Names, depth: int) -> None:
     elif kind is tuple or kind is list:
         to += _COUNTED.pack(b"(" if kind is tuple else b"[", len(value))
         for item in value:
-            put = _PLAIN.get(type(item))  # most are: that saves a call for each
+            put = _PLAIN.get(type(item))  # most items are plain: this saves a call each
             if put is not None:
                 put(to, item)
             else:
@@ -94,8 +94,8 @@ def _put(to: bytearray, value: Any, names: Names, depth: int) -> None:
 
 
 def _plain(value: Any) -> Any:
-    """What a field holds for a value of another class: a member of an enum, a number of numpy's."""
-    if isinstance(value, date) and value == value:  # pandas has one that is no moment
+    """The plain value that a field stores for another type, such as an enum or a numpy number."""
+    if isinstance(value, date) and value == value:  # pandas' NaT is a date, too
         day = date.fromordinal(value.toordinal())
         if not isinstance(value, datetime):
             return day
@@ -103,7 +103,7 @@ def _plain(value: Any) -> Any:
         return datetime.combine(date.fromordinal(moment.toordinal()), _clock(moment))
     if isinstance(value, time):
         return _clock(value)
-    for kind in (str, int, float):  # by their own methods: the other class may have others
+    for kind in (str, int, float):  # use the base's method: a subclass may override it
         if isinstance(value, kind):
             return getattr(kind, f"__{kind.__name__}__")(value)
     of: Any
@@ -111,7 +111,7 @@ def _plain(value: Any) -> Any:
         if isinstance(value, of):
             return of(value)
     plain = _native.plain(value)
-    # numpy's moments have no zone. This process judges them: the owner may be in another zone.
+    # numpy's datetimes are naive. Check them here: the owner may be in another time zone.
     return _times.taken_for_utc(plain) if isinstance(plain, datetime) else plain
 
 
@@ -129,7 +129,7 @@ def _put_int(to: bytearray, value: int) -> None:
 
 
 def _put_text(to: bytearray, value: str) -> None:
-    data = value.encode("utf-8", "surrogatepass")  # the owner says which field does not take it
+    data = value.encode("utf-8", "surrogatepass")  # the owner names the field that refuses it
     to += _COUNTED.pack(b"s", len(data))
     to += data
 
@@ -167,11 +167,12 @@ def _put_handle(to: bytearray, value: Handle) -> None:
 
 
 def _put_exception(to: bytearray, error: Exception, names: Names, depth: int) -> None:
-    """By the nearest class that both ends know, with what it has that can go."""
+    """Encodes an exception as the nearest class that both ends know, with the attributes that can
+    be sent."""
     known = next(kind for kind in type(error).__mro__ if _EXCEPTIONS.get(kind.__name__) is kind)
     args = error.args if known is type(error) else (str(error),)
     if isinstance(error, OSError) and error.filename is not None and len(args) == 2:
-        args += (error.filename,)  # which is none of them, but one of the constructor's
+        args += (error.filename,)  # not in `args`, but the constructor takes it
     to += b"!"
     _put(to, (known.__name__, args, _sendable(vars(error), names)), names, depth + 1)
 
@@ -204,7 +205,7 @@ _PLAIN: dict[type, Callable[[bytearray, Any], None]] = {
 
 
 class Reader:
-    """Reads values from bytes. ``find`` gives what the other end means by a name."""
+    """Decodes values from bytes. ``find`` resolves the name of a remote object."""
 
     def __init__(self, data: bytes, find: Callable[..., Any]) -> None:
         self._data, self._at, self._find = data, 0, find
@@ -219,7 +220,7 @@ class Reader:
             return self._value(0)
         except Malformed:
             raise
-        except Exception as error:  # what a constructor says of numbers that mean nothing
+        except Exception as error:  # a constructor refused invalid numbers
             raise Malformed(f"this is no message: {error}") from error
 
     def _value(self, depth: int) -> Any:

@@ -1,14 +1,14 @@
 """Databases in asyncio programs.
 
-Reading and writing records takes microseconds and is done in place. What can wait, for other nodes
-or for a disk, is done in a thread of this package's own, and awaited::
+Reading and writing records takes microseconds and is done in place. A call that can wait for other
+nodes or for a disk runs in one of this package's threads, and is awaited::
 
     db = await quorate.aio.open("demo", schema, cluster=cluster)
     async with db.transaction() as tx:
         tx.Note.insert(text="hello")
 
-If a task is cancelled while it waits, what it asked for goes on, and ``asyncio.run`` waits for it
-at its end. Any number of event loops may use a database, each in a thread of its own.
+If a task is cancelled while it waits, its call goes on, and ``asyncio.run`` waits for it at its
+end. Any number of event loops may use a database, each in a thread of its own.
 """
 
 from __future__ import annotations
@@ -31,19 +31,19 @@ from .zookeeper import Server, Session
 
 T = TypeVar("T")
 
-#: For what waits for others that may wait for this one, and for commits, each of which has a
-#: connection already.
+#: Unlimited threads: for calls that may wait for each other, and for commits, which already hold a
+#: connection.
 _patient = Threads()
 
-#: How many calls of one database run at once that need a connection for themselves.
+#: How many calls that need a connection of their own run at once on one database.
 _CALLS = 32
 
-#: After so many changes without a wait other tasks have their turn.
+#: Other tasks get a turn after this many changes without a wait.
 _AT_ONCE = 64
 
 
 class Database:
-    """As ``quorate.Database``, which is its ``blocking``."""
+    """The asyncio form of ``quorate.Database``, which is available as ``blocking``."""
 
     def __init__(self, blocking: _database.Database) -> None:
         self.blocking = blocking
@@ -52,7 +52,7 @@ class Database:
     @asynccontextmanager
     async def transaction(self, **options: Any) -> AsyncIterator[Transaction]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
-        commits, the commit goes on: ``tx.committed`` tells later."""
+        commits, the commit goes on: ``tx.committed`` shows the outcome later."""
         if options.get("freshness") is None:
             tx = self.blocking.transaction(**options)
         else:
@@ -98,24 +98,24 @@ class Database:
         """Every change of these classes, or of all, from the first step of the loop on. ``kinds``
         and ``fields`` are those of ``quorate.Database.subscribe``.
 
-        A listener takes no thread, and no commit waits for it. One that is too slow gets a
-        ``LaggedError`` in place of what it missed; what comes next is complete again, so it may
-        read anew and go on with the same iterator. A step that is cancelled loses nothing.
+        A subscriber needs no thread, and no commit waits for it. A subscriber that is too slow gets
+        a ``LaggedError`` in place of the missed changes. Later changes are complete again, so it
+        may reread the data and go on with the same iterator. A cancelled step loses nothing.
         """
         return _Changes(partial(self.blocking.subscribe, *classes, kinds=kinds, fields=fields))
 
     @property
     def name(self) -> str:
-        """Its name."""
+        """The database's name."""
         return self.blocking.name
 
     @property
     def index(self) -> int:
-        """The newest index that a transaction sees here."""
+        """The newest log index that a transaction on this node sees."""
         return self.blocking.index
 
     def status(self) -> dict[str, Any] | None:
-        """How the cluster is, as this node sees it; None without one."""
+        """The cluster's state as this node sees it; None without a cluster."""
         return self.blocking.status()
 
     def health(self) -> dict[str, Any]:
@@ -131,13 +131,13 @@ class Database:
         return await here().call(_patient, self.blocking.serve_status, address, **options)
 
     def statistics(self) -> dict[str, Any]:
-        """Counts and sizes."""
+        """The database's counters and sizes."""
         return self.blocking.statistics()
 
     async def commit(
         self, tx: Transaction, *, everywhere: bool = False, limit: float | None = None
     ) -> Committed:
-        """As ``tx.commit``, with arguments and an answer, which ``async with`` has not."""
+        """As ``tx.commit``. Unlike ``async with`` it takes arguments and returns the result."""
         return await here().call(_patient, tx.commit, everywhere=everywhere, limit=limit)
 
     async def session(self, **options: Any) -> Session:
@@ -195,15 +195,15 @@ class Database:
         return await here().call(_patient, self.blocking.recover)
 
     async def stop(self) -> None:
-        """Stops the whole cluster: waits until every live node called this."""
+        """Stops the whole cluster once every live node has called this."""
         await here().call(_patient, self.blocking.stop)
 
     async def detach(self) -> None:
-        """Leaves the cluster in order; the others go on."""
+        """Leaves the cluster cleanly; the other nodes go on."""
         await here().call(_patient, self.blocking.detach)
 
     async def close(self) -> None:
-        """Closes it; refused while transactions are open."""
+        """Closes the database; refused while transactions are open."""
         await here().call(_patient, self.blocking.close)
 
     async def __aenter__(self) -> Database:
@@ -251,7 +251,7 @@ class _Changes(AsyncGenerator[Change, None]):
         val: BaseException | object = None,
         tb: TracebackType | None = None,
     ) -> Change:
-        """Ends it. ``aclose()`` does that, too."""
+        """Ends the iteration, as ``aclose()`` does."""
         self._refuse_a_second_task()
         self._is_over, self._events = True, None
         error = typ if isinstance(typ, BaseException) else typ() if val is None else val

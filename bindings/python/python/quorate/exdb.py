@@ -1,4 +1,4 @@
-"""The face of eXtremeDB's Python package: programs written for it run with a changed import.
+"""eXtremeDB's Python interface: programs written for it run with a changed import.
 
 ::
 
@@ -13,8 +13,8 @@
 Then ``listen()`` runs in a thread of its own, and other connections work until ``stop()``.
 
 Names, order and defaults of arguments are those of eXtremeDB. An argument that cannot be honoured
-is refused by its name, with what to use instead. Errors are those of ``quorate``; their ``code`` is
-eXtremeDB's number.
+is refused by its name, and the error names the alternative. Errors are those of ``quorate``; their
+``code`` is eXtremeDB's number.
 """
 
 from __future__ import annotations
@@ -93,8 +93,9 @@ def init_runtime(
     shm: bool | None = None,
     debug: bool | None = None,
 ) -> None:
-    """Says what the program will use, before anything else. With ``is_shm`` other processes of this
-    machine can ``connect`` to what this one opens, and this one to theirs.
+    """Chooses the features that the program will use; call it first. With ``is_shm`` other
+    processes of this machine can ``connect`` to this process's databases, and this process to
+    theirs.
 
     With ``tmgr="mursiw"`` transactions that may write take turns, so none ever conflicts with
     another one; that is for databases alone. With ``"mvcc"`` they run side by side, and ``commit``
@@ -140,8 +141,8 @@ def load_dictionary(
     dumpxml: bool = False,
 ) -> Dictionary:
     """Reads schema text or a ``Path``, and the files that it includes from ``include_dir``. The
-    other arguments are eXtremeDB's: how data is laid out and where it is kept is not a matter of
-    the schema here. Arguments that would write files are refused."""
+    other arguments are eXtremeDB's and have no effect, because here the schema does not decide the
+    layout or the location of data. Arguments that would write files are refused."""
     del debug, outDir, csNamespace, javaPackage, cmode1, genXmlMethods, genSql, largeDatabase
     del wcharSize, use_prefix, compact, transient, suppress_api, nosort
     refuse_files(dumpxml=dumpxml, genhpp=genhpp, gencs=gencs, genjava=genjava)
@@ -150,7 +151,7 @@ def load_dictionary(
 
 @dataclass(frozen=True)
 class ClusterNodeParams:
-    """A node: its address, ``host:port``, and how much it counts in a quorum."""
+    """A node: its address, ``host:port``, and its weight in a quorum."""
 
     addr: str
     qrank: int = 1
@@ -158,8 +159,8 @@ class ClusterNodeParams:
 
 @dataclass(frozen=True)
 class ClusterWindow:
-    """When transactions that wait for the one before are sent together: at ``bsize`` bytes, at
-    ``length`` transactions, or after ``timeout`` ms; 0 for what is best."""
+    """Limits for batching transactions: a batch is sent at ``bsize`` bytes, at ``length``
+    transactions, or after ``timeout`` ms. 0 chooses the library's default."""
 
     bsize: int = 0
     length: int = 0
@@ -240,10 +241,10 @@ def open_database(
     """Opens a database, and waits for a quorum of its cluster.
 
     With ``is_disk`` it is kept in the folder ``disk_path``, by default ``<dbname>.quorate`` here,
-    and what is committed is on disk. All data is in memory too, so there is no cache and there
-    are no pages: the sizes of those make no difference, nor do the numbers of classes and indexes
-    and how backups are prepared. ``db_segment_size`` and ``disk_max_database_size`` bound the same,
-    so the greater one counts. A ``dbname`` that would lead to another place than here is refused
+    and every commit is on disk. All data is in memory too, so there is no cache and there are no
+    pages: the sizes of those make no difference, nor do the numbers of classes and indexes and how
+    backups are prepared. ``db_segment_size`` and ``disk_max_database_size`` limit the same data, so
+    the greater one counts. A ``dbname`` that would lead to another place than here is refused
     without a ``disk_path``.
     """
     del cache_segment_size, disk_page_size, file_extension_quantum, max_indexes, max_classes
@@ -270,7 +271,7 @@ def connect(dbname: str, port: int | None = None, **options: Any) -> Connection:
 
 
 class Database(DatabaseBase):
-    """A database that is open. Threads may share it."""
+    """An open database. Threads may share it."""
 
     def connect(self) -> Connection:
         """A new connection, for one thread."""
@@ -279,7 +280,7 @@ class Database(DatabaseBase):
         return connection
 
     def close(self) -> None:
-        """Closes it; refused while connections are open."""
+        """Closes the database; refused while connections are open."""
         self._close()
 
 
@@ -299,17 +300,17 @@ class _Attached(Database):
 class Object(ObjectBase):
     """A record, with a field for each attribute. Assigned values are written by its transaction.
 
-    In whichever transaction it is used, it shows the record as that has it.
+    The object shows the record as the connection's current transaction sees it.
     """
 
     __slots__ = ()
 
     def __getattr__(self, name: str) -> Any:
         if name == "__known__":
-            raise AttributeError(name)  # somebody makes one without __init__, as `copy` does
+            raise AttributeError(name)  # created without __init__, as by `copy`
         known = self.__known__
         row = known.row
-        # Most are read where they were found.
+        # Fast path: most objects are read in the transaction that found them.
         if row is None or known.past is not None or known.transaction is not known.connection._tx:
             return known.read(name)
         value = row[name]
@@ -369,7 +370,7 @@ class Connection(ConnectionBase):
             self.database._together.ended()
 
     def rollback(self) -> None:
-        """Ends the transaction without a trace."""
+        """Ends the transaction and discards its writes."""
         if self._end_sql("ROLLBACK"):
             return
         tx = self._transaction()
@@ -381,8 +382,8 @@ class Connection(ConnectionBase):
         self.database._together.ended()
 
     def new(self, className: str | Class) -> Object:
-        """A new record. It is inserted when all its fields were assigned: at the next look into the
-        database, or at the commit."""
+        """A new record. Its insert is deferred so that fields can be assigned first: until the next
+        read from the database, or the commit."""
         self._transaction()
         made = Object(self, self._class(className))
         self._new.append(made)
@@ -412,8 +413,8 @@ class Connection(ConnectionBase):
         return Cursor(self, cls, idx if index is None else index)
 
     def flush(self) -> None:
-        """Inserts the new records now, so that indexes have them. One that cannot be inserted
-        stays, and with it those after it: mend its fields, or roll back."""
+        """Inserts the new records now, so that indexes have them. If a record cannot be inserted,
+        it and the later ones stay pending: correct its fields, or roll back."""
         while self._new:
             self._insert(self._new[0])
 
@@ -430,7 +431,7 @@ class Connection(ConnectionBase):
         self.database._native.stop()
 
     def waitEvent(self, id: str) -> Object | None:
-        """Waits for an event of the schema, and gives the record it is about, or None after
+        """Waits for an event of the schema and returns its record, or None after
         ``releaseAllEvents``. From the first call on no event is lost between two calls."""
         self._check()
         found = self._wait(id)
@@ -451,9 +452,9 @@ class Connection(ConnectionBase):
         *,
         filename: str | os.PathLike[str] | None = None,
     ) -> int:
-        """Writes a backup while the database is used; gives the index it is at. Each is whole,
-        whatever the ``type``, and takes the place of the one that has the file. With a ``label`` it
-        stays beside that, too, as ``FILE.LABEL``. It is not compressed."""
+        """Writes a backup while the database stays in use, and returns its log index. Every
+        ``type`` gives a full, uncompressed backup, which replaces the backup in the file. With a
+        ``label`` it is also kept as ``FILE.LABEL``."""
         del compression_level
         self._check()
         file = one_of("createBackup", path, filename)
@@ -467,8 +468,8 @@ class Connection(ConnectionBase):
         *,
         filename: str | os.PathLike[str] | None = None,
     ) -> None:
-        """Puts what a backup holds into this database, which is in memory, has no records yet, and
-        is used by nobody else. With a ``label`` it is the one that was made with that."""
+        """Loads a backup into this database, which must be in memory, empty, and without other
+        connections. A ``label`` selects the backup that was made with that label."""
         self._check()
         file = os.path.realpath(one_of("restoreBackup", path, filename))
         if cipher:
@@ -476,16 +477,16 @@ class Connection(ConnectionBase):
         restoring.restore(self, backups.labelled(file, label) if label else file)
 
     def getStats(self) -> dict[str, Any]:
-        """Counts and sizes of the database: those of ``quorate.Database.statistics``, and with
-        eXtremeDB's keys."""
+        """The database's counters and sizes, under the keys of ``quorate.Database.statistics`` and
+        under eXtremeDB's keys."""
         self._check()
         database = self.database
         counted = database._native.statistics()
         return statistics.of_database(counted, database._page_size, database._folder)
 
     def getClassStats(self, cls: str | Class) -> dict[str, Any]:
-        """How many ``records`` a class has; in a transaction, where eXtremeDB wants this to be
-        called, with its keys, too."""
+        """The number of ``records`` of a class. In a transaction, where eXtremeDB requires this
+        call to be made, the result also has eXtremeDB's keys."""
         records = self._records(self._class(cls))
         return {"records": records} | (statistics.of_class(records) if self._tx else {})
 
@@ -496,13 +497,13 @@ class Connection(ConnectionBase):
         *,
         idx: str | Index | None = None,
     ) -> dict[str, Any]:
-        """The kind of an index, and how many entries it has: one for each record. It is given
-        alone, by its name or as ``Class.index``, or behind its class. With eXtremeDB's keys, too,
-        if it is given alone or in a transaction."""
+        """The kind of an index and its number of entries, one for each record. Pass the index
+        alone, by its name or as ``Class.index``, or after its class. The result also has
+        eXtremeDB's keys if the index is passed alone, or in a transaction."""
         return self._index_stats(cls, index, idx)
 
     def close(self) -> None:
-        """Gives it back. A transaction that is open is rolled back."""
+        """Closes the connection. An open transaction is rolled back."""
         if not self._is_open:
             return
         if self._tx is not None or self._sql is not None:
@@ -520,16 +521,16 @@ class Connection(ConnectionBase):
 
 
 class Cursor(CursorBase):
-    """A place in the order of an index. Each move gives the record there, or None at an end."""
+    """A position in the order of an index. Each move returns its record, or None at an end."""
 
     def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None:
         """Moves to the first record with this key."""
         return self._object(self._search(cls, idx, EQUALS, value))
 
     def search(self, cls: str | Class, idx: str | Index, op: int, value: Any) -> Object | None:
-        """Moves to the first record whose key is equal, greater or at least ``value``, or to the
-        last one whose key is less or at most that. ``op`` is one of ``Operation`` or its number, or
-        ``MCO_EQ``, ``MCO_GT``, ``MCO_GE``, ``MCO_LT``, ``MCO_LE``. An index by hash finds equal
+        """Moves to the first record with a key ``==``, ``>`` or ``>=`` ``value``, or to the last
+        record with a key ``<`` or ``<=`` ``value``. ``op`` is one of ``Operation`` or its number,
+        or ``MCO_EQ``, ``MCO_GT``, ``MCO_GE``, ``MCO_LT``, ``MCO_LE``. An index by hash finds equal
         keys only."""
         operation = op.operation if type(op) is Comparison else operation_of(op)
         return self._object(self._search(cls, idx, operation, value))
@@ -547,18 +548,18 @@ class Cursor(CursorBase):
         return self._object(self._at().next())
 
     def prev(self) -> Object | None:
-        """Moves to the record before."""
+        """Moves to the previous record."""
         return self._object(self._at().prev())
 
     def skip(self, count: int = 1) -> Object | None:
-        """Moves to the next record, or so many records on, or back if ``count`` is negative."""
+        """Moves ``count`` records forwards, or backwards if ``count`` is negative."""
         found = self.current()
         for _ in range(abs(count)):
             found = self.next() if count > 0 else self.prev()
         return found
 
     def current(self) -> Object | None:
-        """The record it is at."""
+        """The current record."""
         return self._object(self._at().current())
 
     def reset(self) -> None:
@@ -566,7 +567,7 @@ class Cursor(CursorBase):
         self._native = self._fetched = None
 
     def getAutoId(self) -> int:
-        """The autoid of the record it is at."""
+        """The autoid of the current record."""
         row = self._at().current()
         if row is None:
             raise GoneError("the cursor is at no record")
@@ -577,12 +578,12 @@ class Cursor(CursorBase):
         raise UsageError(f"class {self._class.name} has no autoid")
 
     def checkpoint(self) -> None:
-        """Inserts new records now, so that the cursor meets them."""
+        """Inserts new records now, so that the cursor sees them."""
         self._connection.flush()
 
     def fetchone(self) -> tuple[Any, ...] | None:
-        """The next row of its statement, or else the values of the next record. They have the names
-        of their columns, too."""
+        """The next row of the last statement, or else the values of the next record. The values are
+        also available by column name."""
         if self._fetched is not None:
             return next(iter(self._rows(1)), None)
         found = self.next()
@@ -602,7 +603,7 @@ class Cursor(CursorBase):
         return [row_of(found) for found in self]
 
     def execute(self, sql: str, args: Parameters = ()) -> Cursor:
-        """Runs a statement of SQL in the open transaction, or in one that it begins and that
+        """Runs an SQL statement in the open transaction, or in one that it begins and that
         ``commit`` ends. A transaction uses either SQL or objects."""
         self._fetched = Fetched()  # after an error there are no rows, neither old ones nor records
         self._fetched = statements.execute(self._connection, sql, args)
@@ -620,8 +621,8 @@ class Cursor(CursorBase):
         """Does nothing: a cursor holds nothing that others wait for."""
 
     def __iter__(self) -> Iterator[Any]:
-        """The rows of its statement; or else each record on the way once, but none that the loop
-        inserts."""
+        """Yields the rows of the last statement; or else each remaining record once, except for
+        records that the loop inserts."""
         if self._fetched is not None:
             yield from iter(self.fetchone, None)
             return
@@ -642,11 +643,11 @@ class Cursor(CursorBase):
         return Object(self._connection, self._class, row)
 
 
-# Programs know them by this name: in messages, in `help`, and in what they pickle.
+# Programs know these classes by this module's name: in messages, in `help` and in pickles.
 for _kind in (Backup, BackupInfo, Class, Index, Operation, Transaction):
     _kind.__module__ = __name__
 
-if not TYPE_CHECKING:  # else any name would do
+if not TYPE_CHECKING:  # else a type checker would accept any name
 
     def __getattr__(name: str) -> NoReturn:
         instead = f": {MISSING[name]}" if name in MISSING else ""

@@ -19,7 +19,7 @@ _names = itertools.count()
 
 
 def free_addresses(count: int) -> list[str]:
-    """Loopback addresses that nobody listens on now."""
+    """Loopback addresses that are free right now."""
     held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
     addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in held]
     for one in held:
@@ -28,11 +28,11 @@ def free_addresses(count: int) -> list[str]:
 
 
 class LocalCluster:
-    """So many nodes; ``cluster[0]`` is the database of the first.
+    """A cluster of ``count`` nodes; ``cluster[0]`` is the first node's database.
 
     ``procedures`` are those of every node, ``options`` those of ``quorate.Cluster``. As a context
-    manager it ends all nodes at the end. Other users of the machine cannot connect to it; what this
-    user runs can, and needs to know no ``secret`` for that. ``coordination`` is as for ``open``.
+    manager it ends all nodes at the end. Other users of the machine cannot connect to it; this
+    user's programs can, without being given a ``secret``. ``coordination`` is as for ``open``.
 
     >>> schema = "declare database t; class Note { string text; list; };"
     >>> with LocalCluster(3, schema) as cluster:
@@ -93,14 +93,14 @@ class LocalCluster:
             try:
                 done, _ = wait(opening, return_when=FIRST_EXCEPTION)
             finally:
-                canceller.cancel()  # who is still not there waits for one that will not come
+                canceller.cancel()  # after a failure the other nodes would wait in vain
             for opened in done:
                 opened.result()
             for node, opened in zip(nodes, opening, strict=True):
                 self._nodes[node] = opened.result()
 
     def kill(self, node: int) -> None:
-        """Ends a node as a crash does: the others are not told."""
+        """Ends a node as a crash does, without notice to the other nodes."""
         self[node].close()
         self._nodes[node] = None
 
@@ -120,5 +120,5 @@ class LocalCluster:
                     self.kill(node)
             except BusyError as problem:
                 busy = problem
-        if busy is not None and error is None:  # else that is what went wrong
+        if busy is not None and error is None:  # otherwise report the block's own error
             raise busy

@@ -1,8 +1,8 @@
-//! Classes and indexes as attributes: of a transaction, and of a class in it.
+//! Classes as attributes of a transaction, and indexes as attributes of a table.
 //!
-//! Their names are the schema's to choose, and methods are added to this package as time goes by. A
-//! program whose class has the name of a newer method goes on to mean its class. Only the methods
-//! that were there from the beginning come first.
+//! The schema chooses these names, and later releases may add methods. A class or index therefore
+//! takes precedence over a method of the same name, so that existing programs keep working. Only
+//! the methods of the first release come first.
 
 use pyo3::PyTypeInfo;
 use pyo3::prelude::*;
@@ -10,14 +10,15 @@ use pyo3::types::PyString;
 
 /// The names that a schema gives to attributes of one object.
 pub(crate) struct Attributes {
-    /// By position, interned as names in a program are; none for a method from the beginning.
+    /// The names by position, interned like the names in a program; `None` where an original method
+    /// has the name.
     names: Vec<Option<Py<PyString>>>,
-    /// True if one of them is a newer method's, too.
+    /// True if a newer method has one of these names.
     are_methods: bool,
 }
 
 impl Attributes {
-    /// The attributes of objects of the type `T`, which had these `methods` from the beginning.
+    /// The attributes of objects of type `T`. `methods` are the type's original methods.
     pub(super) fn new<'s, T: PyTypeInfo>(
         py: Python<'_>,
         names: impl Iterator<Item = &'s str>,
@@ -36,8 +37,8 @@ impl Attributes {
         Ok(Attributes { names, are_methods })
     }
 
-    /// The position of the class or index that an attribute stands for. None is found for a name
-    /// that a program made while it ran, unless a method would be taken for it.
+    /// The position of the class or index that an attribute names. A name built at run time is not
+    /// interned, and is found only if one of the names collides with a method.
     pub(crate) fn position(&self, name: &Bound<'_, PyAny>) -> PyResult<Option<usize>> {
         let known = |known: &Option<Py<PyString>>| known.as_ref().is_some_and(|k| k.is(name));
         let found = self.names.iter().position(known);

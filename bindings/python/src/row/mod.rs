@@ -1,12 +1,12 @@
 //! Rows: one record as its transaction has it, with its fields as attributes.
 //!
-//! A row keeps a copy of the record's bytes and reads from them what is asked for, so it outlives
-//! its transaction. All rows of a record show what their transaction wrote, through whichever of
-//! them: see `written`.
+//! A row keeps a copy of the record's bytes and decodes fields on demand, so it outlives its
+//! transaction. All rows of a record show their transaction's writes, no matter through which row
+//! they were made: see `written`.
 //!
-//! A row may be written in a later transaction than its own. If others changed the same fields
-//! since, the program may have worked with values that are gone: that is a conflict, and the row
-//! then shows the record as it is, so that the next attempt works with that.
+//! A row may be written in a later transaction than its own. If another transaction changed the
+//! same fields meanwhile, the program may have used stale values. That is a conflict, and the row
+//! then shows the current record, so that the retry uses current values.
 
 mod attributes;
 mod shown;
@@ -30,17 +30,17 @@ use crate::errors::{OrRaise, error};
 use crate::transaction::Transaction;
 use crate::values;
 
-/// A record as it was read: its place and its bytes.
+/// A record as it was read: its handle and its bytes.
 #[derive(Clone)]
 pub(crate) struct Found {
     pub(crate) handle: Handle,
     pub(crate) image: Arc<[u8]>,
-    /// The count of `Written` for which that is right.
+    /// The write count of `Written` at which `image` is current.
     pub(crate) count: u32,
 }
 
 impl Found {
-    /// A record that nobody writes.
+    /// A record that has seen no write.
     pub(crate) fn new(handle: Handle, record: &quorate::Record<'_>) -> Found {
         Found { handle, image: record.view().image().into(), count: 0 }
     }
@@ -51,38 +51,39 @@ impl Found {
     }
 }
 
-/// One record. Its fields are attributes; what is assigned to them is written by its transaction.
-/// `dict(row)` has them all.
+/// One record. Its fields are attributes, and assigning to one writes it in the row's transaction.
+/// `dict(row)` returns all fields.
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Row {
     origin: Origin,
     handle: Handle,
-    /// As it was read.
+    /// The record's bytes as they were read.
     image: Arc<[u8]>,
-    /// The count of `Written` for which that is right. It moves on while others are written.
+    /// The write count of `Written` at which `image` is current. It advances when other records of
+    /// the group are written.
     count: AtomicU32,
     /// The record since it was written. Never locked while Python runs, which could come back to
     /// this row.
     since: OnceLock<Mutex<Since>>,
 }
 
-/// Where a row comes from, which knows its class. All threads have the same classes: to count who
-/// uses them for each row would make one wait for the other.
+/// Where a row comes from; the origin knows the row's class. All threads share the same classes, so
+/// a reference count per row would make them contend.
 enum Origin {
     Transaction(Seat),
     Event(Arc<RowClass>),
 }
 
-/// How a row is since its record was written.
+/// A row's state after its record was written.
 #[derive(Clone)]
 struct Since {
     image: Arc<[u8]>,
-    /// As the row's.
+    /// The write count at which `image` is current.
     count: u32,
-    /// True once the record was deleted through this row, which goes on to show what it was.
+    /// True once the record was deleted through this row, which keeps showing the last values.
     is_kept: bool,
-    /// Where it was written, if that was not in the row's own transaction: then it shows what that
-    /// one has.
+    /// The transaction that wrote the row, if not the row's own. The row then shows that
+    /// transaction's record.
     elsewhere: Option<Arc<Elsewhere>>,
 }
 
@@ -91,14 +92,14 @@ struct Elsewhere {
     seat: Seat,
     class: Arc<RowClass>,
     handle: Handle,
-    /// How the row was until then. If the transaction comes to nothing it is that again: else a
-    /// program that tries once more would count twice.
+    /// The row's earlier state. It is restored if the transaction fails; otherwise a retry would
+    /// apply an increment twice.
     before: Option<Since>,
 }
 
 #[pymethods]
 impl Row {
-    /// Fields first: they are asked for most, and may be called like anything.
+    /// Fields come first: they are the most frequent lookups, and may have any name.
     fn __getattribute__<'py>(
         slf: &Bound<'py, Self>,
         name: &Bound<'py, PyAny>,
@@ -113,13 +114,13 @@ impl Row {
             None => match row.latest(py) {
                 Ok(latest) => field(row.shown(&latest))?,
                 Err(gone) if row.class().position(name)?.is_some() => return Err(gone),
-                Err(_) => None, // what every object has, a deleted record's row has too
+                Err(_) => None, // a deleted record's row keeps `object`'s attributes
             },
         };
         found.map_or_else(|| values::own_attribute(slf.as_any(), name), Ok)
     }
 
-    /// For what is neither a field nor anything that every object has.
+    /// Called for a name that is neither a field nor an attribute of `object`.
     fn __getattr__(&self, name: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
         Err(self.class().unknown(name))
     }
@@ -127,7 +128,7 @@ impl Row {
     fn __setattr__(&self, name: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>) -> PyResult<()> {
         let py = name.py();
         let Origin::Transaction(seat) = &self.origin else {
-            let message = "a row of an event shows what was; get the record in a transaction";
+            let message = "a row of an event shows the past; get the record in a transaction";
             return Err(error(py, "UsageError", message));
         };
         let class = self.class();
@@ -170,7 +171,7 @@ impl Row {
             for (position, field) in class.fields.iter().enumerate() {
                 let value = match shown.value(py, position) {
                     Ok(value) => value.repr()?.to_string(),
-                    Err(_) => "...".to_owned(), // a number that is given out at commit
+                    Err(_) => "...".to_owned(), // an autoid, which the commit assigns
                 };
                 fields.push(format!("{}={value}", field.name));
             }
@@ -187,7 +188,7 @@ impl Row {
         found: Found,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
         let py = transaction.py();
-        // First: from here on a write is kept for this row, and what was written before shows in
+        // Take the seat first: later writes are then kept for this row, and earlier writes show in
         // the count.
         let seat = Seat::take(transaction, found.handle);
         let Some(found) = transaction.get().present(py, found)? else { return Ok(None) };
@@ -235,7 +236,7 @@ impl Row {
         }
     }
 
-    /// The record for as long as nobody wrote it since it was read.
+    /// The record as it was read, unless it was written since.
     #[inline]
     fn as_read(&self) -> Option<Shown<'_>> {
         if self.since.get().is_some() {
@@ -255,7 +256,7 @@ impl Row {
         }
     }
 
-    /// True if the count moved on because of another record of the group.
+    /// True if the count advanced only because another record of the group was written.
     #[cold]
     fn is_another_written(&self, writer: &Transaction) -> bool {
         let (count, newest) = writer.written.newest(self.handle);
@@ -265,7 +266,7 @@ impl Row {
         newest.is_none()
     }
 
-    /// Does something with the record as it is for its transaction.
+    /// Runs `look` on the record as its transaction has it now.
     ///
     /// # Errors
     /// As [`Row::latest`].
@@ -279,7 +280,7 @@ impl Row {
     /// The record as it is for its transaction.
     ///
     /// # Errors
-    /// `GoneError` if that deleted it, but not through this row.
+    /// `GoneError` if the transaction deleted the record, but not through this row.
     fn latest(&self, py: Python<'_>) -> PyResult<Since> {
         let mut since = self.since.get_or_init(|| Mutex::new(self.since_read())).lock();
         let mut _void = None; // dropped when `since` is unlocked
@@ -330,8 +331,8 @@ impl Row {
         Since { image, count, is_kept: false, elsewhere: None }
     }
 
-    /// Shows another state from now on, and gives back the last one: that may only be dropped where
-    /// Python may run.
+    /// Replaces the row's state, and returns the old one, which may only be dropped where Python
+    /// may run.
     #[must_use]
     fn show(&self, since: Since) -> Option<Since> {
         let mut new = Some(since);
@@ -339,7 +340,7 @@ impl Row {
         new.map(|new| std::mem::replace(&mut *known.lock(), new))
     }
 
-    /// Where it was written, if that was not in its own transaction.
+    /// The transaction that wrote the row, if not the row's own.
     fn elsewhere(&self) -> Option<Arc<Elsewhere>> {
         self.since.get().and_then(|since| since.lock().elsewhere.clone())
     }
@@ -353,7 +354,7 @@ impl Row {
         self.change(to, Change::Update(fields))
     }
 
-    /// Changes a number of the record in a transaction, whatever it is there.
+    /// Changes a number of the record in a transaction, without reading its value.
     pub(crate) fn count(
         &self,
         to: &Bound<'_, Transaction>,
@@ -363,15 +364,15 @@ impl Row {
         self.change(to, Change::Count(field, how))
     }
 
-    /// Deletes the record in a transaction. This row goes on to show what it was.
+    /// Deletes the record in a transaction. This row keeps showing the last values.
     pub(crate) fn delete(&self, to: &Bound<'_, Transaction>) -> PyResult<()> {
         self.change(to, Change::Delete)
     }
 
-    /// Changes the record in a transaction, and shows how it is then.
+    /// Changes the record in a transaction, and shows the result.
     ///
     /// # Errors
-    /// `ConflictError` if what would be overwritten is not what this row shows.
+    /// `ConflictError` if a field to be overwritten no longer has the value that this row shows.
     fn change(&self, to: &Bound<'_, Transaction>, change: Change<'_>) -> PyResult<()> {
         let (py, transaction, handle) = (to.py(), to.get(), self.handle());
         let elsewhere = self.elsewhere();
@@ -381,8 +382,8 @@ impl Row {
             (None, Origin::Event(_)) => false,
         };
         let known = if is_own { None } else { Some(self.latest(py)?) };
-        // Where it is written. A row of another database may be of a class that is none here: the
-        // engine says so.
+        // The row's place in the writing transaction. A row of another database may have a class
+        // that does not exist here; the engine reports that.
         let there = |before| match transaction.view.rows.get(handle.class.0 as usize) {
             Some(class) if !is_own => {
                 let (seat, class) = (Seat::take(to, handle), Arc::clone(class));
@@ -391,11 +392,11 @@ impl Row {
             _ => elsewhere.clone(),
         };
         let (is_kept, written) = (matches!(change, Change::Delete), &transaction.written);
-        // The row changes with the record: another thread could write before it did.
+        // Update the row together with the record, or another thread could write in between.
         let write = |tx: &quorate::Transaction<'_>| {
             let is_blind = match change {
                 Change::Update(_) => false,
-                Change::Count(..) => true, // whatever is there
+                Change::Count(..) => true, // independent of the old value
                 Change::Delete => tx.has_written(handle),
             };
             if let Some(known) = known.as_ref().filter(|_| !is_blind)
@@ -428,7 +429,7 @@ impl Row {
             };
             let image: Arc<[u8]> = record.ok_or(Error::Gone(handle))?.view().image().into();
             let elsewhere = there(known.as_ref().map(|known| known.alone(py)));
-            let count = written.note(handle, (!is_kept).then_some(&image)); // when it has its seat
+            let count = written.note(handle, (!is_kept).then_some(&image)); // after it has its seat
             Ok::<_, Error>((self.show(Since { image, count, is_kept, elsewhere }), None))
         };
         let (_last, overtaken) = transaction.inside(py, write)?.or_raise(py)?;
@@ -443,7 +444,7 @@ impl Row {
 }
 
 impl Since {
-    /// Without what was before it.
+    /// A copy without the earlier state.
     fn alone(&self, py: Python<'_>) -> Since {
         let elsewhere = self.elsewhere.as_ref().map(|there| {
             let Elsewhere { seat, class, handle, before } = &**there;
@@ -468,8 +469,8 @@ pub(crate) enum Change<'a> {
 #[derive(Clone, Copy)]
 pub(crate) enum Count {
     Add(i128),
-    /// Lowers it to this.
+    /// Lowers the number to this bound.
     Min(i128),
-    /// Raises it to this.
+    /// Raises the number to this bound.
     Max(i128),
 }

@@ -1,7 +1,7 @@
 //! The fields of a record as a row shows them.
 //!
-//! Most are read from the record's bytes alone. What a transaction inserts gets its place, and its
-//! autoid, at the commit; the transaction knows them later, and the bytes do not.
+//! Most fields are read from the record's bytes alone. An inserted record gets its handle and its
+//! autoid at the commit; the transaction then knows them, but the bytes do not.
 
 use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
@@ -19,7 +19,7 @@ pub(super) struct Shown<'a> {
     pub(super) class: &'a RowClass,
     pub(super) handle: &'a Handle,
     pub(super) image: &'a [u8],
-    /// The transaction that it was read or written in; none if it is an event's.
+    /// The transaction that read or wrote the record; `None` for an event's record.
     pub(super) writer: Option<&'a Transaction>,
 }
 
@@ -42,7 +42,7 @@ impl Shown<'_> {
         value.map_err(|error| self.about(py, position, error))
     }
 
-    /// Dates reach further than Python's: that is no fault of who reads them.
+    /// Explains an overflow: stored dates have a wider range than Python's.
     #[cold]
     fn about(&self, py: Python<'_>, position: usize, wrong: PyErr) -> PyErr {
         if !wrong.is_instance_of::<PyOverflowError>(py) {
@@ -81,13 +81,13 @@ impl Shown<'_> {
         Some(settled(&self.class.schema, ty, self.record().value(field), writer, false))
     }
 
-    /// The first field that a change would overwrite though it is not as shown here any more. Who
-    /// deletes a record overwrites all.
+    /// The first field that `change` would overwrite although it no longer has the value shown
+    /// here. A delete overwrites every field.
     pub(super) fn overtaken(&self, now: &RecordRef<'_>, change: &Change<'_>) -> Option<&str> {
         if self.image == now.image() {
             return None;
         }
-        // Other bytes may mean the same: under another dictionary, or of a record that was new.
+        // Different bytes may hold the same values: after a schema change, or for a new record.
         let is_overtaken = |(position, name): (usize, &str)| {
             let is_written = match change {
                 Change::Update(fields) => fields.iter().any(|(written, _)| *written == name),
@@ -102,8 +102,8 @@ impl Shown<'_> {
     }
 }
 
-/// A value whose references lead where the records are that `writer` inserted, once it committed.
-/// Those to a record that it deleted again are none.
+/// Resolves a value's references to records that `writer` inserted, once it has committed. A
+/// reference to a record that it deleted again becomes null.
 fn settled(
     schema: &Schema,
     ty: &Type,

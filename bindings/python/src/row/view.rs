@@ -1,4 +1,4 @@
-//! Dictionaries as rows need them: the fields of each class, by names that Python compares quickly.
+//! A schema as rows need it: the fields of each class, by names that Python compares quickly.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,7 +12,7 @@ use crate::errors::error;
 use crate::table::Table;
 use crate::transaction::Transaction;
 
-/// The methods that transactions and tables had from the beginning: see `attributes`.
+/// The original methods of transactions and tables: see `attributes`.
 const OF_TRANSACTIONS: &[&str] = &[
     "snapshot",
     "is_open",
@@ -30,14 +30,14 @@ const OF_TRANSACTIONS: &[&str] = &[
 ];
 const OF_TABLES: &[&str] = &["index", "get", "get_many", "all", "insert", "insert_many", "cursor"];
 
-/// A dictionary, as rows need it. A cluster can take over a newer one while it runs.
+/// A schema as rows need it. A schema change can replace it while the database is open.
 pub(crate) struct View {
-    /// Where the engine has it: it stays there.
+    /// The address of the engine's `Dictionary`, which never moves.
     place: usize,
     pub(crate) schema: Arc<Schema>,
     /// By class.
     pub(crate) rows: Vec<Arc<RowClass>>,
-    /// Their names.
+    /// The names of the classes.
     pub(crate) classes: Attributes,
 }
 
@@ -56,7 +56,7 @@ impl View {
     }
 }
 
-/// What all rows of a class share.
+/// The data that all rows of a class share.
 pub(crate) struct RowClass {
     pub(crate) schema: Arc<Schema>,
     position: usize,
@@ -66,10 +66,10 @@ pub(crate) struct RowClass {
     names: Vec<Py<PyString>>,
     /// The position of each field, by its name.
     pub(crate) fields: Py<PyDict>,
-    /// By position, true for a field whose value may be given out at commit only: the autoid, and
+    /// By position, true for a field that may get its value only at the commit: the autoid, and
     /// references to new records.
     pub(crate) is_settled_later: Vec<bool>,
-    /// Its first unique index, or its first one, once somebody found by it.
+    /// The lookup for the first unique index, or else the first index, cached on first use.
     pub(crate) lookup: OnceLock<Lookup>,
 }
 
@@ -113,7 +113,7 @@ impl RowClass {
         self.fields.bind(name.py()).get_item(name)?.map(|position| position.extract()).transpose()
     }
 
-    /// What to say of a name that is no field's.
+    /// The error for a name that is not a field.
     pub(crate) fn unknown(&self, name: &Bound<'_, PyAny>) -> PyErr {
         let class = self.class();
         let known: Vec<&str> = class.fields.iter().map(|field| field.name.as_str()).collect();

@@ -1,11 +1,11 @@
-//! The records that a transaction wrote, and how they are now: so its rows tell each other.
+//! The current state of the records that a transaction wrote, which keeps its rows consistent.
 //!
-//! A row reads its fields from a copy of the record and asks nobody. A program may have several
-//! rows of one record, and a write through one of them has to show in all. For that the records are
-//! divided into groups, and each group counts its writes. A row notes for which count its copy was
-//! right; only when the group has counted on does the row look here for a newer copy.
+//! A row reads its fields from its own copy of the record. A program may have several rows of one
+//! record, and a write through one of them has to show in all. So the records are divided into
+//! groups, and each group counts its writes. A row remembers the count at which its copy was
+//! current, and looks here for a newer copy only when the group's count has advanced.
 //!
-//! A newer copy is kept only while another row of the group is there to want it. So a loop that
+//! A newer copy is kept only while the group has another row that could need it. So a loop that
 //! changes a million records leaves nothing here.
 //!
 //! Invariant: under the lock of `records`, a record is there as its newest write left it, or its
@@ -23,18 +23,18 @@ use quorate::Handle;
 
 use crate::transaction::Transaction;
 
-/// Enough that a row held while a loop writes others is seldom in the group of these.
+/// Enough groups that a row held during a loop seldom shares one with the record being written.
 const GROUPS: usize = 16;
 
 /// See the module.
 pub(crate) struct Written {
     groups: [Group; GROUPS],
     records: Mutex<HashMap<Handle, Newest, BuildHasherDefault<Places>>>,
-    /// False while there are none.
+    /// False while `records` is empty.
     has_records: AtomicBool,
 }
 
-/// Hashes places, which nobody chooses: to multiply is enough.
+/// Hashes handles. Users cannot choose them, so a multiplication is enough.
 #[derive(Default)]
 struct Places(u64);
 
@@ -66,7 +66,7 @@ pub(super) enum Newest {
 
 #[derive(Default)]
 struct Group {
-    /// How many writes there were. A row would have to sleep through 2^32 of them to miss one.
+    /// The number of writes. A row would miss one only after exactly 2^32 writes without a look.
     writes: AtomicU32,
     rows: AtomicU32,
 }
@@ -79,7 +79,7 @@ impl Default for Written {
 }
 
 impl Written {
-    /// How often records of this one's group were written.
+    /// The number of writes to this record's group.
     #[inline]
     pub(crate) fn count(&self, record: Handle) -> u32 {
         self.group(record).writes.load(Ordering::SeqCst)
@@ -89,8 +89,8 @@ impl Written {
         &self.groups[group_of(record)]
     }
 
-    /// Notes how a write left a record, with no image if it deleted that, and gives the count
-    /// behind it. The row that wrote is in the group.
+    /// Records the result of a write, with no image for a delete, and returns the new count. The
+    /// row that wrote must be in the group.
     pub(super) fn note(&self, record: Handle, image: Option<&Arc<[u8]>>) -> u32 {
         let group = self.group(record);
         // References to a new record that is deleted again are looked up here.
@@ -112,8 +112,8 @@ impl Written {
         count
     }
 
-    /// The newest state of a record, and the count for which that is right. There is none if the
-    /// record is as it was for its rows.
+    /// A record's newest state, and the count at which it is current. The state is `None` if the
+    /// record's rows are up to date.
     pub(super) fn newest(&self, record: Handle) -> (u32, Option<Newest>) {
         let records = self.records.lock();
         (self.count(record), records.get(&record).cloned())
@@ -124,10 +124,10 @@ impl Written {
     }
 }
 
-/// Adds to a count, and gives what it is then.
+/// Adds to a count, and returns the new value.
 ///
-/// Only threads that have the interpreter's lock come here, so that lock is enough where there is
-/// one: a locked instruction for each row would make reads by key a fifth slower.
+/// Callers hold the interpreter's lock, which is enough on builds that have one: an atomic
+/// instruction for each row would make reads by key a fifth slower.
 #[inline]
 fn add(count: &AtomicU32, by: u32) -> u32 {
     if cfg!(Py_GIL_DISABLED) {
@@ -142,7 +142,7 @@ fn group_of(record: Handle) -> usize {
     record.id as usize % GROUPS
 }
 
-/// A row's place in the group of its record, in a transaction that it keeps.
+/// A row's membership in its record's group. It keeps the transaction alive.
 pub(super) struct Seat {
     transaction: Py<Transaction>,
     group: u32,

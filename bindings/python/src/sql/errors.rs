@@ -1,4 +1,4 @@
-//! Which error of SQL is which exception. An error of the engine raises what it raises elsewhere.
+//! Maps SQL errors to exceptions. An error of the engine raises its usual exception.
 
 use std::error::Error as _;
 

@@ -147,7 +147,7 @@ impl Outcome {
     }
 }
 
-/// A field for a column whose values are not in Python what they are in SQL.
+/// A field for a column with values that have another form in Python than in SQL.
 fn field_of(schema: &Schema, column: &Column) -> Option<FieldDef> {
     /// The schema may be newer than the statement, and may have lost a struct or an enum.
     fn is_declared(schema: &Schema, ty: &Type) -> bool {

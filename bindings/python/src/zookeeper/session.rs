@@ -1,4 +1,4 @@
-//! Sessions. An operation that can wait runs in another thread, so that Ctrl-C is heard.
+//! Sessions. An operation that can wait runs in another thread, so that Ctrl-C can interrupt it.
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ impl Session {
         waiting(py, move || session.add_auth(&scheme, credential.as_bytes()))
     }
 
-    /// False if the cluster was not told. A forked child leaves its parent's session alone.
+    /// False if the cluster was not reached. A forked child leaves its parent's session alone.
     fn close(&self, py: Python<'_>) -> PyResult<bool> {
         let Ok(session) = self.get(py).cloned() else { return Ok(false) };
         patiently(py, move || session.close().is_ok())

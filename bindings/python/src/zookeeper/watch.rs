@@ -133,7 +133,7 @@ impl Chime {
         Self { sender, receiver }
     }
 
-    /// Does not hear Ctrl-C, so the main thread never calls it.
+    /// Ignores Ctrl-C, so the main thread never calls it.
     fn wait(&self, py: Python<'_>) -> u64 {
         py.detach(|| self.receiver.recv().expect("the sender is here"))
     }

@@ -1,7 +1,7 @@
-"""Backups with eXtremeDB's arguments. Each is whole, so the newest one is all that a restore needs.
+"""Backups with eXtremeDB's arguments. Each is a full backup, so a restore needs only the newest.
 
-A backup takes the place of the one that has its file, at once, so there is a good one at every
-moment. One with a label stays beside it, as ``FILE.LABEL``, until another has the same label.
+A new backup replaces the file atomically, so a valid backup exists at every moment. A labelled
+backup is also kept as ``FILE.LABEL``, until another backup gets the same label.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ class Backup:
 
 @dataclass(frozen=True)
 class BackupInfo:
-    """A backup, as ``listBackup`` tells of it. ``File`` has it. Fields that are 0 mean nothing."""
+    """A backup as ``listBackup`` describes it. ``File`` is its path. Fields that are 0 have no
+    meaning."""
 
     Magic: str
     ProtocolVersion: int
@@ -62,7 +63,7 @@ def create(
     type: int,
     cipher: object,
 ) -> int:
-    """Has ``save`` write a backup to a new file, which gets this path; gives the index it is at."""
+    """Lets ``save`` write a new file, moves it to ``path``, and returns its log index."""
     if cipher:
         raise ParameterError(
             "cipher: backups are not encrypted; write it to an encrypted disk, or encrypt the file"
@@ -77,7 +78,7 @@ def create(
     if label is None and not os.path.lexists(file):
         return save(file)
     folder, name = os.path.split(file)
-    # Hidden, so that ``listed`` does not take it for one with a label.
+    # A hidden name, so that ``listed`` does not mistake it for a labelled backup.
     unfinished = os.path.join(folder, f".{name}.{os.getpid()}-{threading.get_ident()}")
     index = save(unfinished)
     try:
@@ -104,17 +105,17 @@ def _is_backup(file: str) -> bool:
 
 
 def labelled(file: str, label: str) -> str:
-    """The name under which a backup stays."""
+    """The path at which a labelled backup is kept."""
     return f"{file}.{quote(label, safe=' ')}"
 
 
 def _keep(backup: str, name: str) -> None:
-    """Gives a backup one more name, which may be another one's."""
+    """Gives a backup a second name, replacing any file of that name."""
     unfinished = f"{backup}-kept"
     try:
         try:
             os.link(backup, unfinished)
-        except OSError:  # not every file system can
+        except OSError:  # not every file system has hard links
             with open(backup, "rb") as old, open(unfinished, "xb", opener=_for_owner) as new:
                 shutil.copyfileobj(old, new)
                 new.flush()
@@ -148,12 +149,12 @@ def listed(path: str | os.PathLike[str]) -> list[BackupInfo]:
 
 
 def _told(file: str, label: str) -> tuple[int, BackupInfo]:
-    """When it was written, in ns, and what it says of itself."""
+    """The backup's modification time in ns, and its description."""
     about = os.stat(file)
     name, _, index = _native.backup_head(file)
     info = BackupInfo(
         Magic=_MAGIC.decode().strip(),
-        ProtocolVersion=1,  # of all that can be read
+        ProtocolVersion=1,  # the only version that can be read
         Type=Backup.MCO_BACKUP_TYPE_SNAPSHOT,
         Flags=0,
         BackupNo=0,

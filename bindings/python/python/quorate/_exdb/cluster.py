@@ -11,7 +11,7 @@ from .tls import known, tls_options
 if TYPE_CHECKING:
     from ..exdb import ClusterWindow, NodeInfo
 
-#: Data is sent with the commit here, which takes one round trip: this changes nothing.
+#: Has no effect: data is always sent with the commit, which takes one round trip.
 EARLY_DATA_SEND = 1
 #: Traces every message between nodes.
 DEBUG_OUTPUT = 2
@@ -35,7 +35,7 @@ _NETWORK = {
 def network_options(
     nwtype: str, is_mpi: bool, nwparams: Mapping[str, Any], mode_mask: int
 ) -> dict[str, Any]:
-    """The options of a ``Cluster`` that say how its nodes talk."""
+    """The network options of a ``Cluster``."""
     if is_mpi and nwtype != "MPI":
         raise ParameterError(f"MPICluster goes with nwtype='MPI', not {nwtype!r}")
     if mode_mask & ~(EARLY_DATA_SEND | DEBUG_OUTPUT):
@@ -46,7 +46,7 @@ def network_options(
     for key, value in nwparams.items():
         if key == "ssl_params":
             options["tls"] = tls_options(value)
-        elif key != "socketDomain":  # the address says that
+        elif key != "socketDomain":  # the address implies the domain
             options[known(_NETWORK, "nwparams", key)] = value
     return options
 

@@ -1,4 +1,4 @@
-"""A connection's open transaction, its new objects and its waits for events."""
+"""A connection's open transaction, its new objects and its event subscriptions."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ class ConnectionBase:
         self._is_open = True
         self._tx: _native.Transaction | None = None
         self._may_write = self._has_used_objects = False
-        #: The open transaction, in place of ``_tx``, once it has run a statement of SQL.
+        #: The open transaction, in place of ``_tx``, once it has run an SQL statement.
         self._sql: SqlTransaction | None = None
         self._statements: Statements | None = None
-        #: Its tables that were asked for, by class and index.
+        #: The transaction's tables that were used so far, by class and index.
         self._tables: dict[tuple[str, str | None], _native.Table] = {}
         #: The error that its commit will raise, if that is known already.
         self._conflict: ConflictError | None = None
-        #: Transactions of which nothing was written.
+        #: Transactions that were rolled back or lost a conflict.
         self._void = weakref.WeakSet[Any]()
         #: New objects that are not inserted yet: their fields are still being assigned.
         self._new: deque[ObjectBase] = deque()
@@ -68,8 +68,8 @@ class ConnectionBase:
         self._new.remove(made)
 
     def _stored(self, value: Any, field: _moments.Field | None = None) -> Any:
-        """The value that a field or a key holds for this: for an object its record, which is
-        inserted first."""
+        """The value as a field or a key stores it. An object becomes its record, which is inserted
+        first."""
         if isinstance(value, datetime):
             return _moments.stored(value, field)
         if isinstance(value, list | tuple):
@@ -85,10 +85,11 @@ class ConnectionBase:
         return value.__known__.now()
 
     def _writable(self, obj: Known, fields: Iterable[str]) -> _native.Transaction:
-        """The transaction, in which these fields of an object are about to be written.
+        """Returns the open transaction, before these fields of an object are written in it.
 
-        The object may be from one before. Where the program has not read the fields again, it may
-        write over what others committed since: that is a conflict, which shows at the commit."""
+        The object may come from an earlier transaction. If the program has not read a field again,
+        it may overwrite a value that was committed since. That is a conflict, which the commit
+        raises."""
         row = obj.now()
         if obj.past is not None:
             past, known = obj.past
@@ -103,7 +104,7 @@ class ConnectionBase:
         return self._transaction()
 
     def listBackup(self, filename: str | os.PathLike[str]) -> list[BackupInfo]:
-        """The backup that has this file, and the ones with labels beside it, the oldest first."""
+        """The backup in this file and the labelled backups beside it, the oldest first."""
         return backups.listed(filename)
 
     def _wait(self, id: str) -> tuple[Class, Any] | None:
@@ -160,7 +161,7 @@ class ConnectionBase:
         return self._tx
 
     def _end_sql(self, statement: str) -> bool:
-        """Ends the transaction with COMMIT or ROLLBACK; false if it is none of statements."""
+        """Ends an SQL transaction with COMMIT or ROLLBACK; False if none is open."""
         transaction, self._sql = self._sql, None
         if transaction is None:
             return False

@@ -54,7 +54,7 @@ MCO_UPDATE, MCO_EXCLUSIVE = Transaction.MCO_UPDATE, Transaction.MCO_EXCLUSIVE
 
 MCO_LT, MCO_LE, MCO_EQ, MCO_GE, MCO_GT = map(Comparison, range(5))
 
-#: Names that eXtremeDB's package has besides, and what to use instead.
+#: Further names of eXtremeDB's package, each with its alternative here.
 MISSING = {
     "SqlServer": "to reach a cluster from outside use quorate.dbapi.connect(address)",
     "SqlEngine": "use open_database, and execute of a cursor",

@@ -1,4 +1,4 @@
-"""Ways through the records of a class."""
+"""The state of cursors over the records of a class."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from .objects import PLAIN
 if TYPE_CHECKING:
     from ..exdb import Connection
 
-EQUALS = Operation.Equals  # to look it up takes longer than to use it
+EQUALS = Operation.Equals  # looking up an enum member is slow
 
 
 class CursorBase:
     """The class, index and place of an ``exdb.Cursor``."""
 
-    #: How many rows ``fetchmany`` gives if nothing is said.
+    #: The default number of rows for ``fetchmany``.
     arraysize = 100
 
     def __init__(
@@ -31,7 +31,7 @@ class CursorBase:
         self._class: Class | None = None
         self._index: Index | None = None
         self._native: Any = None
-        #: The result of its statement of SQL, until it moves to a record again.
+        #: The result of the last SQL statement, until the cursor moves to a record again.
         self._fetched: Fetched | None = None
         if cls is not None:
             self._choose(cls, index)
@@ -58,13 +58,13 @@ class CursorBase:
 
     @property
     def rowcount(self) -> int:
-        """How many rows the last statement of SQL wrote or found; -1 without one."""
+        """How many rows the last SQL statement wrote or found; -1 without one."""
         return -1 if self._fetched is None else self._fetched.rowcount
 
     @property
     def description(self) -> Description | None:
-        """The name and declared type of each column of the last statement of SQL, as PEP 249 has
-        them; None if it gives no rows."""
+        """The name and declared type of each column of the last SQL statement, as PEP 249 has them;
+        None if it gives no rows."""
         return None if self._fetched is None else self._fetched.description
 
     def _rows(self, count: int | None) -> list[Any]:
@@ -105,7 +105,7 @@ class CursorBase:
 def operation_of(op: int) -> Operation:
     """The comparison that has this number in eXtremeDB."""
     try:
-        operation = Operation(op or Operation.LessThan)  # 0 was that, and is nothing else
+        operation = Operation(op or Operation.LessThan)  # 0 is also accepted for LessThan
     except ValueError:
         operation = Operation.Overlaps
     if operation > Operation.GreaterThan:
@@ -117,16 +117,16 @@ def operation_of(op: int) -> Operation:
 
 
 class _Walk:
-    """Steps through a class without an index, in the order in which its records came, but for those
-    in the places of others that were deleted."""
+    """Steps through a class without an index. Records come in insertion order, except for records
+    that reuse the place of a deleted one."""
 
     def __init__(self, table: _native.Table) -> None:
         self._table = table
         self._rows = iter(table)
         self._here: Any = None
-        #: How many records lie behind, with the one that it is at.
+        #: How many records were passed, including the current one.
         self._passed = 0
-        #: All, once it went back.
+        #: All records, once the cursor has moved backwards.
         self._all: list[Any] | None = None
 
     def first(self) -> Any:
@@ -134,7 +134,7 @@ class _Walk:
         return self.next()
 
     def next(self, moment: int = 0) -> Any:
-        """Gives none that were inserted since ``first``, so there is no need for a moment."""
+        """Skips the records inserted since ``first``, so ``moment`` is not needed."""
         del moment
         if self._all is not None:
             return self._go(self._passed + 1)

@@ -43,13 +43,13 @@ class DatabaseBase:
         self._owner: Owner | None = None
         self._together = Together(takes_turns=False)
         self._page_size = PAGE_SIZE
-        #: The folder that it is kept in, if it is.
+        #: The database's folder, if it is durable.
         self._folder: Path | None = None
-        #: How it was opened, if it is in memory and alone.
+        #: The options it was opened with, if it is in memory and has no cluster.
         self._options: dict[str, int] | None = None
 
     def _take(self, native: _native.Database, callbacks: Callbacks) -> None:
-        """Goes on with another one, which was opened in place of its own."""
+        """Switches to a native database that was opened in place of the current one."""
         self._native, self._callbacks = native, callbacks
         if self._owner is not None:
             self._owner.take(native)

@@ -75,8 +75,8 @@ _WRITES = {
 
 
 def index_of(cls: Class, index: str | Index) -> Index:
-    """The index of a class with this name. An ``Index`` may be that of another class with the same
-    name: ``Dictionary.indexes`` has only one of them."""
+    """The class's index of this name. An ``Index`` may belong to another class and only share the
+    name, because ``Dictionary.indexes`` holds one index per name."""
     name = index.name if isinstance(index, Index) else index
     found = cls.indexes.get(name)
     if found is None:

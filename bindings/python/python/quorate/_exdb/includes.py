@@ -17,7 +17,7 @@ _DEPTH_MAX, _LINES_MAX = 16, 1000
 
 def with_includes(schema: str, folder: str | os.PathLike[str]) -> str:
     """The schema with the files of this folder that it includes. A line stays as it is if there is
-    no such file: it may stand where it does not count."""
+    no such file: it may be inside a comment."""
     lines = 0
     top = Path(folder).resolve()
 

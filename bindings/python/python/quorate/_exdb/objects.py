@@ -31,22 +31,22 @@ class Known:
 
     def show(self, row: Any, past: tuple[Any, set[str]] | None = None) -> None:
         self.row = row
-        #: The one in which it was used last.
+        #: The transaction in which the object was last used.
         self.transaction = self.connection._tx
-        #: True if it was written there.
+        #: True if the object was written in that transaction.
         self.is_written = False
-        #: Its row in the transaction before, which the program may have worked with, and the fields
-        #: that it has read or written since.
+        #: The object's row in the previous transaction, which the program may have relied on, and
+        #: the fields that the program has read or written since.
         self.past = past
 
     def now(self) -> Any:
-        """Its row, in the transaction that is open if there is one."""
+        """The object's row, in the open transaction if there is one."""
         if self.row is None:
             raise GoneError("the record was never inserted: its transaction was rolled back")
         connection = self.connection
         if connection._tx is not self.transaction and connection._tx is not None:
             found = connection._transaction().get(self.row)
-            # A value that it showed as written, and that came to nothing, was never there.
+            # Values written by a transaction that did not commit never existed.
             is_void = self.is_written and self.transaction in connection._void
             past = None if found is None or is_void else (self.row, set[str]())
             self.show(found or self.row, past)
@@ -76,7 +76,7 @@ class Known:
 class ObjectBase:
     """The state of an ``exdb.Object``, and how it shows itself."""
 
-    # No field of a schema has such a name, but for those who ask for trouble.
+    # A field of a schema is very unlikely to have this name.
     __slots__ = ("__known__",)
 
     __known__: Known
@@ -104,4 +104,4 @@ def row_of(obj: ObjectBase) -> tuple[Any, ...]:
 
 @cache
 def _row_type(fields: tuple[str, ...]) -> Any:
-    return namedtuple("Row", fields, rename=True)  # a field may have the name of a word of Python
+    return namedtuple("Row", fields, rename=True)  # a field's name may be a Python keyword

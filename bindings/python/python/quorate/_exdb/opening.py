@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 #: The largest ``segment_size_bytes``. Room that is not used takes no memory.
 _SEGMENT_MAX = 32 << 30
 
-#: How many per cent of that records and indexes may fill.
+#: The percentage of the segment that records and indexes may fill.
 _SHARE_OF_DATA = 65
 
 
@@ -91,7 +91,7 @@ def check(
 
 
 def segment_size(db_segment_size: int, disk_max_database_size: int | None) -> int:
-    """The ``segment_size_bytes`` in which so much data has room."""
+    """The ``segment_size_bytes`` that has room for this much data."""
     if disk_max_database_size is not None:
         db_segment_size = max(db_segment_size, min(disk_max_database_size, _SEGMENT_MAX))
     if db_segment_size <= _SEGMENT_MAX:
@@ -101,7 +101,7 @@ def segment_size(db_segment_size: int, disk_max_database_size: int | None) -> in
 
 
 def folder_of(dbname: str) -> str:
-    """Names may come from users of the program, as those of its customers do."""
+    """The default folder. The name is checked, because it may come from the program's users."""
     is_steering = any(char < " " or "\x7f" <= char <= "\x9f" for char in dbname)
     if "/" in dbname or dbname.startswith(".") or is_steering:
         raise ParameterError(

@@ -1,5 +1,5 @@
-"""SQL on a connection. A transaction is one of objects or one of statements, never both: SQL has
-its own transaction in the engine, which would not see the objects' writes."""
+"""SQL on a connection. A transaction uses objects or statements, never both: SQL has its own
+transaction in the engine, which would not see the objects' writes."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def execute_many(connection: ConnectionBase, sql: str, each: Iterable[Parameters
 
 
 def given(value: Any) -> Any:
-    """A value of a row as such programs have it: moments are without a time zone."""
+    """A row's value as eXtremeDB programs expect it, with naive datetimes."""
     if isinstance(value, datetime):
         return value.replace(tzinfo=None)
     if isinstance(value, tuple):
@@ -67,7 +67,7 @@ def _stored(connection: ConnectionBase, args: Any) -> Any:
 
 
 def _enter(connection: ConnectionBase, sql: str) -> Statements:
-    """Makes the connection's transaction one of statements, or begins such a one."""
+    """Turns the connection's transaction into an SQL transaction, or begins one."""
     connection._check()
     database = connection.database
     if not isinstance(database._native, _native.Database):
@@ -83,7 +83,7 @@ def _enter(connection: ConnectionBase, sql: str) -> Statements:
     kind = statements.session.kind(sql)  # a wrong statement begins nothing
     if connection._sql is None:
         if tx is not None:
-            # It has neither read nor written, so nobody can tell it from the new one.
+            # The transaction has neither read nor written, so replacing it has no effect.
             connection._tx = None
             tx.rollback()
             database._together.ended()

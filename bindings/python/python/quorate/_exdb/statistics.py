@@ -10,7 +10,7 @@ from .dictionary import Class, Index
 
 
 def of_database(counted: dict[str, Any], page_size: int, folder: Path | None) -> dict[str, Any]:
-    """There are no pages: the sizes are told in pages of ``page_size`` bytes."""
+    """There are no pages: the sizes are reported in pages of ``page_size`` bytes."""
     free = counted["allowed_bytes"] - counted["used_bytes"]
     told = counted | {
         "TotalPages": counted["allowed_bytes"] // page_size,
@@ -25,7 +25,7 @@ def of_database(counted: dict[str, Any], page_size: int, folder: Path | None) ->
 
 
 def _bytes_in(folder: Path) -> int:
-    """The room that its files take on the disk. Any may go meanwhile."""
+    """The disk space of the folder's files. A file may be deleted meanwhile."""
     size = 0
     for path in folder.glob("*"):
         try:
@@ -36,7 +36,7 @@ def _bytes_in(folder: Path) -> int:
 
 
 def of_class(records: int) -> dict[str, int]:
-    """Sizes are not counted for each class, and 0."""
+    """Sizes are not counted per class, and are reported as 0."""
     return {
         "ObjectsNum": records,
         "VersionsNum": records,
@@ -47,7 +47,7 @@ def of_class(records: int) -> dict[str, int]:
 
 
 def of_index(cls: Class, code: int, index: Index, records: int) -> dict[str, Any]:
-    """The comparisons of a search are reckoned from the kind of the index and its entries."""
+    """The comparisons of a search are estimated from the kind of the index and its entries."""
     steps = 1 if index.kind == "hash" else max(records.bit_length(), 1)
     return {
         "ClassCode": code,

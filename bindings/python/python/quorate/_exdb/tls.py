@@ -1,4 +1,4 @@
-"""``ssl_params``, which are said as OpenSSL says them, in the words of the library."""
+"""Translates ``ssl_params`` from OpenSSL's terms to the library's options."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _TLS = {
 #: A certificate in a file.
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
-#: The most certificates between a node's and the one that all trust, with both.
+#: The longest certificate chain, including the node's certificate and the root.
 _DEPTH_MAX = 8
 
 
@@ -47,7 +47,7 @@ def tls_options(given: Mapping[str, Any]) -> dict[str, Any]:
         elif ciphers:
             del options["cipher_list"]
     if "verify_depth" in options:
-        # OpenSSL does not count the first and the last one.
+        # OpenSSL does not count the node's certificate and the root.
         options["verify_depth"] = min(options["verify_depth"] + 2, _DEPTH_MAX)
     if "ca_file_pem" not in options and "cert_file_pem" in options:
         options["ca_file_pem"] = _signers(options["cert_file_pem"])
@@ -55,7 +55,7 @@ def tls_options(given: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _signers(own: Any) -> bytes:
-    """The certificates that signed a node's, which may stand behind it in its file."""
+    """The issuers' certificates, which may follow the node's own in its file."""
     if isinstance(own, bytes) or isinstance(own, str) and "-----BEGIN" in own:
         text = own.encode() if isinstance(own, str) else own
     else:

@@ -1,5 +1,5 @@
-"""Turns to write, and the end of waiting for events: all connections of a database share them, in
-other processes, too."""
+"""Turns to write, and the release of event waits. All connections of a database share them,
+including connections in other processes."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from typing import Any
 
 from .._errors import UsageError
 
-#: How long a waiting thread may take to notice that a transaction ended without a word, as one that
-#: was forgotten or whose process was killed.
+#: How long a waiting thread may take to notice that a transaction ended silently, because it was
+#: dropped or its process was killed. Seconds.
 _PATIENCE = 0.05
 
 
 class Together:
     """With ``takes_turns`` one transaction that may write is open at a time, as with eXtremeDB's
-    manager ``mursiw``: so none is ever second."""
+    manager ``mursiw``: so no commit ever conflicts."""
 
     def __init__(self, takes_turns: bool) -> None:
         self.takes_turns = takes_turns
@@ -39,7 +39,7 @@ class Together:
         return self.releases
 
     def begin(self, begin: Callable[..., Any], write: bool) -> Any:
-        """Begins a transaction, if it may write once it is its turn."""
+        """Begins a transaction. A write transaction first waits for its turn."""
         if not (write and self.takes_turns):
             return begin(write=write)
         place, thread = object(), threading.get_ident()
@@ -61,7 +61,7 @@ class Together:
                 self._changed.notify_all()
 
     def ended(self) -> None:
-        """A transaction ended: the next one need not wait longer."""
+        """Wakes the next writer after a transaction has ended."""
         if self.takes_turns:
             with self._changed:
                 self._changed.notify_all()
@@ -72,7 +72,7 @@ class Together:
 
 
 class Elsewhere(Together):
-    """For a database of another process, which gives the turns."""
+    """For a database of another process. That process assigns the turns."""
 
     def __init__(self, shared: Any) -> None:
         super().__init__(takes_turns=False)

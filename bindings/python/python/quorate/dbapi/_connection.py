@@ -50,7 +50,7 @@ class Connection:
 
     @property
     def serializable(self) -> bool:
-        """If true, the transactions that begin by themselves protect what they only read, too."""
+        """If true, implicit transactions also protect the records that they only read."""
         return self._serializable
 
     @serializable.setter

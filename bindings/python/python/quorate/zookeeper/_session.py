@@ -75,7 +75,7 @@ class Session(Znodes, Factories):
 
     @property
     def connected(self) -> bool:
-        """True while the cluster hears from it."""
+        """True while the session is in contact with the cluster."""
         return self.state == State.CONNECTED
 
     def add_listener(self, listener: Callable[[State], object]) -> None:
@@ -87,7 +87,7 @@ class Session(Znodes, Factories):
         self._callbacks.add(listener, states, lambda it: it and listener(State(it)), once=False)
 
     def remove_listener(self, listener: Callable[[State], object]) -> None:
-        """Takes back ``add_listener``."""
+        """Removes a listener that ``add_listener`` added."""
         self._native.status()  # refuses a forked child, where the lock may be held for ever
         self._callbacks.remove(listener)
 

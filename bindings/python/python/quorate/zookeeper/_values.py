@@ -123,7 +123,7 @@ class State(StrEnum):
 
 
 class EventType(StrEnum):
-    """The kinds of events, in the protocol's order. ``NONE`` tells that a watch has ended."""
+    """The kinds of events, in the protocol's order. ``NONE`` means that a watch has ended."""
 
     NONE = "NONE"
     CREATED = "CREATED"
