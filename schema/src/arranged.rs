@@ -1,5 +1,5 @@
-//! Structs of a program in data whose structs have more fields, or the same in another order: other
-//! programs use it, too. Their fields are found by name, as those of classes are.
+//! A program's structs in data whose structs have more fields or another order, because other
+//! programs use the data too. Their fields are found by name, as the fields of classes are.
 
 use crate::{Dictionary, Type, Value};
 
@@ -17,8 +17,8 @@ pub struct StructField {
     pub for_data: Arrange,
 }
 
-/// The struct with these fields, from one of the data. If that lacks one, what comes out is none of
-/// the program. For generated code.
+/// The struct with these fields, made from a struct of the data. If the data's struct lacks one of
+/// them, the result is no valid value of the program's type. For generated code.
 pub fn struct_from_data(
     value: Value,
     ty: &Type,

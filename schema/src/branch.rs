@@ -1,11 +1,12 @@
 //! Programs that are neither newer nor older than the data: each of the two declares something that
 //! the other lacks.
 //!
-//! That is so when two releases come from the same one, and when an older program brings an index
-//! of its own. Data can have what both declare. But a field that is missing, beside one that is
-//! new, can also be the same field under another name, and a program that forgot to say so would
-//! find its records without their values. So who joins the two has to know more than this module:
-//! that the data once was as the release from which both come ([`Dictionary::common_with`]).
+//! This happens when two releases come from the same older one, and when an older program brings an
+//! index of its own. The data can have the declarations of both. But a missing field beside a new
+//! one can also be the same field under another name, and a program that forgot to say so would
+//! find its records without their values. So the caller that joins the two has to know more than
+//! this module: that the data once had the schema of their common release
+//! ([`Dictionary::common_with`]).
 //!
 //! All dictionaries here are in the words of the data.
 
@@ -40,8 +41,8 @@ impl Dictionary {
         joined.serves(program).then_some(joined)
     }
 
-    /// True if something that the program declares, and this does not, may be what the program
-    /// seems to lack, under another name.
+    /// True if a declaration that only the program has may be a renamed form of one that only this
+    /// dictionary has.
     pub fn may_be_renamed_in(&self, program: &Dictionary) -> bool {
         let is_field = program.owners_in(self).any(|owner| {
             let same = self.owners_in(program).find(|own| own.name == owner.name);
@@ -64,10 +65,10 @@ impl Dictionary {
         is_field || program.classes_without(self).any(is_class)
     }
 
-    /// This dictionary, of a program, without what the data got since both were the same: the
-    /// release from which they come is among these, if there is one. Data has its fields and
-    /// indexes in the order in which they came. So what stands behind a field that the program
-    /// lacks is newer than that release; of indexes any number can be.
+    /// The candidates for the release from which this program's dictionary and the data's both
+    /// come: this dictionary without the declarations that the data got since. Data keeps its
+    /// fields and indexes in the order in which they were added. So a field behind one that the
+    /// program lacks is newer than that release; any number of the indexes can be.
     ///
     /// ```
     /// use quorate_schema::Dictionary;

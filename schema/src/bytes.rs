@@ -1,22 +1,22 @@
 //! Writing and reading of byte forms: little-endian numbers, length-prefixed byte strings.
 //!
 //! Every wire and disk form of the project is built with [`Writer`] and taken apart with
-//! [`Reader`]. A reader never trusts what it reads: each length is compared with the bytes that are
+//! [`Reader`]. A reader never trusts its input: each length is compared with the bytes that are
 //! left before anything is allocated, and reading past the end is a [`Malformed`], never a panic.
-//! What the bytes mean is the business of the module that reads them.
+//! The calling module gives the bytes their meaning.
 
 use thiserror::Error;
 
-/// Bytes that are not what they should be.
+/// Bytes that do not have the expected form.
 ///
-/// Nothing was changed by reading them. Whoever sent them is at fault: a peer is disconnected, a
-/// file is damaged.
+/// Nothing was changed by reading them. Their source is at fault: a peer is disconnected, a file is
+/// damaged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("malformed bytes at offset {offset}: {what}; nothing was changed, refuse their source")]
 pub struct Malformed {
-    /// What is wrong, or what was expected.
+    /// The fault, or the thing that was expected.
     pub what: &'static str,
-    /// Where, in bytes from the start of what was read.
+    /// The position, in bytes from the start of the input.
     pub offset: usize,
 }
 
@@ -107,7 +107,7 @@ impl Writer {
         self.bytes[offset..offset + 4].copy_from_slice(&value.to_le_bytes());
     }
 
-    /// What was written so far.
+    /// The bytes written so far.
     pub fn as_slice(&self) -> &[u8] {
         &self.bytes
     }
@@ -143,7 +143,7 @@ impl<'a> Reader<'a> {
         self.bytes.len() - self.offset
     }
 
-    /// The error for what stands at the present place.
+    /// An error at the current position.
     pub fn malformed(&self, what: &'static str) -> Malformed {
         Malformed { what, offset: self.offset }
     }
@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
-    /// Takes what [`Writer::bytes`] wrote, without copying it.
+    /// Reads the bytes that [`Writer::bytes`] wrote, without copying it.
     pub fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let start = self.offset;
         let length = self.u32()? as usize;
@@ -189,7 +189,7 @@ impl<'a> Reader<'a> {
         self.raw(length)
     }
 
-    /// Takes what [`Writer::str`] wrote, without copying it.
+    /// Reads the text that [`Writer::str`] wrote, without copying it.
     pub fn str(&mut self) -> Result<&'a str, Malformed> {
         let start = self.offset;
         let bytes = self.bytes()?;
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn written_values_are_read_back() {
         let mut writer = Writer::new();
         writer.u8(1);
         writer.u16(2);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_over_is_an_error() {
+    fn leftover_bytes_are_an_error() {
         let mut reader = Reader::new(&[1, 2]);
         reader.u8().unwrap();
         assert_eq!(reader.finish().unwrap_err().offset, 1);

@@ -1,4 +1,4 @@
-//! Plain Rust values as [`Value`]s: what a program writes instead of naming the variant.
+//! Conversions of plain Rust values to [`Value`]s, so that a program need not name the variant.
 //!
 //! Conversions that could fail or surprise (a number of days, an enum by its number) are not here:
 //! those variants are named.

@@ -35,8 +35,8 @@ pub struct IndexId(pub u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FieldId(pub u32);
 
-/// All that is declared for one database: read from a text by [`Dictionary::parse`], or made of
-/// Rust structs by [`Dictionary::builder`]. It is checked as a whole, and never changes.
+/// The schema of one database: read from a text by [`Dictionary::parse`], or made of Rust structs
+/// by [`Dictionary::builder`]. It is checked as a whole, and never changes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dictionary {
     pub(crate) name: String,
@@ -52,7 +52,7 @@ pub struct Dictionary {
     pub(crate) clustering: Clustering,
 }
 
-/// One class: what its records hold and how they are found.
+/// One class: the fields of its records, and its indexes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClassDef {
     /// Its number.

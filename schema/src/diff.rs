@@ -1,12 +1,11 @@
-//! What differs between two dictionaries, and whether records of the one can be taken over by the
-//! other.
+//! The differences between two dictionaries, and whether a schema change can convert the records of
+//! the older one.
 //!
-//! Declarations are the same if the data has them under the same name: `was` tells that of a
-//! renamed one. Without it a renamed field looks like one that is gone and one that is new, and is
-//! refused as the first: opening a database loses no value that nobody gave up with `drop`.
+//! Two declarations are the same if the data has them under the same name; `was` gives that name
+//! for a renamed one. Without it a renamed field looks like a removed field and a new one, and the
+//! removal is refused: opening a database loses only values that were given up with `drop`.
 //!
-//! What is compared here are declarations; records are looked at when they are taken over
-//! (`evolution`).
+//! This module compares declarations only; `evolution` looks at the records when it converts them.
 
 mod unsaid;
 
@@ -18,8 +17,8 @@ use crate::{ClassDef, Dictionary, FieldDef, Type};
 
 /// How a newer dictionary differs from an older one. See [`Dictionary::diff`].
 ///
-/// Its text is a line for each change, in the words of the DDL: `+` is new, `-` is gone, `!` says
-/// why records cannot be taken over, `?` on what it depends, `x` what the newer one drops.
+/// Its text has a line for each change, in the words of the DDL: `+` is new, `-` is gone, `!` says
+/// why records cannot be converted, `?` names a condition, and `x` marks a drop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDiff {
     changes: Vec<SchemaChange>,
@@ -30,31 +29,33 @@ pub struct SchemaDiff {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaChange {
-    /// What it is a part of, such as `class Airport`; none for a class, enum or struct itself.
+    /// The declaration that contains it, such as `class Airport`; none for a class, enum or struct
+    /// itself.
     pub within: Option<String>,
     /// As the older dictionary has it; none if it is new.
     pub old: Option<String>,
     /// As the newer dictionary has it; none if it is gone.
     pub new: Option<String>,
-    /// What it does to records that exist.
+    /// Its effect on existing records.
     pub effect: Effect,
     /// The values that are lost by it, if the newer dictionary drops something.
     pub lost: Option<&'static str>,
 }
 
-/// What a change does to records that exist.
+/// The effect of a change on existing records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// They are taken over.
+    /// The records are converted.
     Applied,
-    /// They are taken over if no two of them have the same key.
+    /// The records are converted if no two of them have the same key.
     AppliedIfUnique,
-    /// They cannot be taken over, and this is why.
+    /// The records cannot be converted, for this reason.
     Refused(String),
 }
 
 impl Dictionary {
-    /// What `newer` changes, and which of that can be applied to records of this dictionary.
+    /// The changes that `newer` makes, and which of them can be applied to records of this
+    /// dictionary.
     ///
     /// | change | records that exist |
     /// | --- | --- |
@@ -101,8 +102,8 @@ impl Dictionary {
         SchemaDiff { changes: comparison.changes, is_reordered: self.to_ddl() != newer.to_ddl() }
     }
 
-    /// True if who does not know a field need not guess a value for it: a record that was there
-    /// before the field, or a program.
+    /// True if a field has a default or may be null, so that an older record or an older program
+    /// needs no value for it.
     pub fn has_initial_value(&self, field: &FieldDef) -> bool {
         match &field.ty {
             _ if field.default.is_some() || field.accepts_null() => true,
@@ -115,8 +116,8 @@ impl Dictionary {
         }
     }
 
-    /// True if `newer`, which has this class, can take over its records where it is local in both.
-    /// `diff` does not ask that, as it is about what outlives a process.
+    /// True if `newer`, which has this class, can convert its records where it is local in both.
+    /// `diff` does not check that, as it covers only data that outlives a process.
     pub fn keeps_local(&self, newer: &Dictionary, class: &str) -> bool {
         let old_words = self.as_stored();
         let new_words = newer.in_words_of(&old_words);
@@ -137,7 +138,7 @@ impl Dictionary {
 }
 
 impl SchemaDiff {
-    /// All changes: first what both have or only the older dictionary has, then what is new.
+    /// All changes: first those of the older dictionary's declarations, then the new declarations.
     pub fn changes(&self) -> &[SchemaChange] {
         &self.changes
     }
@@ -408,7 +409,7 @@ impl Comparison<'_> {
     fn classes(&mut self) {
         let (old_classes, new_classes) = (&self.old.classes, &self.new.classes);
         for (at, old) in old_classes.iter().enumerate() {
-            // One that is dropped may have left a place with its name.
+            // A dropped class may have left a placeholder with its name.
             let is_dropped = !old.local && self.new.past.drops(Scope::Top, &old.name);
             let found = new_classes.iter().position(|new| new.name == old.name);
             let Some(new_at) = found.filter(|_| !is_dropped) else {
@@ -493,8 +494,8 @@ impl Comparison<'_> {
         loses_null.then_some("records may have null there; keep it nullable")
     }
 
-    /// True if the newer type holds every value of the older one. What enums and structs hold is
-    /// judged where they are declared.
+    /// True if the newer type holds every value of the older one. The members of enums and the
+    /// fields of structs are judged where they are declared.
     fn fits(&self, old: &Type, new: &Type) -> bool {
         match (old, new) {
             (Type::Signed(old), Type::Signed(new)) => old <= new,
@@ -550,7 +551,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// What says nothing about records.
+    /// Compares the declarations that do not affect records.
     fn rest(&mut self, within: &str, (old, new): (usize, usize)) {
         let texts = |class: &ClassDef| {
             let list = class.list.then(|| "list;".to_owned());

@@ -11,7 +11,7 @@ use crate::layout::{Layout, MAX_VARIABLE_BYTES, Patch, Place, Slot};
 use crate::plain::{AUTOID_UNASSIGNED, Plain};
 use crate::{ClassDef, Dictionary, FieldDef, FieldId, Type, Value};
 
-/// A record image and what the applier has still to put into it.
+/// A record image, and the patches that the applier has still to put into it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedRecord {
     /// The canonical image; provisional ids stand where patches go.
@@ -38,7 +38,7 @@ impl Layout {
         self.encode_in(dictionary, values, Vec::new())
     }
 
-    /// As [`Layout::encode`], in the memory of `buffer`, whatever it holds.
+    /// As [`Layout::encode`], in the memory of `buffer`, whose content is discarded.
     ///
     /// # Panics
     ///
@@ -83,8 +83,8 @@ impl Layout {
     /// The image of a record after some of its fields were changed; of several changes of one
     /// field the last counts.
     ///
-    /// `old_image` may itself await patches: they are found again in what stays. An `autoid` field
-    /// may be among the changes only with the value it has.
+    /// `old_image` may itself await patches: they are found again in the fields that stay. An
+    /// `autoid` field may be among the changes only with the value it has.
     ///
     /// # Panics
     ///

@@ -1,4 +1,4 @@
-//! Errors about values: what a program gave does not fit what the dictionary says.
+//! Errors about values that do not fit the dictionary.
 //!
 //! Errors of DDL text live with the parser, errors of bytes in [`bytes`](crate::bytes).
 
@@ -21,7 +21,7 @@ pub enum ValueError {
         place: String,
         /// The type of the field, in DDL.
         expected: String,
-        /// What was given.
+        /// The value that was given.
         got: String,
     },
     /// A field of a record does not fit the type that the program has for it.
@@ -34,7 +34,7 @@ pub enum ValueError {
         place: String,
         /// The program's type.
         expected: &'static str,
-        /// What the record holds.
+        /// The value that the record holds.
         got: String,
     },
     /// The number does not fit the type of the field.

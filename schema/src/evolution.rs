@@ -1,8 +1,8 @@
 //! Records of an older dictionary as a newer one has them.
 //!
-//! Fields are found by the names that they have in the data. One that the older record does not
-//! have gets what it has in a new record where none is given, and so does one that held a dropped
-//! member of an enum. Whether that may be is for `diff` to say.
+//! Fields are found by their names in the data. A field that the older record lacks gets its
+//! default, and so does a field that held a dropped member of an enum. `diff` decides whether that
+//! is allowed.
 
 use std::mem::replace;
 
@@ -27,13 +27,13 @@ enum Source {
     Initial(Value),
 }
 
-/// What of a value is to be put together anew.
+/// The parts of a value that have to be converted.
 #[derive(Debug)]
 enum Shape {
     Plain,
     Struct(StructId),
     Items(Box<Shape>),
-    /// An enum that lost members; who has one gets this instead.
+    /// An enum that lost members; a value of a lost member is replaced by this one.
     Member(EnumId, Value),
 }
 

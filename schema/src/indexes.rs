@@ -34,7 +34,8 @@ impl<'d> IndexPairs<'d> {
         let (found, wanted) = (indexed(found), indexed(wanted));
         let mut pairs = vec![None; wanted.len()];
         let mut is_left = vec![true; found.len()];
-        // The most alike ones first, so that one that can do more is left to who needs that.
+        // The closest matches come first, so that a more capable index is left for the program's
+        // index that needs it.
         type Rule = fn(&Indexed<'_>, &Indexed<'_>) -> bool;
         let rules: [Rule; 5] = [
             |found, wanted| found.is_equal(wanted) && found.index.name == wanted.index.name,
@@ -55,18 +56,18 @@ impl<'d> IndexPairs<'d> {
         IndexPairs { found, wanted, pairs }
     }
 
-    /// The positions of those that are the same, or could be changed into each other: of the
-    /// program, and of the data.
+    /// The positions of the indexes that are the same, or could be changed into each other: first
+    /// the program's, then the data's.
     pub(crate) fn all(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
         self.pairs.iter().enumerate().filter_map(|(at, pair)| Some((at, (*pair)?)))
     }
 
-    /// Those that are alike in everything but the name.
+    /// The pairs that are alike in everything but the name.
     pub(crate) fn equal(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
         self.all().filter(|(wanted, found)| self.found[*found].is_equal(&self.wanted[*wanted]))
     }
 
-    /// True if each index of the program has one in the data that can do what it is for.
+    /// True if each index of the program has one in the data that can serve its purpose.
     pub(crate) fn serve(&self) -> bool {
         let does = |(wanted, found): (usize, usize)| self.found[found].does(&self.wanted[wanted]);
         self.all().filter(|pair| does(*pair)).count() == self.wanted.len()
@@ -91,7 +92,7 @@ impl<'d> Indexed<'d> {
         self.paths == wanted.paths && (!are_trees || self.descending == wanted.descending)
     }
 
-    /// True if this can do what `wanted` is for.
+    /// True if this index can serve the purpose of `wanted`.
     fn does(&self, wanted: &Indexed<'_>) -> bool {
         self.is_same(wanted)
             && (self.index.kind == IndexKind::Tree || wanted.index.kind == IndexKind::Hash)

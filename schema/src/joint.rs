@@ -1,8 +1,8 @@
 //! One dictionary for several programs.
 //!
 //! The nodes of a cluster are restarted one after the other, so for a while older and newer
-//! programs work on the same data. The data's dictionary then declares what all of them need, and
-//! loses again what none of them does (`reduced`).
+//! programs work on the same data. The data's dictionary then has the declarations that any of them
+//! needs, and later loses those that none needs (`reduced`).
 //!
 //! All dictionaries here are in the words of the data ([`Dictionary::in_words_of`]): declarations
 //! are the same if their names are, and indexes if they are of the same fields.
@@ -54,22 +54,22 @@ impl Dictionary {
 
     /// This dictionary with all that a newer program declares, and without a loss for others. If
     /// the two say different things of a field, the program counts, unless only the data's type
-    /// holds the values of both. An index does what both want of it. None if no dictionary can have
+    /// holds the values of both. An index serves the needs of both. None if no dictionary can have
     /// all that.
     pub fn with_newer(&self, program: &Dictionary) -> Option<Dictionary> {
         Join { data: self, program, is_newer: true, is_alone: false }.dictionary()
     }
 
-    /// This dictionary with what it lacks of all that an older program declares: indexes that were
+    /// This dictionary, with the declarations of an older program that it lacks: indexes that were
     /// dropped, for example.
     pub fn with_older(&self, program: &Dictionary) -> Option<Dictionary> {
         Join { data: self, program, is_newer: false, is_alone: false }.dictionary()
     }
 
-    /// What data of this dictionary is to be opened with by the only program that uses it, if that
-    /// is an older one: this dictionary, with the indexes that it lacks and the program declares.
-    /// None if the program is not older: either [`Dictionary::diff`] lets it take the data over, or
-    /// it does not find all its classes and fields here.
+    /// The dictionary with which an older program opens this data, if no other program uses it:
+    /// this dictionary, with the program's indexes that it lacks. None if the program is not older:
+    /// either [`Dictionary::diff`] allows a schema change to it, or it does not find all its
+    /// classes and fields here.
     ///
     /// ```
     /// use quorate_schema::Dictionary;
@@ -93,8 +93,8 @@ impl Dictionary {
 
     /// The dictionary with which the only program that uses it opens data of this one. It has the
     /// names of the program, and is the program's own, or this one if the program is older
-    /// ([`Dictionary::for_older`]). [`Dictionary::diff`] says whether records can be taken over to
-    /// it, and what is lost then.
+    /// ([`Dictionary::for_older`]). [`Dictionary::diff`] says whether the records can be converted
+    /// to it, and which values are lost then.
     ///
     /// ```
     /// use quorate_schema::Dictionary;
@@ -144,13 +144,13 @@ fn has_fields(
     })
 }
 
-/// One dictionary of that of the data and that of a program.
+/// Joins the dictionary of the data and the dictionary of a program.
 struct Join<'d> {
     data: &'d Dictionary,
     program: &'d Dictionary,
     /// The program counts if the two differ, else the data.
     is_newer: bool,
-    /// Nobody else uses the data: local classes are those of the program.
+    /// No other program uses the data: local classes are those of the program.
     is_alone: bool,
 }
 
@@ -205,7 +205,7 @@ impl Join<'_> {
         if [found, wanted].into_iter().flatten().any(|class| class.list) {
             members.push("list;".to_owned());
         }
-        // Nothing is looked for by the name of an event, so nobody misses one.
+        // Events are not looked up by name, so no program misses one.
         let marks = found.into_iter().flat_map(ClassDef::marks);
         let marks = marks.filter(|mark| !class.events.contains(mark));
         members.extend(class.events.iter().chain(marks).map(|event| event_text(class, event)));
@@ -309,7 +309,8 @@ fn with_initial_value(dictionary: &Dictionary, field: &FieldDef, unique: &[Strin
     dictionary.plain_field_text(&field)
 }
 
-/// What both lists have, by name: first the older ones, then those that only the newer one has.
+/// Pairs the items of both lists by name: first those of the older list, then those that only the
+/// newer one has.
 fn pairs<'d, T>(
     older: &'d [T],
     newer: &'d [T],

@@ -1,5 +1,5 @@
-//! A dictionary as files have it: text that says under which names the data is, and in a comment
-//! what the program calls it that wrote it.
+//! A dictionary as files store it: text with the names of the data, and a comment with the names
+//! that the writing program uses.
 //!
 //! Versions of this library that know no former names read it, too: comments say nothing to them.
 
@@ -9,7 +9,7 @@ use crate::{Dictionary, MAX_DDL_BYTES};
 const NAMES: &str = "\n// In the program's words:\n";
 
 impl Dictionary {
-    /// This dictionary as text for a file, without what it drops. It is that of
+    /// This dictionary as text for a file, without its drops. It is that of
     /// [`Dictionary::as_stored`] if no former names are declared.
     ///
     /// ```

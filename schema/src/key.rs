@@ -9,12 +9,12 @@
 //! * floats: big-endian bits, all flipped if negative, else only the sign; -0 is stored as +0 and
 //!   every not-a-number as one, after +infinity;
 //! * text and bytes: as they are, 0x00 written 0x00 0xFF, closed by 0x00 0x00; so "a" sorts before
-//!   "ab", and what follows in a composite key is compared only between equal texts;
+//!   "ab", and later parts of a composite key are compared only between equal texts;
 //! * references: id and creation, sixteen bytes; autoids eight;
 //! * a descending part has all its bytes complemented, its null mark included.
 //!
-//! No part's bytes are a proper prefix of another value's bytes of the same part. That is what
-//! makes composite keys order correctly and lets the bytes of leading parts serve as a prefix.
+//! No part's bytes are a proper prefix of another value's bytes of the same part. That makes
+//! composite keys order correctly and lets the bytes of leading parts serve as a prefix.
 
 mod short;
 mod values;
@@ -42,13 +42,13 @@ pub type KeyBuffer = SmallVec<[u8; 24]>;
 pub struct Key {
     /// The encoded parts; provisional ids stand where patches go.
     pub bytes: KeyBuffer,
-    /// What the applier has still to put in, by offset in `bytes`.
+    /// The patches that the applier has still to put in, by offset in `bytes`.
     pub patches: Vec<Patch>,
     /// True if a part is null: such a key equals no other in a unique index.
     pub has_null: bool,
 }
 
-/// Where a key is put together.
+/// A buffer in which a key is put together.
 trait Buffer: DerefMut<Target = [u8]> {
     fn push(&mut self, byte: u8);
     fn extend_from_slice(&mut self, bytes: &[u8]);
@@ -146,8 +146,8 @@ impl Dictionary {
         key
     }
 
-    /// Appends the bytes of [`Dictionary::key`], for who needs neither patches nor a buffer of its
-    /// own.
+    /// Appends the bytes of [`Dictionary::key`], for a caller that needs neither patches nor a
+    /// buffer of its own.
     ///
     /// # Panics
     ///
@@ -204,8 +204,8 @@ impl Dictionary {
         Ok(bytes)
     }
 
-    /// Appends the bytes of [`Dictionary::key_from_values`]. After an error, what is behind the
-    /// bytes that were there before means nothing.
+    /// Appends the bytes of [`Dictionary::key_from_values`]. After an error, the appended bytes
+    /// mean nothing.
     pub fn put_key_from_values(
         &self,
         index: &IndexDef,
@@ -282,10 +282,10 @@ impl Dictionary {
         Ok((start, end))
     }
 
-    /// The values of a key: what [`Dictionary::key_from_values`] was given, with -0 as +0. An
+    /// The values of a key: the arguments of [`Dictionary::key_from_values`], with -0 as +0. An
     /// autoid not given out is null. For tests and people.
     ///
-    /// Total on any bytes; whatever it accepts is the one key of the values it gives.
+    /// Total on any bytes; bytes that it accepts are the one key of the values it gives.
     pub fn key_values(&self, index: &IndexDef, bytes: &[u8]) -> Result<Vec<Value>, Malformed> {
         let mut values = Vec::with_capacity(index.parts.len());
         let mut offset = 0;

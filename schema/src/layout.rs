@@ -17,13 +17,13 @@
 //! null field is all zeros and empty, nothing is padded, not-a-number has one form. Two records
 //! have equal images exactly if their values are equal (floats by bits, apart from NaN).
 //!
-//! What the applier has to fill in says so itself: a provisional reference has the creation
-//! `u64::MAX`, an autoid not given out the value `u64::MAX`. So the patches of an image are found
-//! in the image alone ([`Layout::patches`]), and an image that is patched only once needs no list
-//! to be taken along when a transaction changes the record again before it commits.
+//! A number that the applier has to fill in is marked in the image: a provisional reference has the
+//! creation `u64::MAX`, an autoid not given out the value `u64::MAX`. So the patches of an image
+//! are found in the image alone ([`Layout::patches`]), and an image that is patched only once needs
+//! no list to be taken along when a transaction changes the record again before it commits.
 //!
-//! Images come from peers and files: [`Layout::check`] is total on any bytes, and whatever it
-//! passes can be read without a panic. Reading anything else may panic.
+//! Images come from peers and files: [`Layout::check`] is total on any bytes, and any image that
+//! passes it can be read without a panic. Reading anything else may panic.
 
 use std::ops::Range;
 
@@ -62,7 +62,7 @@ pub(crate) struct Slot {
     pub(crate) extent: Extent,
 }
 
-/// What kind of place a field has.
+/// The kind of place that a field has.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Place {
     /// At this offset of the image.
@@ -73,7 +73,7 @@ pub(crate) enum Place {
     Struct(Vec<Slot>),
 }
 
-/// What a field takes of each part; `fixed` in offsets of the image.
+/// The ranges that a field takes in each part of an image; `fixed` is in offsets of the image.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Extent {
     pub(crate) null_bits: Range<u32>,

@@ -1,4 +1,4 @@
-//! What data looks like: DDL text to [`Dictionary`], record codec, key encoding.
+//! The shape of the data: DDL text to [`Dictionary`], record codec, key encoding.
 //!
 //! * [`Dictionary`] and its parts say which classes, fields and indexes a database has.
 //! * [`Layout`], found by [`Dictionary::layout`], turns [`Value`]s into canonical record images;
@@ -7,8 +7,8 @@
 //!   is the order of their values.
 //! * [`Class`], derived, makes a Rust struct a class; [`Dictionary::builder`] makes a dictionary of
 //!   such structs. [`View`], derived, reads some fields of a class without a copy.
-//! * [`Dictionary::diff`] tells what a newer dictionary changes; [`ClassEvolution`] takes records
-//!   over to it.
+//! * [`Dictionary::diff`] lists the differences that a schema change makes; [`ClassEvolution`]
+//!   converts the records.
 //! * [`bytes`] reads and writes the byte forms of everything else.
 //!
 //! Nothing here knows storage, transactions or nodes.

@@ -1,9 +1,9 @@
 //! Former names of things, and things that are dropped.
 //!
-//! Data has each thing under one name for good: the first that it had. So a rename changes nothing
-//! that is stored, and an older program finds everything under the name that it knows. A newer
-//! program says with `was` which name that is, and with `drop` what the data is to lose. Both may
-//! stay in a schema for ever: where the data has no such thing they mean nothing.
+//! Data keeps each declaration under its first name for good. So a rename changes nothing that is
+//! stored, and an older program finds everything under the name that it knows. A newer program
+//! gives that name with `was`, and removes a declaration from the data with `drop`. Both may stay
+//! in a schema for ever: they mean nothing if the data has no such declaration.
 //!
 //! Invariants, checked when the dictionary is made:
 //!

@@ -10,14 +10,14 @@ use crate::{FieldId, Type};
 /// Where the bytes of a variable field are.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Span {
-    /// Where its end stands in an image. That of the field before it stands just before.
+    /// Where its end stands in an image. The end of the previous field stands just before.
     end_offset: u32,
     header_bytes: u32,
     is_first: bool,
 }
 
 impl Span {
-    /// That of the variable field with this number.
+    /// The span of the variable field with this number.
     #[inline(always)]
     pub(crate) fn new(layout: &Layout, number: u32) -> Span {
         let end_offset = layout.ends_offset() as u32 + 4 * number;

@@ -15,7 +15,7 @@ use crate::{Dictionary, Reference, Type, Value};
 /// Nanoseconds of a day: the limit of `time`.
 pub(crate) const DAY_NS: u64 = 86_400_000_000_000;
 
-/// What stands in the image for an autoid that was not given out yet.
+/// The value in an image of an autoid that was not given out yet.
 pub(crate) const AUTOID_UNASSIGNED: u64 = u64::MAX;
 
 /// One plain value, without the width its type stores it in.
@@ -233,7 +233,7 @@ impl<'a> Plain<'a> {
     }
 }
 
-/// The one image of not-a-number, whatever sign and payload it came with.
+/// The one image of not-a-number, for every sign and payload.
 trait NanImage<const N: usize> {
     const NAN_IMAGE: [u8; N];
 }

@@ -196,8 +196,8 @@ impl<'a> RecordRef<'a> {
         self.slot_plain(&self.layout.slots[field.0 as usize])
     }
 
-    /// The type of a field and its bytes, if it is not null and no struct: for those who want one
-    /// type, and need not tell all apart.
+    /// The type of a field and its bytes, if it is not null and no struct: for getters of one type,
+    /// which need not tell all types apart.
     #[inline(always)]
     fn plain_image(&self, field: FieldId) -> Option<(&'a Type, &'a [u8])> {
         self.slot_image(&self.layout.slots[field.0 as usize])

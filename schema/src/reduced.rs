@@ -1,8 +1,9 @@
-//! Data without what no program needs any more.
+//! Removes from the data's dictionary the declarations that no program needs any more.
 //!
-//! In a cluster older programs work on for a while beside newer ones, so what a newer one leaves
-//! out or drops stays for them. It goes once no program declares it: an index without a word, and
-//! what holds values only if one of them drops it. The things that `changed` has marked stay.
+//! In a cluster older programs work on for a while beside newer ones, so a declaration that a newer
+//! one leaves out or drops stays for them. It goes once no program declares it: an index goes
+//! silently, and a declaration that holds values goes only if one program drops it. Declarations
+//! that `changed` has marked stay.
 
 use std::collections::BTreeSet;
 
@@ -15,12 +16,13 @@ use crate::{
 };
 
 impl Dictionary {
-    /// This dictionary without what none of these programs needs: indexes and lists that none
-    /// declares; and classes, fields and members of enums that none declares and one drops. An
-    /// index stays unique, and in order, only if one of them wants it so. None if that is nothing.
+    /// This dictionary without the declarations that none of these programs needs: indexes and
+    /// lists that none declares; and classes, fields and members of enums that none declares and
+    /// one drops. An index stays unique, and in order, only if one of them wants it so. None if
+    /// nothing goes.
     ///
-    /// All are in the words of this one, which is of data. It drops what is gone, so
-    /// [`Dictionary::diff`] lets records be taken over.
+    /// All dictionaries use the names of this one, which is the data's. The result drops each
+    /// removed declaration, so [`Dictionary::diff`] allows the schema change.
     pub fn reduced_to(&self, programs: &[&Dictionary]) -> Option<Dictionary> {
         let reduction = Reduction::new(self, programs);
         let text = reduction.text();

@@ -1,5 +1,5 @@
-//! Rust types as classes: what `#[derive(Class)]`, `#[derive(Struct)]` and `#[derive(Enum)]`
-//! implement.
+//! Rust types as classes: the traits that `#[derive(Class)]`, `#[derive(Struct)]` and
+//! `#[derive(Enum)]` implement.
 //!
 //! A derived class writes its own DDL. [`DictionaryBuilder`] collects these texts and has them
 //! parsed as any other, so a dictionary from Rust types and one from a file are checked by the
@@ -212,13 +212,13 @@ pub mod kind {
     note = "see the documentation of `Class` for the types and attributes of fields"
 )]
 pub trait Field<K = kind::Natural>: Sized {
-    /// How DDL declares the field; adds what it needs to the dictionary.
+    /// How DDL declares the field; adds the structs and enums that it needs to the dictionary.
     fn shape(builder: &mut DictionaryBuilder) -> Shape;
 
     /// The value in the record.
     fn to_value(&self) -> Value;
 
-    /// The value from the record; gives back what does not fit.
+    /// The value from the record; a value that does not fit is given back.
     fn from_value(value: Value) -> Result<Self, Value>;
 
     /// The value from an image, without a [`Value`] between. After none it is read as a `Value`.
@@ -237,7 +237,7 @@ pub trait Field<K = kind::Natural>: Sized {
         value
     }
 
-    /// A value with the structs of the program, as data has it whose field is of this type.
+    /// Converts a value with the program's structs to the form of the data's field of this type.
     fn for_data(value: Value, ty: &Type, dictionary: &Dictionary) -> Value {
         let _ = (ty, dictionary);
         value

@@ -19,8 +19,9 @@ impl Dictionary {
         self.past.is_empty()
     }
 
-    /// This dictionary with the names that data has which is made with it: the first ones. It says
-    /// nothing of others, nor of what is dropped: all versions of this library can read it.
+    /// This dictionary with the names under which new data is stored: the first name of each
+    /// declaration. It has no other names and no drops, so all versions of this library can read
+    /// it.
     pub fn as_stored(&self) -> Cow<'_, Dictionary> {
         if self.past.is_empty() {
             return Cow::Borrowed(self);
@@ -102,9 +103,8 @@ impl Dictionary {
         seen
     }
 
-    /// This dictionary, of a program, for data that it makes or takes over as it is. `words` is
-    /// this one in the words of that data: only what it is called there may be another than the
-    /// first name.
+    /// This program's dictionary, for data that it creates or opens unchanged. `words` is this
+    /// dictionary with the names of that data: only those names may differ from the first names.
     pub(crate) fn with_names_in(&self, words: &Dictionary) -> Dictionary {
         let mut named = self.clone();
         for ((place, name), (_, stored)) in self.places().zip(words.places()) {
@@ -208,7 +208,7 @@ impl Scopes {
 struct Found<'d> {
     /// Their names in the data, by their places in the program. Indexes are not among them.
     names: Vec<(Place, &'d str)>,
-    /// Those that the program drops, by the names of the data.
+    /// The declarations that the program drops, by their names in the data.
     dropped: BTreeMap<Scope, Vec<Vec<String>>>,
 }
 

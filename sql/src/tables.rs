@@ -120,7 +120,7 @@ impl Names {
 }
 
 impl Tables {
-    /// Of no use if the database goes on to another dictionary meanwhile.
+    /// The result is useless after a schema change.
     pub(crate) fn new(database: &Database, dictionary: &Dictionary) -> Tables {
         let copy = Rc::new(dictionary.clone());
         let classes: Vec<&ClassDef> =

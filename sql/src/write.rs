@@ -21,7 +21,7 @@ pub(crate) struct Writing {
     pub(crate) omitted: Rc<[bool]>,
     /// The records behind the rowids that SQLite was given.
     pub(crate) handles: HashMap<(ClassId, i64), Handle>,
-    /// Of an UPSERT: the rows to insert, which wait here until SQLite has made all of them.
+    /// The rows that an UPSERT inserts, which wait here until SQLite has made all of them.
     pub(crate) proposed: Option<Vec<Vec<Value>>>,
     /// The rows for `RETURNING`, if the statement has that.
     pub(crate) written: Option<Vec<Written>>,

@@ -1,8 +1,8 @@
 //! Walking an ordered index with the records of its entries.
 //!
-//! Records stand where their ids say, not in the order of an index, so each is a miss of the cache,
-//! and so may be the line that says where its page is. A walk therefore looks ahead, across leaves,
-//! and asks for what it will read in two steps:
+//! Records are stored by id, not in the order of an index. So each record is a cache miss, and so
+//! may be its slot in the page table. A walk therefore looks ahead, across leaves, and prefetches
+//! in two steps:
 //!
 //! ```text
 //!   entry:     here ............ near ............ far
@@ -11,8 +11,8 @@
 //!                         the record asked for the place of its page asked for
 //! ```
 //!
-//! With each record that is read it looks one or two further, not at many at once: a processor that
-//! waits for as much memory as it can forgets what else it was asked for.
+//! The walk prefetches one or two more records for each record that it reads, not many at once: a
+//! processor whose load buffers are full drops further prefetches.
 //!
 //! The records of a clustered table stand in bundles: a [`Walk`] finds them, and looks ahead only
 //! along the clustering index.
@@ -33,12 +33,12 @@ pub struct Entries<'s> {
     segment: &'s Segment,
     records: &'s Rows,
     foreseen: Foreseen<'s>,
-    /// Of a clustered table; nothing is foreseen then.
+    /// The walk of a clustered table, which needs no look-ahead by id.
     walk: Option<Walk<'s>>,
     is_clustering: bool,
 }
 
-/// How many records are asked for before they are read.
+/// How many records are prefetched before they are read.
 const NEAR: usize = 8;
 
 /// How many entries more are known by their ids.
@@ -209,7 +209,7 @@ impl<'s> Entries<'s> {
         }
     }
 
-    /// Learns the id of one more entry, and asks for what says where its page is.
+    /// Reads the id of one more entry, and prefetches its slot in the page table.
     #[inline(always)]
     fn find_id(&mut self) {
         let Entries { segment, records, foreseen, .. } = self;
@@ -218,7 +218,7 @@ impl<'s> Entries<'s> {
         foreseen.far += 1;
     }
 
-    /// Finds the page of one more entry, and asks for its record.
+    /// Finds the page of one more entry, and prefetches its record.
     #[inline(always)]
     fn find_page(&mut self) {
         let Entries { segment, records, foreseen, .. } = self;
@@ -231,7 +231,7 @@ impl<'s> Entries<'s> {
         }
     }
 
-    /// Forgets what was foreseen: the walk begins elsewhere.
+    /// Drops the look-ahead, because the walk begins elsewhere.
     fn forget(&mut self, is_back: bool) {
         self.foreseen.near = self.foreseen.here;
         self.foreseen.is_back = is_back;

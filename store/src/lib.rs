@@ -1,8 +1,7 @@
-//! Tables and indexes in memory, as immutable versions that share what did not change.
+//! Tables and indexes in memory, as immutable versions that share their unchanged parts.
 //!
-//! One writer makes versions, any number of readers read the one they pinned, and nobody waits for
-//! anybody. All unsafe code of the project but calls to MPI is here, behind an interface that is
-//! safe:
+//! One writer makes versions, any number of readers read the version that they pinned, and neither
+//! waits for the other. The unsafe code of the storage is here, behind a safe interface:
 //!
 //! ```text
 //!   Writer -> Region: put_record, add_entry, ..       Reading -> pin -> Reader: record, ids, ..
@@ -11,8 +10,9 @@
 //!      +-- publish ---- segment: memory ----------------- pins
 //! ```
 //!
-//! What lives here knows bytes, ids and keys; what a record means, which keys it has and who may
-//! change it, is decided above. It must never know a dictionary, a transaction or a node.
+//! This crate knows bytes, ids and keys. The engine decides the meaning of a record, its keys, and
+//! which transaction may change it. The store must never know a dictionary, a transaction or a
+//! node.
 
 mod entries;
 mod machine;

@@ -1,4 +1,4 @@
-//! How much memory this process may take: what the machine has, or less in a container.
+//! How much memory this process may take: the machine's memory, or less in a container.
 //!
 //! Linux limits groups of processes ("cgroups"). A group can be in another one, and each of them
 //! can have a limit; the least counts. There are two versions, and a machine may have both mounted.
@@ -35,7 +35,8 @@ fn limits_of_groups(read: &impl Fn(&Path) -> Option<String>) -> Vec<u64> {
         let Some(group) = groups.lines().find_map(|line| group_in(line, is_second)) else {
             continue;
         };
-        // Where a process gives back what it has, or waits, it is as if there were no more.
+        // At `memory.high` the kernel reclaims memory or throttles the process, so it counts as a
+        // limit.
         let files: &[&str] =
             if is_second { &["memory.max", "memory.high"] } else { &["memory.limit_in_bytes"] };
         // A container may see its own group only, and under another name.
@@ -50,12 +51,12 @@ fn limits_of_groups(read: &impl Fn(&Path) -> Option<String>) -> Vec<u64> {
     limits
 }
 
-/// Where groups that can limit memory are shown as folders.
+/// A mount that shows the cgroups that can limit memory as folders.
 struct Mount {
     /// The group that is shown at `folder`.
     root: String,
     folder: String,
-    /// They are of the second version.
+    /// True for cgroups of version 2.
     is_second: bool,
 }
 
@@ -82,7 +83,7 @@ fn group_in(line: &str, is_second: bool) -> Option<&str> {
     is_it.then_some(group)
 }
 
-/// Paths with what would divide the line written as numbers.
+/// Decodes a path of `mountinfo`, where white space and backslashes are octal escapes.
 fn unescaped(path: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .iter()
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_groups_has_what_it_has() {
+    fn a_machine_without_groups_is_limited_by_its_memory() {
         assert_eq!(of(&[MACHINE]), Some(16 * GIB));
         if cfg!(target_os = "linux") {
             assert_eq!(of(&[]), None);
@@ -151,7 +152,8 @@ mod tests {
         assert_eq!(of(&files), Some(3 * GIB));
     }
 
-    /// It may see the names of the machine, of which its own group is the top here, or its own.
+    /// A container sees either the machine's group names, with its own group as the root, or names
+    /// of its own.
     #[test]
     fn a_container_finds_its_own_limit() {
         for (root, group) in

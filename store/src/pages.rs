@@ -1,5 +1,5 @@
-//! Where the memory of a segment comes from: a range of addresses that is reserved at once, and
-//! opened from its start on as it is needed.
+//! The memory of a segment: a range of addresses that is reserved at once, and made usable from its
+//! start as needed.
 //!
 //! ```text
 //!   | opened: may be read and written | reserved: addresses and nothing else          |
@@ -33,8 +33,8 @@ pub fn address_limit_bytes() -> Option<u64> {
     None
 }
 
-/// Whether so many addresses are free, one behind the other. On some machines a process has 256 GiB
-/// of them.
+/// Whether a contiguous range of `bytes` addresses is free. On some machines a process has only 256
+/// GiB of addresses.
 pub fn has_addresses(bytes: u64) -> bool {
     usize::try_from(bytes).is_ok_and(|bytes| Pages::reserve(bytes).is_ok())
 }
@@ -58,7 +58,7 @@ mod mapped {
         huge: Option<Huge>,
     }
 
-    /// Huge pages that the system was asked for.
+    /// The range for which huge pages were requested.
     #[derive(Clone, Copy, Debug)]
     struct Huge {
         /// From here on.
@@ -68,7 +68,7 @@ mod mapped {
     }
 
     impl Pages {
-        /// Reserves so many addresses.
+        /// Reserves `bytes` addresses.
         pub(crate) fn reserve(bytes: usize) -> io::Result<Pages> {
             let mut pages = Pages::map(bytes, ProtFlags::PROT_NONE)?;
             #[cfg(target_os = "linux")]
@@ -89,7 +89,7 @@ mod mapped {
             Ok(Pages { start, bytes, huge: None })
         }
 
-        /// Where they start.
+        /// The first address.
         pub(crate) fn start(&self) -> NonNull<u8> {
             self.start.cast()
         }
@@ -120,7 +120,7 @@ mod mapped {
 
     impl Drop for Pages {
         fn drop(&mut self) {
-            // SAFETY: mapped in `map`, and those who had the segment are gone.
+            // SAFETY: mapped in `map`, and all owners of the segment are gone.
             let unmapped = unsafe { munmap(self.start, self.bytes.get()) };
             debug_assert!(unmapped.is_ok(), "{unmapped:?}");
         }
@@ -138,8 +138,8 @@ mod huge {
     /// On most machines.
     const USUAL_BYTES: usize = 2 << 20;
 
-    /// Asks for huge pages in a mapping that is large enough. Gives from where on, and how long one
-    /// is; none if there are none.
+    /// Requests huge pages for a mapping that is large enough. Gives their offset and their size;
+    /// none if the system has none.
     pub(super) fn want(start: NonNull<c_void>, bytes: usize) -> Option<(usize, usize)> {
         let huge = page_bytes()?;
         let small = small_bytes(huge);
@@ -155,8 +155,8 @@ mod huge {
         is_given.then_some((small, huge))
     }
 
-    /// How much of a mapping has small pages. Where those have 64 KiB, a huge one has 512 MiB: a
-    /// database must have several times as much before one more does not matter.
+    /// How much of a mapping has small pages. Where small pages have 64 KiB, a huge one has 512
+    /// MiB: a database must have several times as much before one more does not matter.
     fn small_bytes(huge: usize) -> usize {
         if huge <= USUAL_BYTES { USUAL_BYTES } else { 8 * huge }
     }
@@ -224,7 +224,7 @@ mod interpreted {
 
     impl Drop for Pages {
         fn drop(&mut self) {
-            // SAFETY: allocated above with this layout, and nobody has the segment any more.
+            // SAFETY: allocated above with this layout, and the segment has no owner any more.
             unsafe { std::alloc::dealloc(self.0.as_ptr(), self.1) };
         }
     }

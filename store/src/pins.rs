@@ -1,8 +1,8 @@
 //! Pins: how readers keep a version alive without writing anything that others read.
 //!
-//! Everybody who reads has a *slot*, a cache line of its own. Reading means to write the address of
-//! the newest version into it and to look whether it is still the newest; the writer looks at all
-//! slots before it frees anything:
+//! Each reader has a *slot*, a cache line of its own. To pin a version, the reader writes the
+//! address of the newest version into its slot and checks that it is still the newest. The writer
+//! looks at all slots before it frees anything:
 //!
 //! ```text
 //!   reader                                   writer
@@ -28,11 +28,11 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::sync::{AtomicBool, AtomicPtr, Ordering, fence};
 
-/// What readers and the writer share.
+/// The state that readers and the writer share.
 pub struct Publisher<V> {
     newest: AtomicPtr<V>,
     slots: Slots<V>,
-    /// Versions whose head is gone; they live as long as anybody may read them.
+    /// Versions left by a dropped head; they live as long as a reader may read them.
     left: Mutex<Vec<NonNull<V>>>,
 }
 
@@ -44,10 +44,10 @@ struct Slots<V> {
 
 const SLOTS: usize = if cfg!(loom) { 2 } else { 16 };
 
-/// One reader's place, away from everybody else's: two lines, because processors fetch pairs.
+/// One reader's slot, apart from the others: two cache lines, because processors fetch pairs.
 #[repr(align(128))]
 struct Slot<V> {
-    /// What its owner reads, or is about to look at again; null while it reads nothing.
+    /// The version that the slot's reader reads or is about to check; null while it reads nothing.
     pinned: AtomicPtr<V>,
     is_taken: AtomicBool,
 }
@@ -109,8 +109,8 @@ impl<V> Drop for Publisher<V> {
     fn drop(&mut self) {
         let left = self.left.get_mut().expect("nobody panics with this lock");
         for version in left.drain(..) {
-            // SAFETY: made by `Box`, and everybody who could read it is gone: sessions, held
-            // versions and the head keep the publisher.
+            // SAFETY: made by `Box`, and all its possible readers are gone: sessions, held versions
+            // and the head keep the publisher.
             drop(unsafe { Box::from_raw(version.as_ptr()) });
         }
     }
@@ -123,7 +123,7 @@ pub struct Session<V> {
     slot: NonNull<Slot<V>>,
 }
 
-// SAFETY: a reader may move to another thread: what it pins is `Send` and `Sync`.
+// SAFETY: a reader may move to another thread: the version that it pins is `Send` and `Sync`.
 unsafe impl<V: Send + Sync> Send for Session<V> {}
 // SAFETY: it can be used through a unique reference only.
 unsafe impl<V: Send + Sync> Sync for Session<V> {}
@@ -141,8 +141,8 @@ impl<V> Session<V> {
         let slot = self.slot();
         loop {
             let seen = newest.load(Ordering::Acquire);
-            // Released, because it may overwrite the null of the pin before: whoever sees it must
-            // know that the reads under that one are over.
+            // A release, because it may overwrite the null of the previous pin: a writer that sees
+            // this store must know that the reads under that pin are over.
             slot.pinned.store(seen, Ordering::Release);
             fence(Ordering::SeqCst);
             // The address may be that of a newer version by now, so only this pointer is followed.
@@ -157,7 +157,7 @@ impl<V> Session<V> {
         }
     }
 
-    /// As [`Session::pin`], for as long as the version is wanted, by whatever thread.
+    /// As [`Session::pin`], for as long as the version is wanted, by any thread.
     pub fn hold(mut self) -> Held<V> {
         let pinned = std::mem::ManuallyDrop::new(self.pin());
         let version = NonNull::from(pinned.version);
@@ -200,7 +200,7 @@ impl<V> Drop for Pinned<'_, V> {
     }
 }
 
-/// A version that is held for itself, by whatever thread for however long.
+/// A version that is pinned by a slot of its own, by any thread and for any time.
 pub struct Held<V> {
     version: NonNull<V>,
     /// Its slot says that the version is needed.
@@ -234,7 +234,7 @@ unsafe impl<V: Send + Sync> Send for Head<V> {}
 unsafe impl<V: Send + Sync> Sync for Head<V> {}
 
 impl<V> Head<V> {
-    /// Where readers come from.
+    /// The source of reading sessions.
     pub fn publisher(&self) -> &Arc<Publisher<V>> {
         &self.publisher
     }
@@ -278,8 +278,8 @@ impl<V> Head<V> {
         unsafe { oldest.as_ref() }
     }
 
-    /// Frees the versions that nobody reads or can come to read; gives the numbers of the others in
-    /// ascending order.
+    /// Frees the versions that no reader has pinned or can still pin; gives the numbers of the
+    /// others in ascending order.
     pub fn reclaim(&mut self) -> Vec<u64> {
         let mut live = Vec::new();
         self.reclaim_into(&mut live, &mut Vec::new());
@@ -298,8 +298,8 @@ impl<V> Head<V> {
             }
         });
         let is_over = |(_, version): &mut (u64, NonNull<V>)| !needed.contains(&version.as_ptr());
-        // SAFETY: made by `Box`; no slot has it, and who is about to write it into one will see
-        // that it is not the newest.
+        // SAFETY: made by `Box`; no slot has it, and a reader that is about to write it into one
+        // will see that it is not the newest.
         let to_box = |(_, version): (u64, NonNull<V>)| unsafe { Box::from_raw(version.as_ptr()) };
         over.extend(self.versions.extract_if(.., is_over).map(to_box));
         live.clear();

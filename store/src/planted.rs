@@ -1,5 +1,5 @@
 //! Mistakes made on purpose, to prove that tests find them. Without the feature `planted-bugs` no
-//! bug can be chosen, and the compiler removes what asks for one.
+//! bug can be chosen, and the compiler removes the checks for them.
 
 /// A mistake in a region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,7 +9,8 @@ pub enum Bug {
     FreedEarly,
     /// A key is lost when a node of a tree divides.
     EntryLost,
-    /// What the newest version holds is changed in place, as if it were still being made.
+    /// An object of the newest version is changed in place, as if that version were still being
+    /// made.
     NewestEdited,
     /// A row of a clustered table stays where it is when its record gets another key.
     RowNotMoved,

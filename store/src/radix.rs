@@ -4,8 +4,8 @@
 //! (position to id). A node has no header that readers need, so a lookup touches one line a level,
 //! and of a million entries only the last level misses the cache.
 //!
-//! It never shrinks: places are used again, and an empty one costs 4 bytes. Invariant: what is
-//! absent reads as 0, whether there is a node for it or not.
+//! It never shrinks: places are used again, and an empty one costs 4 bytes. Invariant: an absent
+//! key reads as 0, whether there is a node for it or not.
 #![allow(unsafe_code)]
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
@@ -44,8 +44,8 @@ fn slot_of(key: u64, level: u32) -> usize {
 }
 
 fn node(segment: &Segment, at: Address) -> &Node {
-    // SAFETY: radix nodes are made in `set` only, and lead to radix nodes; who has the radix has a
-    // version that is frozen, or the space itself, so nothing changes meanwhile.
+    // SAFETY: radix nodes are made in `set` only, and lead to radix nodes; the caller holds a
+    // frozen version or the space itself, so nothing changes meanwhile.
     unsafe { segment.get(at) }
 }
 
@@ -65,7 +65,7 @@ impl Radix {
         self.levels > 0 && key >> (self.levels * BITS) == 0
     }
 
-    /// The most bytes that so many changes can take, if new keys are next to those there are.
+    /// The most bytes that this number of changes can take, if new keys are next to existing ones.
     pub(crate) fn growth_bytes(&self, changes: u64) -> u64 {
         let nodes_of = |level| changes.min(1u64 << (BITS * level));
         let copied: u64 = (0..self.levels).map(nodes_of).sum();
@@ -74,7 +74,7 @@ impl Radix {
         copied.saturating_add(added).saturating_mul(size_of::<Node>() as u64)
     }
 
-    /// The most bytes that changing so many values can copy, if no key is above `highest`.
+    /// The most bytes that this number of changes can copy, if no key is above `highest`.
     pub(crate) fn copied_bytes(&self, changes: u64, highest: u32) -> u64 {
         let nodes_of = |level| changes.min(1 + (u64::from(highest) >> (BITS * level)));
         (1..=self.levels).map(nodes_of).sum::<u64>() * size_of::<Node>() as u64
@@ -102,7 +102,7 @@ impl Radix {
         at
     }
 
-    /// Asks for the line in which the value of `key` stands, if it has one. Gives its node, for
+    /// Prefetches the cache line that holds the value of `key`, if it has one. Gives its node, for
     /// [`value_in`].
     #[inline]
     pub(crate) fn prefetch(&self, segment: &Segment, key: u64) -> Address {

@@ -1,7 +1,7 @@
 //! Reading: tables and indexes of one version, or of a region as it is.
 //!
-//! Everything here borrows what keeps the memory at rest: the pin of a version, or the region. So a
-//! record is read where it stands, without a copy and without a count of references.
+//! Everything here borrows the pin of a version, or the region, which keeps the memory unchanged.
+//! So a record is read in place, without a copy and without a reference count.
 
 mod find;
 
@@ -119,8 +119,8 @@ impl<'s> Reader<'s> {
         self.ids_of(index, key, 0..=u64::MAX, true)
     }
 
-    /// Those of [`Reader::ids`] from `least` on. However many have the key, finding one of them
-    /// does not pass the others.
+    /// The ids of [`Reader::ids`] from `least` on. The cost does not depend on how many records
+    /// have the key.
     pub fn ids_from(&self, table: usize, position: usize, key: &[u8], least: u64) -> Ids<'s> {
         if least == 0 {
             return self.ids(table, position, key);
@@ -128,7 +128,7 @@ impl<'s> Reader<'s> {
         self.ids_of(self.index(table, position), key, least..=u64::MAX, true)
     }
 
-    /// Those of [`Reader::ids`] up to `most`, in descending order; as [`Reader::ids_from`].
+    /// The ids of [`Reader::ids`] up to `most`, in descending order; as [`Reader::ids_from`].
     pub fn ids_up_to(&self, table: usize, position: usize, key: &[u8], most: u64) -> Ids<'s> {
         self.ids_of(self.index(table, position), key, 0..=most, false)
     }
@@ -163,7 +163,7 @@ impl<'s> Reader<'s> {
         Ids(Found::Some(ids.into_iter()))
     }
 
-    /// Of a tree whose entries are keys with ids.
+    /// The ids in a tree whose entries are keys followed by ids.
     fn ids_in_tree(
         &self,
         index: &'s Index,
@@ -234,7 +234,7 @@ impl<'s> Reader<'s> {
         }
     }
 
-    /// Asks for what finding or adding these keys will read, of all of them at once.
+    /// Prefetches the nodes that finding or adding these keys will read, for all keys at once.
     pub fn prefetch_keys(&self, table: usize, position: usize, keys: &[&[u8]]) {
         let index = self.index(table, position);
         if index.shape.is_ordered {
@@ -289,7 +289,7 @@ impl<'s> Reader<'s> {
         self.tables[table].records.bundles.misplaced(self.segment, listed).map(u64::from)
     }
 
-    /// Asks for the bucket in which an index by hash looks for a key.
+    /// Prefetches the bucket in which a hash index looks for a key.
     #[inline]
     pub fn prefetch_key(&self, table: usize, position: usize, key: &[u8]) {
         let index = self.index(table, position);
@@ -306,9 +306,9 @@ pub struct Ids<'s>(Found<'s>);
 enum Found<'s> {
     /// At most one.
     One(Option<u32>),
-    /// Of a bucket.
+    /// The candidates of a bucket.
     Hashed(Candidates<'s>),
-    /// Of a tree.
+    /// The entries of a tree.
     Tree(Box<InTree<'s>>),
     /// Few, collected.
     Some(std::vec::IntoIter<u32>),

@@ -1,12 +1,12 @@
 //! A region: tables with their indexes in one segment, and the only way to change them.
 //!
-//! A table has records by id, a stack of free places, counters, and indexes. The region keeps what
-//! belongs to one segment together; what records mean, which keys they have and what may be
-//! changed, is for its user to know.
+//! A table has records by id, a stack of free places, counters, and indexes. The region holds all
+//! tables of one segment. Its user knows the meaning of records, their keys, and which changes are
+//! allowed.
 //!
 //! A change of several steps is made between [`Region::begin`] and [`Region::commit`] or
-//! [`Region::rollback`], which takes all its steps back. What was replaced is freed at the end
-//! only, so taking back needs no copies of records.
+//! [`Region::rollback`], which takes all its steps back. Replaced objects are freed only at the
+//! end, so a rollback needs no copies of records.
 //!
 //! ```text
 //!   index            equal keys are possible        at most one record a key
@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Indexes by hash give candidates: their user compares the records. The hash is keyed by a seed
-//! that only this region knows, so nobody can choose keys that collide.
+//! that only this region knows, so a user cannot choose keys that collide.
 
 mod bulk;
 mod cluster;
@@ -32,12 +32,12 @@ use crate::space::{Memory, Space};
 use crate::tree::{Tree, Workshop};
 use crate::trie::{BUCKET_MAX, Trie};
 
-/// What an index is like.
+/// The kind of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexShape {
-    /// It can be walked in the order of its keys; else it finds equal keys only.
+    /// The index can be walked in the order of its keys; else it finds equal keys only.
     pub is_ordered: bool,
-    /// Its user never adds a key that it has.
+    /// The user never adds a key that the index has already.
     pub is_single: bool,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Table {
     pub(crate) free_count: u64,
     pub(crate) next_id: u64,
     pub(crate) next_autoid: u64,
-    /// Where its indexes start in the list of all.
+    /// The position of its first index in the list of all indexes.
     pub(crate) first_index: u32,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Index {
     pub(crate) clusters: Option<u32>,
 }
 
-/// One step of a change, with what it takes to take it back.
+/// One step of a change, with the data needed to undo it.
 #[derive(Debug)]
 enum Step {
     /// `old` is where the row that stood there was kept, if there was one.
@@ -119,7 +119,7 @@ pub struct Region {
     seed: u64,
     workshop: Workshop,
     bucket_max: usize,
-    /// Where keys with ids are put together.
+    /// A buffer for a key followed by its id.
     key: Vec<u8>,
     undo: Undo,
 }
@@ -127,7 +127,7 @@ pub struct Region {
 impl Region {
     /// Empty tables, each with such indexes, in a segment of at most `bytes`.
     ///
-    /// `seed` keys the hashes; give a number that nobody can guess.
+    /// `seed` keys the hashes; give an unpredictable number.
     ///
     /// # Errors
     ///
@@ -178,7 +178,7 @@ impl Region {
         self.space.planted.bug = Some(bug);
     }
 
-    /// What there is, the newest changes included.
+    /// A reader of the current state, unpublished changes included.
     pub fn reader(&self) -> Reader<'_> {
         Reader::new(self.space.segment(), &self.tables, &self.indexes, self.seed)
     }
@@ -188,18 +188,18 @@ impl Region {
         self.space.memory()
     }
 
-    /// Makes sure that there is memory to change so many records of a table, all their entries
-    /// included, and to take that back; `bytes` are those of the new images, and of all keys added
-    /// and removed. False: there is not, and nothing was changed.
+    /// Makes sure that there is memory to change the given number of records in each table, with
+    /// all their entries, and to roll that back. `bytes` is the length of the new images and of all
+    /// keys added and removed. False: there is no room, and nothing was changed.
     ///
-    /// What it promised holds until it is asked again.
+    /// The promise holds until the next call.
     pub fn ensure(&mut self, changes: &[(usize, u64)], bytes: u64) -> bool {
         let has_bundles = changes.iter().any(|(table, _)| self.is_clustered(*table));
         self.promise(changes, bytes, true) || has_bundles && self.promise(changes, bytes, false)
     }
 
     fn promise(&mut self, changes: &[(usize, u64)], bytes: u64, is_tight: bool) -> bool {
-        /// What stands before a record and before its long keys.
+        /// The headers of a record and of its long keys.
         const HEADERS_BYTES: u64 = 64;
         for (table, _) in changes {
             self.tables[*table].records.bundles.begin_promise(is_tight);
@@ -224,7 +224,7 @@ impl Region {
         if is_ordered || !is_single {
             return in_tree;
         }
-        // The tree has what the trie refuses: next to nothing.
+        // The tree holds the entries that the trie refuses, which are very rare.
         let in_tree = if index.tree.is_empty() { 0 } else { in_tree };
         in_tree.saturating_add(index.trie.growth_bytes(changes, self.bucket_max))
     }
@@ -274,7 +274,8 @@ impl Region {
         self.undo.is_on = false;
         let (steps, kept) = (take(&mut self.undo.steps), take(&mut self.undo.kept));
         steps.iter().rev().for_each(|step| self.take_back(step, &kept));
-        // Not before: what one step emptied another may have filled before.
+        // Pages are tidied only now: an earlier step may refill a page that undoing a later step
+        // emptied.
         for step in &steps {
             if let Step::Record { table, id, .. } = step {
                 self.tables[*table].records.tidy(&mut self.space, *id, true);
@@ -472,7 +473,7 @@ impl Region {
         done
     }
 
-    /// What a frozen version needs of it: see `version`.
+    /// The roots that a frozen version copies: see `version`.
     pub(crate) fn roots(&self) -> (&[Table], &[Index]) {
         (&self.tables, &self.indexes)
     }

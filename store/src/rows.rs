@@ -55,13 +55,13 @@ const ROW_MAX: usize = ROW_HEADER_BYTES + INLINE_MAX;
 /// Set in the length of a record that has an object of its own: its birth, then its bytes.
 const OUTER: u32 = 1 << 31;
 
-/// What stands before the bytes of such an object.
+/// The length of the header of such an object.
 const BIRTH_BYTES: usize = 8;
 
 /// One record, in place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored<'s> {
-    /// What its user gave it as its creation.
+    /// The creation number that the user gave.
     pub creation: u64,
     /// Its bytes.
     pub image: &'s [u8],
@@ -83,7 +83,7 @@ pub(crate) struct Rows {
     pub(crate) bundles: Bundles,
 }
 
-/// Where a record stands, or would stand.
+/// The page and place of a record, whether it is there or not.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spot {
     /// None if there is no page.
@@ -92,7 +92,7 @@ pub(crate) struct Spot {
 }
 
 impl Spot {
-    /// That of an id whose page is known.
+    /// The spot of an id whose page is known.
     #[inline]
     pub(crate) fn of(page: Address, id: u64) -> Spot {
         Spot { page, place: (id % PLACES as u64) as u8 }
@@ -185,7 +185,7 @@ fn outer_record<'s>(segment: &'s Segment, row: &[u8]) -> Option<Stored<'s>> {
     Some(Stored { creation, image })
 }
 
-/// Of a row: creation, length, whether it has an object.
+/// A row's creation, its length, and whether it has an object.
 #[inline]
 fn row_header(row: &[u8]) -> (u64, usize, bool) {
     let (creation, rest) = row.split_first_chunk().expect("rows have a header");
@@ -200,12 +200,12 @@ pub(crate) fn outer_of(row: &[u8]) -> Option<(Address, u32)> {
     at.filter(|_| is_outer).map(|at| (at, (BIRTH_BYTES + length).div_ceil(UNIT_BYTES) as u32))
 }
 
-/// How long the rows of a page must be for one of so many bytes.
+/// The row length of a page that holds a row of `row_bytes`.
 fn rounded(row_bytes: usize) -> usize {
     row_bytes.max(ROW_MIN).next_multiple_of(4)
 }
 
-/// What the rows of a page need: how many there are, all together, and the longest.
+/// The needs of a page's rows: their number, their total length, and the longest.
 struct Needs {
     count: usize,
     bytes: usize,
@@ -213,15 +213,15 @@ struct Needs {
     longest_place: u8,
 }
 
-/// True if rows as long as the longest one take half as much again as what is in them.
+/// True if rows as long as the longest one would take half as much again as their content.
 fn is_too_long(longest: usize, count: usize, bytes: usize) -> bool {
     const SPARE_BYTES: usize = 128;
     count * longest > bytes + bytes / 2 + SPARE_BYTES
 }
 
 impl Rows {
-    /// The most bytes that so many changes can take, whose new records have so many bytes together,
-    /// if `live` records are there.
+    /// The most bytes that this number of changes can take, if their new records have `bytes` in
+    /// all and the table has `live` records.
     pub(crate) fn growth_bytes(&self, changes: u64, bytes: u64, live: u64) -> u64 {
         if self.bundles.are_used() {
             return self.bundles.growth_bytes(changes, bytes, live);
@@ -234,7 +234,7 @@ impl Rows {
         let header_bytes = changes.saturating_mul(ROW_MIN as u64);
         let longer = bytes.saturating_add(header_bytes).saturating_mul(PLACES as u64);
         let longer = longer.min(changes.saturating_mul(page_bytes(ROW_MAX)));
-        // At the end half of what was copied may be copied once more, to a smaller page.
+        // At the end half of the copied bytes may be copied once more, to a smaller page.
         let pages = as_before.saturating_add(longer);
         let tables =
             self.pages.growth_bytes(changes).saturating_add(self.runs.growth_bytes(changes));
@@ -247,7 +247,7 @@ impl Rows {
         Spot::of(Address(self.pages.get(segment, id / PLACES as u64)), id)
     }
 
-    /// Asks for what reading the record at a spot will touch.
+    /// Prefetches the lines that reading the record at a spot will touch.
     #[inline]
     pub(crate) fn prefetch(&self, segment: &Segment, spot: Spot) {
         if spot.page.is_none() {
@@ -257,8 +257,7 @@ impl Rows {
         self.prefetch_row(segment, spot);
     }
 
-    /// Asks for the line that says where the page of an id is. Gives its node, for
-    /// [`Rows::spot_in`].
+    /// Prefetches the slot of an id in the page table. Gives its node, for [`Rows::spot_in`].
     #[inline]
     pub(crate) fn prefetch_spot(&self, segment: &Segment, id: u64) -> Address {
         self.pages.prefetch(segment, id / PLACES as u64)
@@ -367,7 +366,7 @@ impl Rows {
         self.write(space, id, creation, length as u32 | OUTER, &outer.0.to_ne_bytes());
     }
 
-    /// Puts back what [`Rows::row`] gave, while no change since was kept: there is room.
+    /// Puts back a row that [`Rows::row`] gave. No change was committed since, so there is room.
     pub(crate) fn restore(&mut self, space: &mut Space, id: u64, row: &[u8]) {
         let (creation, length, is_outer) = row_header(row);
         let length = length as u32 | if is_outer { OUTER } else { 0 };
@@ -412,12 +411,12 @@ impl Rows {
         row[ROW_HEADER_BYTES..ROW_HEADER_BYTES + bytes.len()].copy_from_slice(bytes);
     }
 
-    /// A page that may be changed and has a row of so many bytes at the place of `id`.
+    /// A page that may be changed and has a row of `row_bytes` at the place of `id`.
     fn make_room(&mut self, space: &mut Space, id: u64, row_bytes: usize) -> (Address, Head) {
         let Spot { page, place } = self.spot(space.segment(), id);
         let place = usize::from(place);
         if page.is_none() {
-            // Whoever fills a table goes on behind a full page; others fill gaps.
+            // A table that is being filled continues behind a full page; other inserts fill gaps.
             let is_filling =
                 id < PLACES as u64 || place == 0 && self.is_full(space.segment(), id - 1);
             let rows = if is_filling { PLACES } else { 1 };
@@ -516,8 +515,8 @@ impl Rows {
         a / PLACES as u64 == b / PLACES as u64
     }
 
-    /// After a record was changed for good: makes its page as small as what is in it wants, and
-    /// gives it back if that is nothing.
+    /// After a committed change of a record: shrinks its page to fit the remaining rows, and frees
+    /// an empty page.
     pub(crate) fn tidy(&mut self, space: &mut Space, id: u64, is_removed: bool) {
         let Spot { page, .. } = self.spot(space.segment(), id);
         if page.is_none() {
@@ -544,7 +543,7 @@ impl Rows {
         }
     }
 
-    /// What the rows of a page need.
+    /// The needs of a page's rows.
     fn measure(&self, segment: &Segment, page: Address) -> Needs {
         let mut needs = Needs { count: 0, bytes: 0, longest: 0, longest_place: 0 };
         for place in 0..PLACES as u8 {

@@ -4,12 +4,12 @@
 //! wherever the segment is mapped, and never turned back from an integer into a pointer (base and
 //! offset keep the provenance).
 //!
-//! What lives here is access to bytes and nothing else: which object is where, and for how long,
-//! is known by `space` and by the structures. Every object is plain data for which any bytes are
-//! valid, so a broken address gives wrong numbers.
+//! This module only gives access to bytes. `space` and the data structures know which object is
+//! where, and for how long. Every object is plain data for which any bytes are valid, so a broken
+//! address gives wrong numbers.
 //!
 //! To AddressSanitizer all of it would be one piece of valid memory. With `--cfg asan` it is told
-//! what is free ([`Segment::open`], [`Segment::close`]), and finds who touches that.
+//! which parts are free ([`Segment::open`], [`Segment::close`]), and reports any access to them.
 #![allow(unsafe_code)]
 
 use std::io;
@@ -29,13 +29,13 @@ pub(crate) const SEGMENT_MAX_BYTES: u64 = (u32::MAX as u64) * UNIT_BYTES as u64;
 /// How much the segments of this process can use together.
 static OPENED_BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// The memory that all databases of this process have together, in bytes: what they use, and some
-/// more that they will use next.
+/// The memory that all databases of this process have together, in bytes: the memory in use, and
+/// some that will be used next.
 pub fn opened_bytes() -> u64 {
     OPENED_BYTES.load(Ordering::Relaxed)
 }
 
-/// Where an object starts, in units from the start of its segment. 0 is no object.
+/// The start of an object, in units from the start of its segment. 0 is no object.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, FromBytes, IntoBytes, Immutable,
 )]
@@ -63,12 +63,12 @@ pub(crate) struct Segment {
     units: u32,
     /// How much of it can be used.
     opened_bytes: AtomicU64,
-    /// Owns what `base` points to.
+    /// Owns the memory behind `base`.
     pages: Pages,
 }
 
-// SAFETY: it is memory that belongs to nobody else. Who may read and write which part of it when
-// is the contract of the methods, and holds across threads: see `pins`.
+// SAFETY: the segment alone owns this memory. The contracts of its methods say when each part may
+// be read and written, and hold across threads: see `pins`.
 unsafe impl Send for Segment {}
 // SAFETY: as above.
 unsafe impl Sync for Segment {}
@@ -116,7 +116,7 @@ impl Segment {
         self.mark(at, units, true);
     }
 
-    /// From now on nobody may touch these bytes.
+    /// From now on these bytes must not be touched.
     pub(crate) fn close(&self, at: Address, units: u32) {
         self.mark(at, units, false);
     }
@@ -134,7 +134,7 @@ impl Segment {
         let start = self.base.as_ptr().wrapping_add(at.0 as usize * UNIT_BYTES);
         let mark =
             if is_open { __asan_unpoison_memory_region } else { __asan_poison_memory_region };
-        // SAFETY: it changes what the sanitizer knows of memory that is ours, not the memory.
+        // SAFETY: this changes only the sanitizer's records of our own memory, not the memory.
         unsafe { mark(start, units as usize * UNIT_BYTES) };
     }
 
@@ -156,7 +156,8 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// There is an object of this type, and nobody changes or frees it while the reference lives.
+    /// There is an object of this type, and it is neither changed nor freed while the reference
+    /// lives.
     #[inline]
     pub(crate) unsafe fn get<T: Object>(&self, at: Address) -> &T {
         // SAFETY: it is there and at rest, says the caller; 16 bytes are alignment enough for all
@@ -168,8 +169,8 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// There is an object of this type, and nobody else has a reference to it while this one lives.
-    #[allow(clippy::mut_from_ref)] // of the memory behind the segment, not of the segment
+    /// There is an object of this type, and no other reference to it exists while this one lives.
+    #[allow(clippy::mut_from_ref)] // it changes the memory behind the segment, not the segment
     pub(crate) unsafe fn get_mut<T: Object>(&self, at: Address) -> &mut T {
         // SAFETY: as in `get`; that it is the only reference says the caller.
         unsafe { &mut *self.at(at, size_of::<T>()).cast::<T>() }
@@ -179,7 +180,7 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// The object is that long, and nobody changes or frees it while the reference lives.
+    /// The object is that long, and it is neither changed nor freed while the reference lives.
     pub(crate) unsafe fn bytes(&self, at: Address, offset: usize, length: usize) -> &[u8] {
         // SAFETY: inside of one object at rest, says the caller.
         unsafe { std::slice::from_raw_parts(self.at(at, offset + length).add(offset), length) }
@@ -189,18 +190,19 @@ impl Segment {
     ///
     /// # Safety
     ///
-    /// The object is that long, and nobody else has a reference to it while this one lives.
+    /// The object is that long, and no other reference to it exists while this one lives.
     #[allow(clippy::mut_from_ref)] // as `get_mut`
     pub(crate) unsafe fn bytes_mut(&self, at: Address, offset: usize, length: usize) -> &mut [u8] {
         // SAFETY: inside of one object that only the caller uses.
         unsafe { std::slice::from_raw_parts_mut(self.at(at, offset + length).add(offset), length) }
     }
 
-    /// Copies an object of `units` to a place that nobody uses.
+    /// Copies an object of `units` to an unused place.
     ///
     /// # Safety
     ///
-    /// Both places are `units` long, the first is at rest, the second nobody else's.
+    /// Both places are `units` long, the first does not change, and only the caller uses the
+    /// second.
     pub(crate) unsafe fn copy(&self, from: Address, to: Address, units: u32) {
         let bytes = units as usize * UNIT_BYTES;
         let (source, target) = (self.at(from, bytes), self.at(to, bytes));
@@ -227,7 +229,7 @@ impl Segment {
 impl Drop for Segment {
     fn drop(&mut self) {
         OPENED_BYTES.fetch_sub(self.opened_bytes(), Ordering::Relaxed);
-        // Whoever gets these addresses next may touch them.
+        // The next owner of these addresses may touch them.
         self.open(Address::NONE, self.units);
     }
 }

@@ -7,13 +7,13 @@
 //!                                                      then eight to each doubling
 //! ```
 //!
-//! The stacks stand beside the memory, not in it: what is free is not touched, and the place freed
-//! last, which is still in the cache, is the first to be used again. A class gives no memory to
-//! another one while an eighth of all, at most 256 MiB, was ever used. Behind that, objects
-//! are cut from larger free places as long as more is free than used, and neighbours are joined now
-//! and then: else sizes that change would scatter what stays over all there is, with no room for
-//! anything large. When fresh memory runs out, [`Slab::ensure`] takes a larger free place as such,
-//! and if there is none joins neighbours too.
+//! The stacks are kept outside of the segment, so free memory is not touched. The place freed last,
+//! which is still in the cache, is reused first. A class gives no memory to another class until an
+//! eighth of the segment, at most 256 MiB, has been used. From then on, objects are cut from larger
+//! free places while more is free than used, and neighbours are joined now and then. Otherwise
+//! changing sizes would scatter the live objects over the whole segment, leaving no room for a
+//! large one. When fresh memory runs out, [`Slab::ensure`] uses a larger free place as fresh
+//! memory, and joins neighbours if there is none.
 //!
 //! Invariants: each unit behind the first ones is in exactly one object, one free place, or fresh;
 //! after `ensure(n)` objects of `n` units together can be taken without asking again.
@@ -47,7 +47,7 @@ pub(crate) struct Slab {
     /// Fresh memory: all behind the objects that is opened, or later a large free place.
     next: u32,
     end: u32,
-    /// So many units of the segment can be used.
+    /// The number of usable units of the segment.
     opened: u32,
     /// The farthest that was ever given out.
     touched: u32,
@@ -57,12 +57,12 @@ pub(crate) struct Slab {
     cut_units: u64,
     /// Units given back since joining neighbours did not help; none if it never was in vain.
     given_since_vain: Option<u64>,
-    /// What `ensure` promised last, and how much more of it is taken than was given back since.
+    /// The units that `ensure` promised last, and the units taken since then less those given back.
     promised_units: u64,
     drawn_units: u64,
 }
 
-/// The smallest class whose objects have at least so many units.
+/// The smallest class whose objects have at least this number of units.
 fn class_of(units: u32) -> usize {
     debug_assert!(units > 0, "an object has a size");
     if units <= SMALL {
@@ -83,13 +83,13 @@ fn units_of(class: usize) -> u32 {
     (1 << power) + (steps << (power - 3))
 }
 
-/// What an object of so many units takes, in units.
+/// The units that an object of this size takes in its class.
 pub(crate) fn taken_by(units: u32) -> u32 {
     units_of(class_of(units))
 }
 
 impl Slab {
-    /// For a segment of so many units, none of which can be used yet.
+    /// A slab for a segment of this number of units, none of which can be used yet.
     pub(crate) fn new(units: u32) -> Slab {
         Slab {
             free: vec![Vec::new(); CLASSES],
@@ -137,7 +137,7 @@ impl Slab {
         can_be.then(|| u32::try_from(wanted).unwrap_or(all).min(all))
     }
 
-    /// From now on so many units of the segment can be used.
+    /// From now on this number of units of the segment can be used.
     pub(crate) fn open(&mut self, units: u32) {
         assert!(units >= self.opened, "{units} units, and there were {}", self.opened);
         if self.end != self.opened {
@@ -160,7 +160,7 @@ impl Slab {
         };
         self.used_units += u64::from(units);
         self.drawn_units += u64::from(units);
-        // Where there is plenty a wrong promise would show to nobody.
+        // Without this check a wrong promise would go unnoticed while memory is plentiful.
         let (drawn, promised) = (self.drawn_units, self.promised_units);
         debug_assert!(drawn <= promised, "{drawn} units taken, {promised} made sure of");
         Some(at)
@@ -237,7 +237,7 @@ impl Slab {
     }
 
     /// Makes sure that objects of `units` together can be taken; false if there is no such room.
-    /// Whole lines and classes round sizes up: ask for twice as much as the sum of the sizes.
+    /// Whole lines and classes round sizes up: pass twice the sum of the sizes.
     pub(crate) fn ensure(&mut self, units: u64) -> bool {
         if self.is_scattered() && self.cut_units > self.free_units / 4 {
             self.join_neighbours();
@@ -257,7 +257,8 @@ impl Slab {
             return true;
         }
         let all = self.free_units + u64::from(self.end - self.next);
-        // It takes long: after it did not help, a sixteenth of what is free must be new.
+        // Joining is slow. After a vain attempt, a sixteenth of the free memory must be newly
+        // freed.
         let is_vain = self.given_since_vain.is_some_and(|given| given * 16 < all);
         if all < u64::from(units) || is_vain {
             return false;
@@ -305,7 +306,7 @@ impl Slab {
         }
     }
 
-    /// Makes free places of what no object is in, the largest first.
+    /// Divides an unused range into free places, the largest first.
     fn put_free(&mut self, mut start: u32, mut units: u32) {
         while units > 0 {
             let fitting = class_of(units);
@@ -328,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_class_holds_what_it_is_for_and_wastes_at_most_an_eighth() {
+    fn a_class_holds_its_sizes_and_wastes_at_most_an_eighth() {
         for units in (1..5000).chain([1 << 20, (1 << 20) + 1, (1 << 31) - 1, 1 << 31]) {
             let taken = taken_by(units);
             assert!(taken >= units && u64::from(taken - units) * 8 <= u64::from(units), "{units}");
@@ -338,7 +339,7 @@ mod tests {
     }
 
     proptest! {
-        /// Objects never overlap, and what was promised can be taken.
+        /// Objects never overlap, and the promised memory can be taken.
         #[test]
         fn each_unit_is_in_one_place(steps in prop::collection::vec((0..4u8, 1..300u32), 1..400)) {
             const UNITS: u32 = 6000;

@@ -3,8 +3,8 @@
 //!
 //! Versions are numbered. An object is *born* in the version that is being made when it is
 //! allocated, and *dies* in the one whose making removes it; every version in `birth..death` can
-//! see it. So what was born in the version being made is nobody else's and is changed in place;
-//! everything else is copied first and dies.
+//! see it. So no reader sees an object born in the version being made, and it is changed in place.
+//! Any other object is copied first and dies.
 //!
 //! Reclamation is exact, without reference counts and grace periods. A dead object is needed as
 //! long as a live snapshot `s` has `birth <= s < death`. It waits in the list of the newest such
@@ -21,7 +21,7 @@
 //! Invariants:
 //! 1. no byte of an object changes once a version that can see it is frozen;
 //! 2. an object is freed once, when no live snapshot can see it;
-//! 3. only the one who has the space allocates, copies, or frees.
+//! 3. only the owner of the space allocates, copies, or frees.
 #![allow(unsafe_code)]
 
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ pub struct Memory {
     pub used_bytes: u64,
     /// In objects that only snapshots older than the newest version can see.
     pub retired_bytes: u64,
-    /// Ever used at one time: about what the system gave.
+    /// The most that was ever in use: about the memory that the system gave.
     pub touched_bytes: u64,
 }
 
@@ -61,15 +61,15 @@ pub(crate) struct Space {
     version: u64,
     /// No snapshot before this version can see the space.
     floor: u64,
-    /// Whose versions these are; nobody's yet if 0.
+    /// The writer that numbers the versions; 0 before a writer adopts the space.
     writer: u64,
     /// Died since the live snapshots were looked at.
     retired: Vec<Dead>,
-    /// What those in `retired` take.
+    /// The units of the objects in `retired`.
     new_retired_units: u64,
     /// By the newest live snapshot that needs them.
     waiting: BTreeMap<u64, Vec<Dead>>,
-    /// Of snapshots that ended: still to be moved or freed.
+    /// The lists of ended snapshots, whose objects are still to be moved or freed.
     unsettled: Vec<(u64, Vec<Dead>)>,
     retired_units: u64,
     pub(crate) planted: Planted,
@@ -112,7 +112,8 @@ impl Space {
         self.slab.ensure(units)
     }
 
-    /// Sees to it that there are so many fresh units, if the segment and the system have them.
+    /// Opens more of the segment until there are `units` fresh ones, if the segment and the system
+    /// have them.
     fn grow(&mut self, units: u64) {
         if let Some(wanted) = self.slab.wants_opened(units, self.segment.units())
             && let Some(opened) = self.segment.grow(self.slab.opened_units(), wanted)
@@ -137,7 +138,7 @@ impl Space {
         (self.writer, self.version, self.floor) = (writer, version, version);
     }
 
-    /// The writer whose versions decide what is freed here.
+    /// The writer whose versions decide when objects are freed here.
     pub(crate) fn writer(&self) -> u64 {
         self.writer
     }
@@ -145,7 +146,7 @@ impl Space {
     /// A new object like `object`, born now.
     pub(crate) fn create<T: Object>(&mut self, object: &T) -> Address {
         let at = self.take(T::UNITS);
-        // SAFETY: the slab gave this place to nobody else, and it is large enough.
+        // SAFETY: the slab gave this place out just now, and it is large enough.
         unsafe { self.segment.bytes_mut(at, 0, size_of::<T>()) }.copy_from_slice(object.as_bytes());
         self.set_birth(at);
         at
@@ -165,14 +166,14 @@ impl Space {
         at
     }
 
-    /// A new object of so many units, born now; its other bytes are whatever was there.
+    /// A new object of this number of units, born now; its other bytes keep their old content.
     pub(crate) fn create_bytes(&mut self, units: u32) -> Address {
         let at = self.take(units);
         self.set_birth(at);
         at
     }
 
-    /// Room for `count` objects of so many units, one behind the other: see [`Slab::take_run`].
+    /// Room for `count` objects of this size, one behind the other: see [`Slab::take_run`].
     pub(crate) fn cut_run(&mut self, units: u32, count: u32) -> Option<Address> {
         self.slab.take_run(units, count).inspect(|at| self.segment.open(*at, units * count))
     }
@@ -204,7 +205,7 @@ impl Space {
     }
 
     fn birth(&self, at: Address) -> u64 {
-        // SAFETY: an object begins with its birth, which nobody changes.
+        // SAFETY: an object begins with its birth, which does not change.
         let birth = unsafe { self.segment.bytes(at, 0, 8) };
         u64::from_ne_bytes(birth.try_into().expect("eight bytes were asked for"))
     }
@@ -224,11 +225,11 @@ impl Space {
         unsafe { self.own_units(at, T::UNITS) }
     }
 
-    /// [`Space::own`] of an object of so many units.
+    /// [`Space::own`] of an object of this size.
     ///
     /// # Safety
     ///
-    /// There is a live object of so many units.
+    /// There is a live object of this size.
     pub(crate) unsafe fn own_units(&mut self, at: Address, units: u32) -> Address {
         if self.birth(at) == self.version {
             return at;
@@ -238,7 +239,7 @@ impl Space {
             return at;
         }
         let copy = self.take(units);
-        // SAFETY: the one is a live object, which nobody changes; the other was taken just now.
+        // SAFETY: the source is a live object that does not change; the target was taken just now.
         unsafe { self.segment.copy(at, copy, units) };
         self.set_birth(copy);
         self.retire(at, units);
@@ -252,8 +253,8 @@ impl Space {
     /// There is a live object of this type, made or owned in this version.
     pub(crate) unsafe fn edit<T: Object>(&mut self, at: Address) -> &mut T {
         debug_assert_eq!(self.birth(at), self.version, "an older version would change");
-        // SAFETY: no version that can see it is frozen, so only who has the space refers to it,
-        // and borrows that for it.
+        // SAFETY: no version that can see it is frozen, so only the owner of the space refers to
+        // it, and the result borrows the space.
         unsafe { self.segment.get_mut(at) }
     }
 
@@ -281,7 +282,7 @@ impl Space {
         bytes: usize,
     ) {
         debug_assert_eq!(self.birth(to.0), self.version, "an older version would change");
-        // SAFETY: the first is at rest, and only who has the space refers to the second.
+        // SAFETY: the first is at rest, and only the owner of the space refers to the second.
         let (source, target) = unsafe {
             (self.segment.bytes(from.0, from.1, bytes), self.segment.bytes_mut(to.0, to.1, bytes))
         };
@@ -302,14 +303,14 @@ impl Space {
     fn free(&mut self, at: Address, units: u32) {
         if cfg!(debug_assertions) {
             let bytes = units as usize * UNIT_BYTES;
-            // SAFETY: nobody can see the object any more, and it is that long.
+            // SAFETY: no version can see the object any more, and it is that long.
             unsafe { self.segment.bytes_mut(at, 0, bytes) }.fill(POISON);
         }
         self.segment.close(at, units);
         self.slab.give(at, units);
     }
 
-    /// True if looking for what can be freed pays.
+    /// True if enough objects died to make a reclaim worthwhile.
     pub(crate) fn wants_reclaim(&self) -> bool {
         const OBJECTS: usize = 64;
         const UNITS: u64 = (1 << 20) / UNIT_BYTES as u64;
@@ -317,11 +318,11 @@ impl Space {
         is_much || !self.unsettled.is_empty()
     }
 
-    /// Frees what none of the `live` snapshots, in ascending order, can see. The newest version is
-    /// one of them if anybody can still come to see it.
+    /// Frees the objects that none of the `live` snapshots, in ascending order, can see. The newest
+    /// version counts as live if a reader can still pin it.
     ///
-    /// Of what snapshots that ended had held, at most `most` objects are looked at, and two for
-    /// each that died since: else large changes would leave more behind than is freed.
+    /// At most `most` objects of ended snapshots are looked at, plus two for each object that died
+    /// since the last call. Otherwise large changes would leave more behind than is freed.
     pub(crate) fn reclaim(&mut self, live: &[u64], most: usize) {
         self.new_retired_units = 0;
         let mut retired = std::mem::take(&mut self.retired);
@@ -372,5 +373,5 @@ impl Space {
     }
 }
 
-/// What freed memory is filled with where debug assertions are on: whoever reads it shows.
+/// The byte that fills freed memory when debug assertions are on, so that a wrong read shows.
 const POISON: u8 = 0xDD;

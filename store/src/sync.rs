@@ -1,5 +1,5 @@
-//! The atomics of `pins`: those of the standard library, or of loom, which tries every order of
-//! what threads do (`RUSTFLAGS="--cfg loom"`).
+//! The atomics of `pins`: those of the standard library, or of loom, which tries every interleaving
+//! of the threads (`RUSTFLAGS="--cfg loom"`).
 
 #[cfg(loom)]
 pub(crate) use loom::sync::atomic::{AtomicBool, AtomicPtr, Ordering, fence};

@@ -12,9 +12,9 @@
 //! A bucket is eight lines of the cache. An entry stands in the line that the last three bits of
 //! its hash name, or where that is full in one of the next ones: a lookup mostly waits for one.
 //!
-//! The trie knows hashes and ids, not keys: whoever looks up compares the record. At its maximum
-//! depth a full bucket refuses; hashes are keyed at random, so that needs 63 keys equal in 30 bits
-//! that nobody can choose. The caller keeps what is refused elsewhere.
+//! The trie knows hashes and ids, not keys: the caller compares the record. At its maximum depth a
+//! full bucket refuses; hashes are keyed at random, so that needs 63 keys equal in 30 bits that no
+//! user can choose. The caller keeps refused entries elsewhere.
 //!
 //! Invariants: the ways a bucket serves are neighbours, a power of two of them, and start at a
 //! multiple of their number; all its entries belong there; all lines from an entry's own one up to
@@ -35,7 +35,7 @@ const WAYS: usize = 1 << BITS;
 /// Inner nodes on one way: 30 bits.
 const LEVELS: u32 = 6;
 
-/// What fits into 512 bytes.
+/// The entries that fit into 512 bytes.
 pub(crate) const BUCKET_MAX: usize = 62;
 
 /// See the module. A copy is as good as the original until one of them changes.
@@ -88,8 +88,8 @@ const _: () = assert!(size_of::<Bucket>() == 512);
 
 #[inline]
 fn inner(segment: &Segment, at: Address) -> &Inner {
-    // SAFETY: the root and ways without their bit in `buckets` lead to inner nodes; who has the
-    // trie has a version that is frozen, or the space itself, so nothing changes meanwhile.
+    // SAFETY: the root and ways without their bit in `buckets` lead to inner nodes; the caller
+    // holds a frozen version or the space itself, so nothing changes meanwhile.
     unsafe { segment.get(at) }
 }
 
@@ -201,7 +201,8 @@ impl Bucket {
         self.entries[at] = NO_ENTRY;
         self.count -= 1;
         if was_full {
-            // Entries that found no room here stand farther on, where nobody looks any more.
+            // Entries that found no room here stand farther on, where no search would look any
+            // more.
             let all = std::mem::replace(&mut self.entries, [NO_ENTRY; BUCKET_MAX]);
             self.count = 0;
             let all = all.iter().filter(|entry| entry.id != 0);
@@ -218,7 +219,7 @@ pub(crate) struct Candidates<'s> {
     /// The line to look at next, and how many there may be yet.
     next_line: usize,
     lines_left: usize,
-    /// Of the line before: a bit for each place with the hash that was not given yet.
+    /// A bit for each place of the previous line that has the hash and was not returned yet.
     found: u32,
 }
 
@@ -319,7 +320,7 @@ impl Trie {
         }
     }
 
-    /// Asks for the line that a lookup of `hash` reads first.
+    /// Prefetches the line that a lookup of `hash` reads first.
     #[inline]
     pub(crate) fn prefetch(&self, segment: &Segment, hash: u32) {
         if let Some(at) = self.bucket_of(segment, hash) {
@@ -351,7 +352,7 @@ impl Trie {
                 at = halve(space, node, way, at, level);
                 self.nodes += 1;
             } else if level + 1 < LEVELS {
-                // It serves one way: an inner node with it for all ways takes its place.
+                // The bucket serves one way: an inner node with it for all ways takes its place.
                 edit_bucket(space, at).depth = 0;
                 let below = Inner::all(at);
                 let below = space.create(&below);
@@ -428,8 +429,8 @@ impl Trie {
         self.nodes
     }
 
-    /// The bytes that so many changes can take, if buckets have at most so many entries. Hashes
-    /// being random, buckets are not split more often than this allows for.
+    /// The bytes that this number of changes can take, if a bucket has at most `most` entries.
+    /// Hashes are random, so buckets are not split more often than this allows for.
     pub(crate) fn growth_bytes(&self, changes: u64, most: usize) -> u64 {
         let copied = u64::from(self.nodes).min(changes.saturating_mul(u64::from(LEVELS) + 1));
         let split = changes.saturating_mul(4) / most.clamp(1, 16) as u64;
@@ -493,9 +494,9 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Whatever stood in its way, an entry is found as long as it is there, and no longer.
+        /// An entry is found exactly as long as it is there, whichever entries displaced it.
         #[test]
-        fn a_bucket_finds_what_it_holds(
+        fn a_bucket_finds_its_entries(
             steps in prop::collection::vec((any::<bool>(), 0..16_u32, 1..99_u32), 1..300),
         ) {
             let mut bucket = Bucket::new(0);

@@ -1,8 +1,9 @@
-//! Versions: what readers see of all regions at one moment, and the writer that makes them.
+//! Versions: the state of all regions at one moment as readers see it, and the writer that makes
+//! them.
 //!
-//! A version is immutable and whole: the roots of all tables and what the user keeps with them. The
-//! writer changes its regions, and nobody sees it; [`Writer::publish`] freezes them as the next
-//! version, at a cost that does not depend on the data.
+//! A version is immutable and whole: the roots of all tables and the user's metadata. The writer
+//! changes its regions, unseen by readers; [`Writer::publish`] freezes them as the next version, at
+//! a cost that does not depend on the data.
 //!
 //! Invariants: versions are numbered without gaps; a region that a version shows is not changed in
 //! place any more, since its space goes on with the next number; a region belongs to one writer for
@@ -54,7 +55,7 @@ impl Frozen {
 
 /// See the module.
 pub struct Version<M> {
-    /// What the user keeps with it.
+    /// The user's metadata.
     pub meta: M,
     regions: [Frozen; REGIONS],
 }
@@ -68,7 +69,7 @@ impl<M> Version<M> {
     }
 }
 
-/// Where readers come from.
+/// The source of reading sessions.
 pub type Versions<M> = Publisher<Version<M>>;
 
 /// One reader: see [`Session::pin`].
@@ -80,7 +81,7 @@ pub type Snapshot<'s, M> = Pinned<'s, Version<M>>;
 /// A version that is held for itself.
 pub type HeldSnapshot<M> = Held<Version<M>>;
 
-/// The only one who changes anything.
+/// The only object that changes regions and makes versions.
 pub struct Writer<M> {
     /// Which of all writers of the process it is, from 1.
     id: u64,
@@ -88,16 +89,16 @@ pub struct Writer<M> {
     regions: [Region; REGIONS],
     /// The number of the version in which each region last changed.
     changed: [u64; REGIONS],
-    /// Versions of these regions that nobody reads any more. Publishing fills one of them, so that
-    /// it allocates nothing.
+    /// Versions of these regions that no reader pins any more. Publishing fills one of them, so
+    /// that it allocates nothing.
     spare: Vec<Box<Version<M>>>,
     /// The numbers of the versions that were in use at the last look; kept for its memory.
     live: Vec<u64>,
-    /// Of the version being made.
+    /// The number of the version being made.
     number: u64,
 }
 
-/// With more versions than this somebody looks which are needed.
+/// With more versions than this, publishing checks which are still needed.
 const VERSIONS_MAX: usize = 64;
 
 /// How many objects of ended snapshots publishing looks at, besides twice as many as died: a long
@@ -128,7 +129,7 @@ impl<M> Writer<M> {
         writer
     }
 
-    /// Where readers come from.
+    /// The source of reading sessions.
     pub fn versions(&self) -> &Arc<Versions<M>> {
         self.head.publisher()
     }
@@ -144,21 +145,21 @@ impl<M> Writer<M> {
         &mut self.regions[region]
     }
 
-    /// Safe code can exchange what it has a unique reference to. After that the wrong
-    /// things would be freed, so nothing is done any more.
+    /// Safe code can swap a region through a unique reference. The wrong objects would be freed
+    /// after that, so the writer panics instead.
     fn assert_own_regions(&self) {
         let is_own = |region: &Region| region.space().writer() == self.id;
         assert!(self.regions.iter().all(is_own), "a region was exchanged without `replace`");
     }
 
-    /// Shows everything as it is now to those who begin to read.
+    /// Shows the current state to readers that pin from now on.
     pub fn publish(&mut self, meta: M) {
         let version = self.freeze(meta);
         self.head.publish_box(self.number, version);
         self.go_on();
     }
 
-    /// Everything as it is now, for one reader and nobody else. Not shown to others.
+    /// The current state, for one reader only. It is not published.
     pub fn hold(&mut self, meta: M) -> HeldSnapshot<M> {
         let version = self.freeze(meta);
         let held = self.head.hold(self.number, *version);
@@ -190,7 +191,7 @@ impl<M> Writer<M> {
         }
     }
 
-    /// Frees all that nobody can see any more. Publishing does that too, bit by bit.
+    /// Frees all objects that no reader can see any more. Publishing does that too, bit by bit.
     pub fn reclaim(&mut self) {
         self.reclaim_up_to(usize::MAX);
     }
@@ -209,8 +210,8 @@ impl<M> Writer<M> {
         }
     }
 
-    /// Puts a region that was filled elsewhere in the place of one; gives the old one. Cheap,
-    /// whatever their sizes.
+    /// Puts a region that was filled elsewhere in the place of one; gives the old one. The cost
+    /// does not depend on their sizes.
     ///
     /// # Panics
     ///
@@ -222,7 +223,7 @@ impl<M> Writer<M> {
         std::mem::replace(&mut self.regions[region], with)
     }
 
-    /// What the oldest version holds that is still read, or was when somebody looked last.
+    /// The metadata of the oldest version that was still pinned at the last reclaim.
     pub fn oldest(&self) -> &M {
         &self.head.oldest().meta
     }

@@ -1,8 +1,8 @@
-//! Memory: what `ensure` promised is there, whatever the size of the region; what it refused
-//! changed nothing; and nodes are filled.
+//! Memory: a promise of `ensure` holds in a region of any size, a refusal changes nothing, and
+//! nodes are filled.
 //!
-//! With debug assertions the allocator counts what is taken against each promise, so every test of
-//! the store fails if a change takes more than was asked for, also where there is plenty.
+//! With debug assertions the allocator counts the memory taken against each promise, so every test
+//! of the store fails if a change takes more than was promised, also where there is plenty.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -39,7 +39,7 @@ fn a_region_of_any_size_refuses_a_change_or_makes_it() {
     assert!(refused > 500 && changes_after > 500, "{refused} refused, {changes_after} after one");
 }
 
-/// Of full nodes, all of which an older version needs, as many as possible divide.
+/// As many full nodes as possible split, while an older version needs all of them.
 #[test]
 fn large_changes_take_no_more_than_was_promised() {
     let scattered = |at: usize| (at as u32).wrapping_mul(0x9E37_79B1).to_be_bytes();
@@ -69,7 +69,7 @@ fn filled(keys: impl IntoIterator<Item = Vec<u8>>) -> Region {
 
 /// Newest first within each group: a key is the last of one node and before all of the next.
 #[test]
-fn nodes_are_filled_whatever_the_order_of_keys() {
+fn nodes_are_filled_in_any_order_of_keys() {
     let key = |group: u32, number: u32| [group.to_be_bytes(), number.to_be_bytes()].concat();
     const COUNT: u32 = 6300;
     let ascending = (0..COUNT).map(|number| key(0, number));
@@ -93,8 +93,8 @@ fn nodes_are_filled_whatever_the_order_of_keys() {
     assert!(nodes <= u64::from(COUNT) / 3, "long keys: {nodes} nodes for {COUNT}");
 }
 
-/// What divides two nodes is as long as what the keys at both sides have in common, however short
-/// the key that made them divide.
+/// The divider of two nodes is as long as the common prefix of the keys beside it, however short
+/// the key that caused the split.
 #[test]
 fn long_keys_that_differ_at_their_end() {
     const COUNT: u32 = 200;
@@ -119,7 +119,7 @@ fn long_keys_that_differ_at_their_end() {
     assert_eq!(region.reader().entries(0, 0), u64::from(COUNT) + 1);
 }
 
-/// Records of a table by their lengths; what they take, bytes for each.
+/// The bytes per record that a table with records of these lengths takes.
 fn bytes_of(lengths: impl IntoIterator<Item = (u64, usize)>) -> u64 {
     let mut region = Region::new(&[vec![]], 256 << 20, 7).unwrap();
     for (id, length) in lengths {
@@ -131,7 +131,7 @@ fn bytes_of(lengths: impl IntoIterator<Item = (u64, usize)>) -> u64 {
     region.memory().used_bytes / region.reader().records(0)
 }
 
-/// Whatever was there before, and in whatever order it came, memory goes by what is there.
+/// Memory depends on the present records, not on earlier ones or on their order.
 #[test]
 fn records_take_little_more_than_they_are_long() {
     const COUNT: u64 = 20_000;
@@ -150,7 +150,7 @@ fn records_take_little_more_than_they_are_long() {
     }
 }
 
-/// What was promised for one long record is not asked for each short one.
+/// The promise for a short record does not grow because the table has a long one.
 #[test]
 fn many_short_records_fit_beside_a_long_one() {
     let mut region = Region::new(&[vec![]], 1 << 30, 7).unwrap();

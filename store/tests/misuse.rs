@@ -1,4 +1,4 @@
-//! What safe code can do wrong with a store must not reach what others read.
+//! Misuse of a store by safe code must not reach the data of readers.
 #![allow(clippy::unwrap_used)]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,7 +28,7 @@ fn writer_at(version: usize) -> (Writer<()>, HeldSnapshot<()>) {
     (writer, snapshot)
 }
 
-/// Takes the record away in all ways that there are to free it, whoever stops it.
+/// Removes the record and tries every way to free it, ignoring panics.
 fn wreck(writer: &mut Writer<()>) {
     for _ in 0..3 {
         let _ = catch_unwind(AssertUnwindSafe(|| {

@@ -2,8 +2,8 @@
 //! them see (loom). `cargo xtask store loom` runs it, a plain `cargo test` has nothing here.
 //!
 //! A version's end is a write to a cell beside it, each look at a version a read of that cell. loom
-//! knows which accesses are ordered: it fails if a version ends while somebody may look at it, even
-//! if he would have been lucky.
+//! knows which accesses are ordered: it fails if a version ends while a reader may look at it, even
+//! if that read would have been lucky.
 #![cfg(loom)]
 #![allow(clippy::unwrap_used, unsafe_code)]
 
@@ -19,8 +19,8 @@ const VERSIONS: usize = 5;
 type Fates = Arc<Vec<UnsafeCell<bool>>>;
 
 /// Larger than anything else here, so that an allocator gives the place of the one freed last to
-/// the next one: addresses are used again. What it writes into free places is at their start, so
-/// even a mistake reads a number and a list that are valid.
+/// the next one: addresses are used again. The allocator writes only at the start of a free place,
+/// so even a mistake reads a number and a list that are valid.
 #[repr(C)]
 struct Version {
     _start: [u64; 40],
@@ -34,7 +34,7 @@ impl Version {
     }
 
     fn look(&self) {
-        // SAFETY: whether it is ordered with the version's end is what loom checks.
+        // SAFETY: loom checks whether this read is ordered with the version's end.
         let is_gone = self.fates[self.number].with(|gone| unsafe { *gone });
         assert!(!is_gone, "version {} is gone while it is read", self.number);
     }
@@ -49,7 +49,7 @@ impl Drop for Version {
     }
 }
 
-/// Pins so many times, and each time looks at the same version twice.
+/// Pins `times` times, and each time looks at the same version twice.
 fn read(mut session: Session<Version>, times: usize) {
     let mut newest = 0;
     for _ in 0..times {
@@ -99,7 +99,8 @@ fn a_pinned_version_is_not_freed() {
 mod more {
     use super::*;
 
-    /// The second pin overwrites the first: who sees it must have seen that the first is over.
+    /// The second pin overwrites the first: a writer that sees it must have seen that the first is
+    /// over.
     #[test]
     fn a_reader_may_pin_again() {
         one_reader(2, 1, Some(3));
@@ -125,7 +126,7 @@ mod more {
         });
     }
 
-    /// What is held lives on, published or not, whoever has it; a slot that was given back serves
+    /// A held version lives on, published or not, in any thread; a slot that was given back serves
     /// the next reader.
     #[test]
     fn held_versions_live_as_long_as_they_are_held() {
@@ -148,7 +149,7 @@ mod more {
         });
     }
 
-    /// The head goes first: what readers still pin lives until the last of them is gone.
+    /// The head goes first: pinned versions live until the last of them is gone.
     #[test]
     fn readers_outlive_the_head() {
         check(Some(2), || {

@@ -1,6 +1,6 @@
-//! Systems that promise no more memory than they have count what may be written, in all programs.
-//! So does the limit that is set here, which is the whole process's: this test has a program of
-//! its own.
+//! Systems that promise no more memory than they have count the writable memory, in all programs.
+//! So does the limit that is set here, which is the whole process's: this test has a program of its
+//! own.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
@@ -31,7 +31,7 @@ fn fill(region: &mut Region, from: u64, most: u64) -> u64 {
 }
 
 #[test]
-fn only_what_is_used_is_asked_of_the_system() {
+fn only_used_memory_is_requested_from_the_system() {
     let before = promised();
     let mut region = Region::new(&[vec![]], 4096 * MIB, 7).unwrap();
     assert!(promised() < before + 16 * MIB, "reserved addresses count as memory");

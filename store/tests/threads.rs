@@ -1,5 +1,5 @@
-//! Real threads: many readers who pin the newest version again and again and look at all of it,
-//! while one writer changes, publishes and frees. Each version knows the sum of what it holds.
+//! Real threads: many readers pin the newest version again and again and look at all of it, while
+//! one writer changes, publishes and frees. Each version knows the sum of its records.
 //!
 //! It is short here; `cargo xtask store stress` lets it run longer.
 #![allow(clippy::unwrap_used)]
@@ -13,7 +13,7 @@ use quorate_store::{IndexShape, Reader, Region, Version, Versions, Writer};
 const READERS: u64 = 6;
 const RECORDS: u64 = 300;
 
-/// What a version is about: its place in the order, and the sum of its records.
+/// A version's place in the order, and the sum of its records.
 #[derive(Clone, Copy, Default)]
 struct Meta {
     number: u64,
@@ -25,7 +25,7 @@ fn mix(number: u64) -> u64 {
     (mixed ^ mixed >> 29).wrapping_mul(0xBF58_476D_1CE4_E5B9)
 }
 
-/// Of short keys and of long ones.
+/// Gives short keys and long ones.
 fn key_of(id: u64, creation: u64) -> Vec<u8> {
     let mut key = mix(creation ^ id << 40).to_be_bytes().to_vec();
     if creation.is_multiple_of(7) {
@@ -42,7 +42,7 @@ fn term(id: u64, creation: u64) -> u64 {
     mix(mix(id) ^ creation)
 }
 
-/// Reads everything, and compares each record with what its creation says it is.
+/// Reads everything, and compares each record with the image that follows from its creation.
 fn verify(reader: Reader<'_>, meta: Meta) {
     let (mut sum, mut records, mut from) = (0u64, 0, 0);
     while let Some((id, stored)) = reader.record_from(0, from) {

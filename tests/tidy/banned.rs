@@ -1,7 +1,7 @@
 //! Calls that have a better replacement here, and words that must not be left behind.
 //!
-//! A ban names what to write instead. An exception is a row in [`ALLOWED`] with its reason: one
-//! file, one call.
+//! A ban names its replacement. An exception is a row in [`ALLOWED`] with its reason: one file, one
+//! call.
 
 use crate::Finding;
 use crate::source::{Source, has_word};
@@ -67,8 +67,8 @@ const ALLOWED: &[(&str, &str, &str)] = &[(
     "a node's limit on its own open transactions; no decision depends on it",
 )];
 
-/// The files that may hold unsafe code: all others keep the lint. ARCHITECTURE.md says what each
-/// needs it for.
+/// The files that may hold unsafe code: all others keep the lint. The head of each file gives its
+/// reason.
 const UNSAFE: &[&str] = &[
     "benches/engine/src/contenders/lmdb.rs",
     "bindings/python/src/frames.rs",

@@ -1,7 +1,8 @@
 //! Which files there are, and whether they should be.
 //!
-//! The tree is what git would commit, so that build output and ignored files do not count; without
-//! git (an unpacked archive) it is everything outside of the folders that builds write.
+//! The tree is the set of files that git would commit, so that build output and ignored files do
+//! not count; without git (an unpacked archive) it is everything outside of the folders that builds
+//! write.
 
 use std::collections::BTreeSet;
 use std::path::Path;

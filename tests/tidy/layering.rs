@@ -203,7 +203,7 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
-    // What users have, and nothing below it.
+    // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
         ours: &["quorate", "quorate-histories"],
@@ -212,7 +212,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "tests/kills/",
-        // Those of disks for the mistakes that are planted there only.
+        // The crates for disks are needed only for their planted bugs.
         ours: &["quorate", "quorate-faults", "quorate-durable", "quorate-log"],
         foreign: None,
         words: &[],

@@ -1,8 +1,8 @@
 //! The house rules that a machine can hold: sizes, banned calls, leftovers, layering, lock files,
 //! documented commands and paths, plain English, asserts.
 //!
-//! What lives here: checks that read the tree as text and report places. What must never live
-//! here: anything that compiles or runs the product; lints that clippy and rustc already have.
+//! These checks read the tree as text and report places. They never compile or run the product, and
+//! never repeat a lint of clippy or rustc.
 //!
 //! Each check is a function from text to [`Finding`]s, so that each is tested on a planted
 //! violation, and the whole tree is judged by one test which shows all findings at once. The only
@@ -27,7 +27,7 @@ use std::path::{Path, PathBuf};
 use files::{Kind, Tree};
 use source::Source;
 
-/// A place that breaks a rule, with what to do instead.
+/// A place that breaks a rule, with the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Finding {
     path: String,

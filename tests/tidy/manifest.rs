@@ -1,9 +1,9 @@
 //! A `Cargo.toml` as far as its rules need it: which dependencies stand in which table, by line.
 //!
-//! Understands the TOML this tree uses: tables, one key a line, inline tables on one line. What it
-//! cannot read it reports as a finding of the caller rather than skipping it.
+//! Understands the TOML this tree uses: tables, one key a line, inline tables on one line. A line
+//! that it cannot read becomes a finding of the caller, and is not skipped.
 
-/// What a manifest declares.
+/// The declarations of a manifest.
 #[derive(Debug, Default)]
 pub(crate) struct Manifest {
     pub(crate) dependencies: Vec<Dependency>,

@@ -2,7 +2,7 @@
 //!
 //! The problem: a rule about code must not fire on a word in a comment or a string, and lengths of
 //! functions need braces matched, which strings and comments may contain. A full parser would know
-//! more than is needed; what is needed is the part of the lexer that knows where literals and
+//! more than is needed; the rules need only the part of the lexer that knows where literals and
 //! comments begin and end:
 //!
 //! * `//` to the end of the line, `/* */` nested;
@@ -35,7 +35,7 @@ pub(crate) struct Function {
     pub(crate) lines: usize,
 }
 
-/// What a character is part of.
+/// The kind of text to which a character belongs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     Code,
@@ -134,7 +134,7 @@ fn classify(characters: &[char]) -> Vec<Part> {
     parts
 }
 
-/// What starts at `at`, and where it ends. Code comes a word or a character at a time.
+/// The kind of token that starts at `at`, and its end. Code comes a word or a character at a time.
 fn token(characters: &[char], at: usize) -> (Part, usize) {
     let rest = &characters[at..];
     let word = rest.iter().take_while(|c| c.is_alphanumeric() || **c == '_').count();
@@ -193,7 +193,7 @@ fn quoted_length(rest: &[char], quote: char) -> usize {
     rest.len()
 }
 
-/// The length of `#..."..."#...`, or 0 if that is not what follows.
+/// The length of `#..."..."#...`, or 0 if no raw string follows.
 fn raw_length(rest: &[char]) -> usize {
     let hashes = rest.iter().take_while(|c| **c == '#').count();
     if rest.get(hashes) != Some(&'"') {
@@ -232,7 +232,7 @@ fn item_end(code: &str, at: usize) -> usize {
             ')' | ']' => nested = nested.saturating_sub(1),
             ';' if nested == 0 => return at + i,
             '{' if nested == 0 => return closing_brace(code, at + i),
-            // The item is a field or an arm, and what holds it ends here.
+            // The item is a field or an arm, and its container ends here.
             '}' if nested == 0 => return at + i,
             _ => {}
         }

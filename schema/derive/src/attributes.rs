@@ -12,7 +12,7 @@ use syn::{
     UnOp,
 };
 
-/// What is said of a class, struct or enum.
+/// The attributes of a class, struct or enum.
 pub(crate) struct TypeAttributes {
     pub(crate) name: Option<LitStr>,
     /// Former names, the newest first.
@@ -50,7 +50,7 @@ pub(crate) enum Default {
     Path(Box<ExprPath>),
 }
 
-/// What is said of a field.
+/// The attributes of a field.
 pub(crate) struct FieldAttributes {
     pub(crate) name: Option<LitStr>,
     /// Former names, the newest first.

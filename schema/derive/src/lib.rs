@@ -1,8 +1,8 @@
 //! `#[derive(Class)]`, `#[derive(Struct)]` and `#[derive(Enum)]`: Rust types as classes, structs
 //! and enums of a dictionary. `#[derive(View)]`: a struct that reads fields of a class.
 //!
-//! Generated code only names fields and types and calls `quorate_schema::typed`; what a type
-//! stands for is decided there, by traits. The documentation users read is that of
+//! Generated code only names fields and types and calls `quorate_schema::typed`; traits there
+//! decide the schema type of each Rust type. The documentation users read is that of
 //! `quorate_schema::Class`.
 
 mod attributes;

@@ -1,8 +1,8 @@
 //! Declarations to a dictionary: everything that is wrong with them, or the dictionary.
 //!
-//! Every invariant that the dictionary's module lists is established here. After an error the
-//! check goes on with what can still be judged; names that may belong to a declaration lost to a
-//! syntax error are not complained about.
+//! Every invariant that the dictionary's module lists is established here. After an error the check
+//! goes on with the declarations that can still be judged; names that may belong to a declaration
+//! lost to a syntax error are not complained about.
 
 use std::collections::HashSet;
 

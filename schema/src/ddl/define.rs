@@ -98,7 +98,7 @@ impl Definitions {
         }
     }
 
-    /// Adds a token of the text, or what it stands for.
+    /// Adds a token of the text, or the tokens of its definition.
     pub(crate) fn add(
         &mut self,
         tokens: &mut Vec<Spanned>,
@@ -125,7 +125,7 @@ struct Uses<'d> {
     by_name: &'d HashMap<String, Vec<Token>>,
     used: &'d mut usize,
     span: &'d Range<usize>,
-    /// The names whose meanings these are.
+    /// The defined names that are being expanded, to find a definition that contains itself.
     within: Vec<&'d str>,
     tokens: &'d mut Vec<Spanned>,
 }

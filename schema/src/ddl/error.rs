@@ -1,8 +1,8 @@
-//! Errors of DDL text: where, what was expected, what to do about it.
+//! Errors of DDL text: their place, the expected tokens, and a hint.
 //!
-//! All errors of a text are collected before any is shown. They keep the text, so they can show
-//! the line they are about wherever they are printed. Of a long line only a part is shown, so what
-//! is printed does not grow with the text.
+//! All errors of a text are collected before any is shown. They keep the text, so they can show the
+//! line they are about wherever they are printed. A long line is shown in part, so the output does
+//! not grow with the text.
 
 use std::fmt;
 use std::ops::Range;
@@ -12,8 +12,8 @@ use ariadne::{Config, IndexType, Label, Report, ReportKind, Source};
 /// The most errors reported for one text; checking stops at the next.
 const MAX_ERRORS: usize = 100;
 
-/// The longest line shown whole, in characters. Of a longer one as much is shown, half of it before
-/// the error and half from the error on.
+/// The longest line shown whole, in characters. A longer line is cut to this length, half of it
+/// before the error and half from the error on.
 const SHOWN_CHARS: usize = 160;
 
 /// The longest message or hint, in characters: a name in it may be as long as the text.
@@ -34,11 +34,11 @@ pub struct SchemaError {
     pub column: usize,
     /// The place, in bytes of the text.
     pub span: Range<usize>,
-    /// What is wrong.
+    /// The description of the fault.
     pub message: String,
-    /// What could stand there instead; empty where that is not a matter of syntax.
+    /// The tokens that could stand there instead; empty if the error is not one of syntax.
     pub expected: Vec<String>,
-    /// What to do, if that can be guessed.
+    /// Advice on the fix, if it can be guessed.
     pub hint: Option<String>,
 }
 
@@ -83,8 +83,8 @@ impl SchemaErrors {
         &self.text
     }
 
-    /// The errors drawn over the lines of the text, without colours. `source_name` is what people
-    /// call the text, such as the name of its file.
+    /// The errors drawn over the lines of the text, without colours. `source_name` names the text
+    /// for people, such as the name of its file.
     pub fn render(&self, source_name: &str) -> String {
         self.render_first(source_name, self.errors.len())
     }
@@ -187,7 +187,7 @@ impl fmt::Debug for SchemaErrors {
 }
 
 impl Excerpt {
-    /// What is shown of the line where `span` starts.
+    /// The part that is shown of the line where `span` starts.
     fn new(text: &str, span: &Range<usize>) -> Self {
         let at = span.start;
         let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
@@ -243,7 +243,7 @@ fn is_short(line: &str) -> bool {
 
 impl std::error::Error for SchemaErrors {}
 
-/// Where errors are collected.
+/// The collected errors.
 pub(crate) struct Errors<'t> {
     text: &'t str,
     errors: Vec<SchemaError>,
@@ -262,8 +262,8 @@ impl<'t> Errors<'t> {
         self.errors.is_empty()
     }
 
-    /// True once so many errors were found that looking for more helps nobody: one more than is
-    /// reported, so that it is known that there are more.
+    /// True once more errors were found than are reported, so that the report can say that there
+    /// are more and the search can stop.
     pub(crate) fn are_enough(&self) -> bool {
         self.errors.len() > MAX_ERRORS
     }

@@ -1,4 +1,4 @@
-//! Names that people bring from SQL, Rust, Python, Protobuf, C and others, and what they are called
+//! Names that people bring from SQL, Rust, Python, Protobuf, C and others, and their equivalents
 //! here.
 //!
 //! Nothing here is accepted: it makes hints for errors. A word is looked up in small letters.
@@ -83,7 +83,7 @@ pub(crate) fn of_three_words([first, second, third]: [&str; 3]) -> Option<String
     }
 }
 
-/// For those who write the name of a field before its type.
+/// The hint for a field whose name was written before its type.
 pub(crate) fn type_first(ty: &str, name: &str) -> String {
     format!("the type stands first: `{ty} {name}`")
 }

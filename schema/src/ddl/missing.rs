@@ -1,4 +1,4 @@
-//! Words of eXtremeDB's language that mean nothing here, and what to write instead.
+//! Words of eXtremeDB's language that mean nothing here, with a replacement for each.
 
 use std::ops::Range;
 

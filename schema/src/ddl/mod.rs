@@ -1,13 +1,12 @@
 //! The data definition language: text to [`Dictionary`] and back.
 //!
-//! `docs/schema.md` describes the language and has its grammar; tests in `page` compare it with
-//! what is parsed here. `#define name tokens` gives the tokens a name (`define`). The module
-//! `oids` says what `oid;` stands for, and `missing` what to write for words that eXtremeDB's
-//! language has and this lacks.
+//! `docs/schema.md` describes the language and has its grammar; tests in `page` compare it with the
+//! parser. `#define name tokens` gives the tokens a name (`define`). The module `oids` expands
+//! `oid;`, and `missing` has hints for words that eXtremeDB's language has and this lacks.
 //!
-//! `was` says under which name data has a thing that is called otherwise now, and `drop` that the
-//! data is to lose what it has (see `crate::past`). Neither word is reserved: both stand where a
-//! name cannot.
+//! `was` gives the name under which the data has a renamed declaration, and `drop` removes a
+//! declaration and its values from the data (see `crate::past`). Neither word is reserved: both
+//! stand where a name cannot.
 //!
 //! `token` makes tokens, `parse` declarations, `types`, `check` and `shape` the dictionary;
 //! `print` writes it again. All errors of a text are reported at once, with their places (`error`).
@@ -58,7 +57,7 @@ impl Dictionary {
         Ok(Dictionary::parse_declarations(text)?.with_kept_names(text))
     }
 
-    /// The same, whatever comments say.
+    /// Parses the declarations, and ignores the names that a file's comments carry.
     pub(crate) fn parse_declarations(text: &str) -> Result<Dictionary, SchemaErrors> {
         let mut errors = Errors::new(text);
         if text.len() > MAX_DDL_BYTES {

@@ -79,8 +79,8 @@ fn add(class: &mut ClassSyntax, ty: &str, parts: Vec<PartSyntax>, span: &Range<u
     }
 }
 
-/// The way to each field that a struct has, also in structs within. Whatever is wrong with the
-/// struct is reported where its field is checked.
+/// The path to each field of a struct, nested structs included. Any fault of the struct is reported
+/// where its field is checked.
 fn collect(name: &str, path: &[Name], structs: &[StructSyntax], parts: &mut Vec<PartSyntax>) {
     let Some(found) = structs.iter().find(|declared| declared.name.text == name) else { return };
     for field in &found.fields {

@@ -1,4 +1,4 @@
-//! Holds `docs/schema.md` to what the parser knows: types, kinds of indexes, limits.
+//! Tests that `docs/schema.md` agrees with the parser on types, kinds of indexes and limits.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
 //! Tokens to declarations: a recursive descent that goes on after an error.
 //!
 //! A function that meets something wrong reports it and gives up its declaration by returning
-//! [`Lost`]; whoever parses lists of declarations then looks for firm ground: after the next `;`,
-//! or before the `}` of the body it is in. So one slip costs one declaration and one message.
+//! [`Lost`]; the parser of the list of declarations then resumes after the next `;`, or before the
+//! `}` of the body it is in. So one slip costs one declaration and one message.
 
 use std::ops::Range;
 
@@ -485,7 +485,7 @@ impl Parser<'_, '_> {
         word(0) == Some("drop") && word(1).is_some() && word(2).is_some() && !is_renamed
     }
 
-    /// `drop`, what it is, and its name.
+    /// Parses `drop`, the kind of declaration, and its name.
     fn dropped(&mut self, kind: &str) -> Parsed<Name> {
         self.advance();
         if let Some(other @ ("index" | "event" | "list" | "enum" | "struct")) = self.peek_word() {
@@ -513,8 +513,8 @@ impl Parser<'_, '_> {
         if self.take_sign(sign) { Ok(()) } else { self.expected(&[&format!("`{sign}`")], None) }
     }
 
-    /// Takes the `;` that ends a statement. One that is missing at the end of a line is reported
-    /// behind what it should follow, and then taken for given, so that the next line is read.
+    /// Takes the `;` that ends a statement. A `;` missing at the end of a line is reported behind
+    /// the last token, and then assumed, so that the next line is read.
     fn end_of_statement(&mut self, expected: &[&str]) -> Parsed<()> {
         if self.take_sign(';') {
             return Ok(());
@@ -557,7 +557,7 @@ impl Parser<'_, '_> {
         Err(Lost)
     }
 
-    /// Reports that something else stands here than what could.
+    /// Reports an unexpected token and lists the expected ones.
     fn expected<T>(&mut self, expected: &[&str], hint: Option<String>) -> Parsed<T> {
         let reported = |token: &Token| *token == Token::Bad;
         let after_bad = self.at > 0 && reported(&self.tokens[self.at - 1].token);
@@ -608,8 +608,8 @@ impl Parser<'_, '_> {
         }
     }
 
-    /// After an error outside of a body or in an enum: goes to the next top word, behind the
-    /// body of what was given up.
+    /// After an error outside of a body or in an enum: goes to the next top word, behind the body
+    /// of the abandoned declaration.
     fn recover_top(&mut self, start: usize) {
         if self.at == start {
             self.advance();

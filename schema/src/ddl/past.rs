@@ -1,4 +1,4 @@
-//! Former names and what is dropped: `was` and `drop`. The rules are in `crate::past`.
+//! Former names and dropped declarations: `was` and `drop`. The rules are in `crate::past`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,8 +81,8 @@ fn note(
     }
 }
 
-/// The names that things of a scope had before, and all names of those that are dropped; each with
-/// its thing. Reports what has no meaning.
+/// The former names in a scope, and all names of its dropped declarations, each with its
+/// declaration. Reports those without a meaning.
 fn former_names<'n>(
     errors: &mut Errors<'_>,
     things: &[(Place, &'n Name)],
@@ -114,7 +114,7 @@ fn former_names<'n>(
         if let Some(former) = name.was.get(MAX_FORMER_NAMES) {
             errors.add(&former.span, format!("more than {MAX_FORMER_NAMES} former names"));
         }
-        // One that has its first name again says so at the end.
+        // A declaration that has its first name again lists that name last.
         let last = if name.was.len() == 1 { 1 } else { name.was.len().saturating_sub(1) };
         if let Some(same) = name.was[..last].iter().find(|former| former.text == name.text) {
             errors.add(&same.span, format!("`{}` has that name now", name.text));

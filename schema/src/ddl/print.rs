@@ -1,4 +1,4 @@
-//! A dictionary back to DDL, in one canonical form: what nodes compare to know that they agree.
+//! A dictionary back to DDL, in one canonical form: nodes compare it to know that they agree.
 
 use std::fmt::Write as _;
 
@@ -22,8 +22,8 @@ impl Dictionary {
     }
 
     /// The same declarations with the numbers of an older dictionary: its classes, enums and
-    /// structs come first, in its order, and so do the fields of each. What a running program
-    /// remembers by number (a class in a handle, the position of a field) then stays what it was.
+    /// structs come first, in its order, and so do the fields of each. The numbers that a running
+    /// program remembers (a class in a handle, the position of a field) then keep their meaning.
     ///
     /// An empty `local` class takes the place of each class that is gone, and a field that says
     /// nothing that of each field that is dropped. None if a name is used for something else, or
@@ -98,8 +98,8 @@ impl Dictionary {
         out
     }
 
-    /// The fields of a class or struct, in the order of those `before`. One that says nothing has
-    /// the place of each that is dropped.
+    /// The fields of a class or struct, in the order of those `before`. A placeholder takes the
+    /// place of each dropped field.
     fn fields_text(&self, scope: Scope, fields: &[FieldDef], before: &[FieldDef]) -> Vec<String> {
         let place = |name: &str| before.iter().position(|field| field.name == name);
         let text = |(at, field): (usize, &FieldDef)| {

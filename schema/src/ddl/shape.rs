@@ -1,5 +1,5 @@
-//! What types add up to: structs that contain themselves, records too large, references that
-//! cross from replicated to local classes.
+//! Checks of types as a whole: structs that contain themselves, records that are too large, and
+//! references from replicated to local classes.
 
 use super::error::Errors;
 use super::syntax::{Declarations, FieldSyntax};
@@ -8,8 +8,8 @@ use crate::{ClassDef, FieldDef, StructDef, StructId, Type};
 /// How deep structs may nest. Bounds every recursion over values.
 pub(crate) const MAX_STRUCT_DEPTH: usize = 16;
 
-/// The most values a record may have before any vector is filled: each field counts one, each
-/// array element and struct field again. Bounds what one new record costs.
+/// The most values a record may have before any vector is filled: each field counts one, each array
+/// element and struct field again. It bounds the cost of one new record.
 pub(crate) const MAX_VALUES: u64 = 1 << 18;
 
 /// Reports classes whose records would be too large or refer where they must not.

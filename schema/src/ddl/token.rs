@@ -25,7 +25,7 @@ pub(crate) enum Token {
     Text(String),
     /// One of the signs `; { } < > [ ] , = . -`.
     Sign(char),
-    /// What is no token: reported already.
+    /// Characters that form no token; they were reported already.
     Bad,
     /// The end of the text.
     End,
@@ -41,7 +41,7 @@ impl Token {
             Token::Float(text) => format!("number {text}"),
             Token::Text(_) => "text in quotes".to_owned(),
             Token::Sign(sign) => format!("`{sign}`"),
-            Token::Bad => "what is no token".to_owned(),
+            Token::Bad => "characters that form no token".to_owned(),
             Token::End => "the end of the text".to_owned(),
         }
     }
@@ -56,7 +56,7 @@ pub(crate) struct Spanned {
 
 type Input<'t> = LocatingSlice<&'t str>;
 
-/// All tokens of the text, [`Token::End`] last. What is no token is reported.
+/// All tokens of the text, [`Token::End`] last. Characters that form no token are reported.
 pub(crate) fn tokens(text: &str, errors: &mut Errors<'_>) -> Vec<Spanned> {
     let mut input = LocatingSlice::new(text);
     let mut definitions = Definitions::default();
@@ -80,7 +80,7 @@ pub(crate) fn tokens(text: &str, errors: &mut Errors<'_>) -> Vec<Spanned> {
 }
 
 /// The tokens of a part of the text that is a line for a preprocessor. Parentheses mean nothing
-/// there: what is in them is a whole already.
+/// there: their content is one unit already.
 pub(crate) fn in_definition(
     text: &str,
     part: Range<usize>,
@@ -108,7 +108,7 @@ pub(crate) fn in_definition(
 fn next(text: &str, input: &mut Input<'_>, errors: &mut Errors<'_>) -> Spanned {
     let start = input.current_token_start();
     let token = token.parse_next(input).unwrap_or_else(|_| {
-        skip_what_is_no_token(text, input, errors);
+        skip_bad_characters(text, input, errors);
         Token::Bad
     });
     Spanned { token, span: start..input.current_token_start() }
@@ -190,7 +190,7 @@ fn sign(input: &mut Input<'_>) -> Result<Token, EmptyError> {
         .parse_next(input)
 }
 
-/// The way to write here what other languages have this character for.
+/// A hint for a character that has a meaning in other languages.
 fn instead_of(char: char) -> &'static str {
     match char {
         '(' | ')' => "sizes and types stand in `<>`, as in `char<20>`",
@@ -201,7 +201,7 @@ fn instead_of(char: char) -> &'static str {
     }
 }
 
-fn skip_what_is_no_token(text: &str, input: &mut Input<'_>, errors: &mut Errors<'_>) {
+fn skip_bad_characters(text: &str, input: &mut Input<'_>, errors: &mut Errors<'_>) {
     let start = input.current_token_start();
     let rest = &text[start..];
     let line_bytes = rest.find('\n').unwrap_or(rest.len());

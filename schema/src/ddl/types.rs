@@ -1,4 +1,4 @@
-//! Types and defaults by name: what DDL writes to what the dictionary holds.
+//! Resolves the types and defaults that DDL names to those of the dictionary.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -68,7 +68,7 @@ const OTHER_WORDS: &[&str] = &[
     "event",
 ];
 
-/// What a declared name stands for.
+/// The declaration behind a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
     Enum(EnumId),
@@ -115,8 +115,8 @@ impl<'d> Names<'d> {
     }
 }
 
-/// What stands for a type that could not be made out, so that no further errors follow from it:
-/// one that no text can declare.
+/// A placeholder for a type that could not be resolved, so that no further errors follow from it.
+/// No text can declare this type.
 fn broken() -> Type {
     Type::Vector(Box::new(Type::Autoid))
 }
@@ -228,7 +228,7 @@ impl Types<'_, '_, '_> {
                 Some(Type::String)
             }
             None if matches!(name, "nchar" | "wchar") => {
-                // So many characters, each of which may take four bytes.
+                // The length counts characters, each of which may take four bytes.
                 let limit = self.length(syntax)?.saturating_mul(4);
                 Some(Type::Char(limit.min(MAX_VARIABLE_BYTES as u32)))
             }

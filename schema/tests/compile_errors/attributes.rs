@@ -1,4 +1,4 @@
-//! What derives say about wrong attributes and shapes. The messages are ours, not the compiler's.
+//! The errors of derives for wrong attributes and shapes. They are ours, not the compiler's.
 
 use quorate_schema::{Class, Enum};
 

@@ -20,7 +20,7 @@ fn branches(data: (&str, &str), program: (&str, &str)) -> (Dictionary, Dictionar
 }
 
 #[test]
-fn data_has_what_either_program_brings() {
+fn data_has_the_declarations_of_both_programs() {
     let changes = [
         ("string name;", "string name; unique hash<name> by_name;"),
         ("string name;", "string name; nullable date seen;"),
@@ -54,7 +54,7 @@ fn data_has_what_either_program_brings() {
 }
 
 #[test]
-fn what_contradicts_is_not_joined() {
+fn contradicting_declarations_are_not_joined() {
     let name = "string name;";
     for (own, other) in [
         ((name, "string name; nullable date a;"), (name, "string name; nullable string a;")),

@@ -82,7 +82,7 @@ fn the_data_never_sees_clustering() {
 }
 
 #[test]
-fn data_is_clustered_as_the_program_says_whatever_its_names_and_numbers() {
+fn data_is_clustered_as_the_program_says_under_any_names_and_numbers() {
     let data = schema(
         "class Other { uint4 n; clustered tree<n> by_n; };
          class A { string b; uint8 a; tree<b> by_b; hash<a> hashed; tree<a> by_a; };",

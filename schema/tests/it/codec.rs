@@ -1,4 +1,4 @@
-//! Record images: what is written is read, equal values give equal bytes, and no bytes a peer
+//! Record images: written values are read back, equal values give equal bytes, and no bytes a peer
 //! could send do any harm.
 
 use crate::support::{Random, airports, record, same};
@@ -33,7 +33,7 @@ fn airport_and_changes() -> impl Strategy<Value = (Vec<Value>, Vec<Value>, Vec<b
 
 proptest! {
     #[test]
-    fn what_is_written_is_read((values, _, _) in airport_and_changes()) {
+    fn written_values_are_read_back((values, _, _) in airport_and_changes()) {
         let dictionary = airports();
         let airport = class(&dictionary, "Airport");
         let layout = dictionary.layout(airport.id);
@@ -121,7 +121,7 @@ fn references_in_vectors_and_structs_are_patched() {
     let encoded = layout.encode(&dictionary, &values).unwrap();
     let whats: Vec<PatchWhat> = encoded.patches.iter().map(|patch| patch.what).collect();
     let mut expected = Vec::new();
-    // By offset: the fixed part comes before what is variable.
+    // By offset: the fixed part comes before the variable part.
     for number in [6, 5, 7] {
         expected.extend([PatchWhat::RecordId(number), PatchWhat::Creation(number)]);
     }
@@ -296,7 +296,7 @@ fn a_record_over_its_limit_is_refused() {
     assert!(matches!(error, ValueError::TooLong { .. }), "{error}");
 }
 
-/// Damaged images: `check` never panics; whatever it passes can be read, and is the one image of
+/// Damaged images: `check` never panics; an image that passes can be read, and is the one image of
 /// the values it gives.
 #[test]
 fn hostile_images_do_no_harm() {

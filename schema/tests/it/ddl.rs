@@ -1,6 +1,6 @@
-//! DDL: what is accepted, what it means, and what is said about the rest.
+//! DDL: the accepted texts, their meaning, and the errors for the others.
 //!
-//! Each `golden/*.ddl` is parsed; `golden/*.txt` holds what must come out: the canonical DDL of
+//! Each `golden/*.ddl` is parsed; `golden/*.txt` holds the expected result: the canonical DDL of
 //! the dictionary, or all errors in both renderings. `UPDATE_GOLDEN=1` writes the files anew.
 
 use std::fs;
@@ -47,7 +47,7 @@ fn golden_files() {
 }
 
 #[test]
-fn airports_mean_what_they_say() {
+fn the_airports_schema_has_its_declared_meaning() {
     let dictionary = Dictionary::parse(AIRPORTS).unwrap();
     assert_eq!(dictionary.name(), "airports");
     let airport = dictionary.class_by_name("Airport").unwrap();
@@ -144,7 +144,7 @@ fn the_first_errors_can_be_shown_alone() {
     assert!(errors(6).render_first("x.ddl", 5).ends_with("\nand another error\n"));
     assert!(errors(500).render_first("x.ddl", 5).ends_with("\nand more than 95 other errors\n"));
     assert_eq!(errors(5).render_first("x.ddl", 5), errors(5).render("x.ddl"));
-    // As a program ends whose `main` returns the error.
+    // The output of a program whose `main` returns the error.
     let shown = format!("Error: {:?}", errors(12));
     assert!(
         shown.starts_with("Error: \nschema line 1, column 31: unknown type `wrong`\n"),
@@ -153,7 +153,7 @@ fn the_first_errors_can_be_shown_alone() {
     assert!(shown.contains("\nand 2 other errors\nQuorate's docs/schema.md "), "{shown}");
 }
 
-/// What is printed per error is bounded, whatever the lines are like, and its caret is right.
+/// The output per error is bounded for lines of any length, and its caret is right.
 #[test]
 fn long_lines_are_shown_in_part() {
     let long = " ".repeat(600_000);

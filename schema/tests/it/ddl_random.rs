@@ -4,7 +4,7 @@
 use crate::support::Random;
 use quorate_schema::Dictionary;
 
-/// Words and signs of the language, and what does not belong there.
+/// Words and signs of the language, and some that do not belong there.
 const PIECES: &[&str] = &[
     "declare",
     "database",

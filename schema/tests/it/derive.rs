@@ -221,7 +221,7 @@ fn another_dictionary_is_noticed() {
     assert!(matches!(LocalVisit::check(without), Err(ValueError::UnknownField { .. })));
 }
 
-/// What only the dictionary as a whole can know is reported when it is built, over its DDL.
+/// A fault that only the whole dictionary shows is reported when it is built, over its DDL.
 #[test]
 fn errors_of_the_whole_show_the_ddl() {
     #[derive(Class)]

@@ -1,5 +1,5 @@
-//! Newer dictionaries: what they change is told and judged, and whatever is judged applicable takes
-//! every record over.
+//! Schema changes: each difference is listed and judged, and an applicable change converts every
+//! record.
 
 use crate::support::{field_value, same};
 use proptest::prelude::*;
@@ -38,7 +38,7 @@ pub(crate) fn taken_over(
     RecordRef::new(new, new_class, &image).values()
 }
 
-/// What becomes of records, for one change each; a word of the reason if they are refused.
+/// The effect on records of one change each, with a word of the reason if it is refused.
 const JUDGED: &[(&str, &str, &str)] = &[
     ("class A { string a; };", "class A { string a; }; class B { string b; };", "applied"),
     ("class A { string a; }; class B { string b; };", "class A { string a; };", "keep the class"),
@@ -224,7 +224,7 @@ fn pair_and_value() -> impl Strategy<Value = (Dictionary, Dictionary, Value)> {
     })
 }
 
-/// A value as a number or text, whatever type it is of.
+/// A value of any type as a number or text.
 fn meaning(value: &Value) -> String {
     match value {
         Value::Signed(number) => number.to_string(),
@@ -239,7 +239,7 @@ fn meaning(value: &Value) -> String {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(4000))]
 
-    /// Of any two types: if the one may become the other, no value is changed or refused.
+    /// For any two types: if the one may become the other, no value is changed or refused.
     #[test]
     fn a_type_that_may_change_holds_every_value((old, new, value) in pair_and_value()) {
         let is_provisional = matches!(&value, Value::Ref(reference) if reference.is_provisional());
@@ -268,7 +268,7 @@ fn wider_types_are_recognised() {
 }
 
 #[test]
-fn what_stays_can_keep_its_numbers() {
+fn remaining_declarations_can_keep_their_numbers() {
     for (old, new, _) in JUDGED {
         let (old, new) = (parsed(old), parsed(new));
         let renumbered = new.numbered_like(&old).unwrap();

@@ -133,7 +133,7 @@ fn errors_show_where_a_definition_is_used() {
 }
 
 #[test]
-fn what_changes_nothing_is_accepted() {
+fn words_without_effect_are_accepted() {
     let plain = parse("tree<a> one; unique tree<s> two; hash<a> three;").unwrap();
     let given = "voluntary tree<a> one; voluntary unique inclusive tree<s> two; \
                  nonunique hash<a> three[10000];";
@@ -213,7 +213,7 @@ fn one_sentence_refuses_a_word_and_names_another_way() {
     }
 }
 
-/// Much of what the language has, in one text.
+/// A large part of the language in one text.
 #[test]
 fn a_text_may_have_it_all() {
     let text = r"

@@ -17,8 +17,8 @@ static DICTIONARY: LazyLock<Dictionary> = LazyLock::new(|| {
     Dictionary::parse(&format!("declare database d; class A {{ {fields} autoid id; }};")).unwrap()
 });
 
-/// Reads every field, of whatever type, as `V` and as `T`, which is `V` or its owned form. Gives
-/// how many fields were read in place.
+/// Reads every field, of any type, as `V` and as `T`, which is `V` or its owned form. Gives how
+/// many fields were read in place.
 fn check<V: FieldView<K>, T: Field<K> + Debug, K>(record: &RecordRef<'_>) -> usize
 where
     for<'r> V::Of<'r>: Debug,

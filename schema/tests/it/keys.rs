@@ -1,4 +1,4 @@
-//! Index keys: their order as bytes is the order of the values, whatever the values.
+//! Index keys: their order as bytes is the order of the values, for all values.
 
 use std::cmp::Ordering;
 
@@ -255,7 +255,7 @@ fn wrong_search_values_are_named() {
     assert!(dictionary.text_prefix(&index, &three[..2], "x").is_err(), "there is no third part");
 }
 
-/// Damaged keys: reading them never panics, and whatever is accepted is the key of its values.
+/// Damaged keys: reading them never panics, and an accepted key is the key of its values.
 #[test]
 fn hostile_keys_do_no_harm() {
     let dictionary = dictionary();

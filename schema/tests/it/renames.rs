@@ -1,4 +1,4 @@
-//! Former names and drops: what they mean for data from before, and which of them are refused.
+//! Former names and drops: their effect on older data, and which of them are refused.
 
 use quorate_schema::{Dictionary, Effect, Value};
 
@@ -102,7 +102,7 @@ fn names_that_say_nothing_are_refused() {
         let told = errors(text);
         assert!(told.contains(expected), "{text}\n{told}");
     }
-    // They had others before, and data has these.
+    // The fields had other names before, and data has these.
     parsed("class A { date a was b was x; date b was a was y; };");
 }
 
@@ -165,7 +165,7 @@ fn a_renamed_field_keeps_its_values() {
 }
 
 #[test]
-fn a_diff_tells_what_is_renamed_and_what_is_lost() {
+fn a_diff_lists_renames_and_losses() {
     let old = parsed(
         "enum Use { civil, military };
         class Aerodrome { string name; string note; Use use; tree<name> by_name; };
@@ -224,7 +224,7 @@ fn a_was_that_is_missing_is_told() {
 }
 
 #[test]
-fn records_with_a_dropped_member_get_what_a_new_one_has() {
+fn records_with_a_dropped_member_get_the_default() {
     let old =
         parsed("enum E { a, b, c }; class A { E one; nullable E two; vector<E> many; E three; };");
     let new = parsed(
@@ -239,7 +239,7 @@ fn records_with_a_dropped_member_get_what_a_new_one_has() {
     assert_eq!(taken_over(&old, &new, "A", &values), expected);
 }
 
-/// A field through all releases of a program, whatever it is called.
+/// A field through all releases of a program, under any name.
 #[derive(Clone)]
 struct Thing {
     id: usize,
@@ -345,7 +345,7 @@ fn expected(release: &Release, data: &[Thing]) -> &'static str {
 }
 
 #[test]
-fn any_release_finds_its_fields_whatever_others_call_them() {
+fn any_release_finds_its_fields_under_the_names_of_any_other() {
     let mut seen = std::collections::BTreeMap::new();
     for seed in 1..1500_u64 {
         let mut random = Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);

@@ -1,4 +1,4 @@
-//! Names and habits that people bring from other languages: the errors say what to write here.
+//! Names and habits that people bring from other languages: the errors name the equivalent here.
 
 use quorate_schema::Dictionary;
 

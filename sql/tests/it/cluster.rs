@@ -23,7 +23,7 @@ struct Cluster {
 
 impl Cluster {
     fn start(commit_limit_ms: u64) -> Cluster {
-        // The system gives ports of this range to nobody who wants just any.
+        // The system never picks a port of this range for a socket that takes any port.
         static TRIED: AtomicU32 = AtomicU32::new(0); // tests may share a process
         let first = std::process::id().wrapping_mul(64);
         let ports = (0..10_000)

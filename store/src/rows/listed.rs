@@ -14,7 +14,7 @@ impl Rows {
         head.rows == PLACES && head.row_bytes == self.regular_bytes as usize
     }
 
-    /// Asks for the row at a spot, if it is as long as those of the page made last.
+    /// Prefetches the row at a spot, if it is as long as those of the page made last.
     #[inline]
     pub(super) fn prefetch_row(&self, segment: &Segment, spot: Spot) {
         let row_bytes = self.usual_bytes as usize;
@@ -26,7 +26,7 @@ impl Rows {
         }
     }
 
-    /// Asks for the lines that [`Rows::listed_at`] will touch.
+    /// Prefetches the lines that [`Rows::listed_at`] will touch.
     #[inline]
     pub(crate) fn prefetch_listed(&self, segment: &Segment, spot: Spot) {
         if self.irregular > 0 {

@@ -1,7 +1,7 @@
 //! Runs: the pages of a growing table stand one behind another, so their places can be guessed.
 //!
 //! A read by id waits for the table of pages and then for the page. The table of runs is 64 times
-//! smaller and stays in the cache, so a reader asks for the guessed page while it waits for the
+//! smaller and stays in the cache, so a reader prefetches the guessed page while it waits for the
 //! true address. A page that was copied has left its run; the guess then costs a few prefetches.
 //!
 //! A guess must never be read: it is only good for a prefetch.
@@ -33,7 +33,7 @@ pub(super) struct Runs {
 }
 
 impl Runs {
-    /// The most bytes that runs take in so many changes, besides the pages that are used.
+    /// The most bytes that runs take in this number of changes, besides the pages that are used.
     pub(super) fn growth_bytes(&self, changes: u64) -> u64 {
         if changes.saturating_add(self.end.into()) <= FIRST_PAGE.into() {
             return 0;

@@ -25,7 +25,7 @@ pub(crate) struct Cursor<'s> {
 }
 
 impl<'s> Cursor<'s> {
-    /// One that is nowhere.
+    /// A cursor that is at no entry.
     pub(crate) fn new(segment: &'s Segment, tree: Tree) -> Cursor<'s> {
         let steps = [(Address::NONE, 0); LEVELS_MAX];
         Cursor { segment, tree, steps, leaf: None, position: 0, end: None }
@@ -209,7 +209,7 @@ impl<'s> Cursor<'s> {
         self.position = position;
     }
 
-    /// Asks for the leaf behind this one; for its first line only if the walk `is_skimming`.
+    /// Prefetches the leaf behind this one; only its first line if the walk `is_skimming`.
     pub(crate) fn prefetch_next_leaf(&self, is_skimming: bool) {
         match self.before_next_leaf().next_leaf() {
             Some(next) if is_skimming => self.segment.prefetch(next, 0),
@@ -218,7 +218,7 @@ impl<'s> Cursor<'s> {
         }
     }
 
-    /// What a walk forward meets from here on.
+    /// The values that a forward walk meets from here on.
     pub(crate) fn ahead(&self) -> Ahead<'s> {
         self.prefetch_next_leaf(false);
         self.before_next_leaf()
@@ -234,8 +234,8 @@ impl<'s> Cursor<'s> {
 
 /// The values that a walk forward meets, read before it is there.
 ///
-/// It knows the leaves below one inner node, which is enough: behind the last of them one begins
-/// anew.
+/// It knows the leaves below one inner node, which is enough: behind the last of them the walk
+/// makes a new look-ahead.
 #[derive(Clone, Copy)]
 pub(crate) struct Ahead<'s> {
     above: Option<&'s Node>,
@@ -246,7 +246,7 @@ pub(crate) struct Ahead<'s> {
 }
 
 impl<'s> Ahead<'s> {
-    /// One that meets nothing.
+    /// A look-ahead without values.
     pub(crate) const NOTHING: Ahead<'s> = Ahead { above: None, child: 0, leaf: None, next: 0 };
 
     /// The next value, if it is known here.

@@ -50,8 +50,8 @@ pub(crate) struct Tree {
     is_appended_to: bool,
 }
 
-/// What the writer of trees needs besides the space: where nodes are taken apart, and how many
-/// entries they may have; tests let them have few.
+/// The buffers in which the writer takes nodes apart, and the most entries of a node, which tests
+/// set low.
 #[derive(Debug)]
 pub(crate) struct Workshop {
     scratch: Scratch,
@@ -67,8 +67,8 @@ impl Default for Workshop {
 }
 
 fn node(segment: &Segment, at: Address) -> &Node {
-    // SAFETY: the root and the values of inner nodes are addresses of nodes; who has the tree has a
-    // version that is frozen, or the space itself, so nothing changes meanwhile.
+    // SAFETY: the root and the values of inner nodes are addresses of nodes; the caller holds a
+    // frozen version or the space itself, so nothing changes meanwhile.
     unsafe { segment.get(at) }
 }
 
@@ -82,7 +82,7 @@ fn own(space: &mut Space, at: Address) -> Address {
     unsafe { space.own::<Node>(at) }
 }
 
-/// Of the object of a long key: its birth and its length.
+/// The header of a long key's object: its birth and its length.
 const KEY_HEADER_BYTES: usize = 16;
 
 /// The bytes of a long key.
@@ -132,7 +132,7 @@ impl Path {
     }
 }
 
-/// Asks for a whole node: its search would wait for one line after the other.
+/// Prefetches a whole node, since a search would otherwise wait for one line after another.
 #[inline]
 fn prefetch(segment: &Segment, at: Address) {
     (0..16).for_each(|line| segment.prefetch(at, 64 * line));
@@ -155,8 +155,8 @@ impl Tree {
         self.nodes
     }
 
-    /// The most bytes that so many changes can take, besides their keys, if nodes have at most so
-    /// many entries.
+    /// The most bytes that this number of changes can take, besides their keys, if a node has at
+    /// most `entries_max` entries.
     pub(crate) fn growth_bytes(&self, changes: u64, entries_max: usize) -> u64 {
         let (levels, nodes) = (u64::from(self.levels) + 1, u64::from(self.nodes));
         let copied = nodes.min(changes.saturating_mul(levels));
@@ -164,8 +164,8 @@ impl Tree {
         let split = changes.saturating_mul(4) / entries_max.clamp(1, 8) as u64;
         let node_bytes = size_of::<Node>() as u64;
         let nodes = copied.saturating_add(split).saturating_add(levels + 2);
-        // Old long keys may come to stand at both sides of a division, and what divides them is as
-        // long as they are; each of them once, and once more when the changes are taken back.
+        // A split may fall between two old long keys, and its divider is then as long as they are.
+        // Each key can cause that once, and once more in a rollback.
         let dividers = changes.saturating_mul(self.longest_bytes).min(self.long_bytes);
         nodes.saturating_mul(node_bytes).saturating_add(dividers.saturating_mul(2))
     }
@@ -215,7 +215,7 @@ impl Tree {
         }
     }
 
-    /// Asks for the leaves that hold these keys, or would hold them.
+    /// Prefetches the leaves that hold these keys, or would hold them.
     pub(crate) fn prefetch_many(&self, segment: &Segment, keys: &[&[u8]]) {
         if !self.root.is_none() {
             keys.chunks(IN_STEP).for_each(|keys| {
@@ -224,8 +224,8 @@ impl Tree {
         }
     }
 
-    /// The leaves of up to [`IN_STEP`] keys, which are asked for, in a tree that has some: while
-    /// one node is on its way, others are searched.
+    /// The leaves of up to [`IN_STEP`] keys in a tree that is not empty, prefetched. While one node
+    /// is loaded from memory, others are searched.
     fn leaves(&self, segment: &Segment, keys: &[&[u8]]) -> [Address; IN_STEP] {
         let mut at = [self.root; IN_STEP];
         for _ in 1..self.levels {
@@ -537,5 +537,5 @@ fn dividing_point(
     // If keys differ much in length, or one shares no prefix with the others, the middle is wrong.
     let others = [count / 2, count / 3, count - count / 3, 1, count - 1];
     let found = appended.chain(others).chain(1..count).find(fits);
-    found.expect("what was in one node and one entry fit into two")
+    found.expect("the entries of one node and one more fit into two")
 }

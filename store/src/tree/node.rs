@@ -5,12 +5,11 @@
 //!     16 B     16 B                                 ^ heap              1024 - prefix
 //! ```
 //!
-//! What all keys of a node have in common stands once, at its end. Of the rest of a key the first
-//! eight bytes are the entry's *head*, a number that compares as the bytes do; what is behind them,
-//! the *tail*, is looked at only between equal heads. So keys of up to eight bytes (numbers, and
-//! whatever is short behind the prefix) need no more than their entry, and searching is a search
-//! for a number in an array. Of keys beyond [`INLINE_MAX`] bytes the tail is an object of its own,
-//! of the whole key, so that a node always has room for many entries.
+//! The common prefix of a node's keys is stored once, at its end. The next eight bytes of a key are
+//! the entry's *head*, a number that compares as the bytes do. The remaining bytes, the *tail*, are
+//! compared only between equal heads. So a key of up to eight bytes behind the prefix needs no more
+//! than its entry, and a search looks for a number in an array. A key longer than [`INLINE_MAX`]
+//! bytes is stored whole in an object of its own, so that a node always has room for many entries.
 //!
 //! In an inner node an entry's value is the address of a child, and its key the least that is found
 //! there. The first entry's key is less than all and is not kept.
@@ -67,7 +66,7 @@ struct Entry {
     value: u32,
     /// Where its tail stands, in bytes of the node, if it has one.
     tail: u16,
-    /// Of the key without the common prefix, or [`OUTER`].
+    /// The length of the key without the common prefix, or [`OUTER`].
     length: u16,
 }
 
@@ -128,8 +127,8 @@ fn compare(mut a: &[u8], mut b: &[u8]) -> Ordering {
     a.cmp(b)
 }
 
-/// The order of two keys with equal heads, given what is behind the common prefix: their lengths,
-/// and their tails if both have more than the head.
+/// The order of two keys with equal heads, given their parts behind the common prefix: their
+/// lengths, and their tails if both have more than the head.
 #[inline(always)]
 fn order(a: (usize, &[u8]), b: (usize, &[u8])) -> Ordering {
     if a.1.is_empty() || b.1.is_empty() { a.0.cmp(&b.0) } else { compare(a.1, b.1) }
@@ -178,7 +177,7 @@ impl Node {
         &self.as_bytes()[NODE_BYTES - usize::from(self.prefix)..]
     }
 
-    /// The length of an entry's key without the prefix, and what is behind its head.
+    /// The length of an entry's key without the prefix, and its tail.
     #[inline(always)]
     fn rest<'s>(&'s self, segment: &'s Segment, entry: &Entry) -> (usize, &'s [u8]) {
         match entry.length {
@@ -439,8 +438,8 @@ impl Scratch {
         self.items[at].outer = key.outer;
     }
 
-    /// What all keys of these entries start with, if it saves anything; without the key that the
-    /// first of an inner node does not have.
+    /// The common prefix of these entries' keys, if it saves space. The first entry of an inner
+    /// node has no key and does not count.
     fn common_prefix(&self, items: Range<usize>, first: usize) -> &[u8] {
         let keyed = items.start + first..items.end;
         if keyed.clone().all(|at| self.items[at].key.len() <= HEAD_BYTES) {

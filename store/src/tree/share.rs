@@ -1,7 +1,7 @@
 //! A full leaf passes entries to a neighbour with room, instead of dividing.
 //!
-//! Leaves that only ever divide are 69 % full if keys come in random order; with this step they
-//! are about 85 % full. It is for keys of up to eight bytes only: longer keys would have to be
+//! Leaves that only ever divide are 69 % full if keys come in random order; with this step they are
+//! more than 80 % full. It is for keys of up to eight bytes only: longer keys would have to be
 //! unpacked and packed again, which costs more time than the memory is worth.
 
 use zerocopy::{FromBytes, IntoBytes};

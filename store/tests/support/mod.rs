@@ -27,7 +27,7 @@ pub struct Model {
     entries: [BTreeSet<(Vec<u8>, u64)>; SHAPES.len()],
 }
 
-/// What becomes of one record.
+/// The change of one record.
 #[derive(Clone, Debug)]
 pub enum Change {
     Insert {
@@ -141,7 +141,7 @@ impl World {
         World::clustered(entries_max, bytes, None)
     }
 
-    /// One whose table is clustered by the index at a position, if there is one.
+    /// A world with a table that is clustered by the index at a position, if there is one.
     pub fn clustered(entries_max: usize, bytes: u64, position: Option<usize>) -> World {
         let region = || {
             let mut region = Region::new(&[SHAPES.to_vec()], bytes, 7).unwrap();
@@ -348,7 +348,7 @@ pub fn compare(reader: Reader<'_>, model: &Model) {
 }
 
 /// Reads the records of an ordered index far on, a little back and on again, some twice and some
-/// not at all: whatever was foreseen, each must be that of its entry.
+/// not at all: despite the look-ahead, each must be that of its entry.
 fn wander(reader: Reader<'_>, position: usize, ids: &[u64]) {
     const ON: usize = 40;
     const BACK: usize = 9;

@@ -17,7 +17,8 @@ pub(in crate::server) struct TlsStream {
     connection: ServerConnection,
     /// Counts among the server's handshakes until it is dropped.
     handshake: Option<Arc<()>>,
-    /// So many bytes at the front of the output are encrypted, but not yet all in the socket.
+    /// The number of bytes at the front of the output that are encrypted, but not yet all in the
+    /// socket.
     sealed: usize,
     /// The bytes of the current frame that are not encrypted yet.
     frame_rest: usize,

@@ -1,5 +1,5 @@
-//! What several test programs share: values of every type, and a small random generator whose
-//! runs repeat exactly.
+//! Code that several tests share: values of every type, and a small random generator whose runs
+//! repeat exactly.
 
 #![allow(dead_code, clippy::unwrap_used)]
 

@@ -27,8 +27,8 @@ const WRITTEN_MAX: u64 = 10;
 const UNITS_MAX: u32 = (BYTES_MAX / UNIT_BYTES) as u32;
 
 impl Bundles {
-    /// The most bytes that so many changes can take, whose new records have so many bytes together,
-    /// if `live` records are there.
+    /// The most bytes that this number of changes can take, if their new records have `bytes` in
+    /// all and the table has `live` records.
     pub(in crate::rows) fn growth_bytes(&self, changes: u64, bytes: u64, live: u64) -> u64 {
         let (add, times) = (u64::saturating_add, u64::saturating_mul);
         let written = times(changes, WRITTEN_MAX);

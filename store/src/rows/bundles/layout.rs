@@ -45,7 +45,7 @@ pub(super) struct Bundle<'s> {
     rows: &'s [u8],
 }
 
-/// The length of a bundle of so many rows, which have so many bytes together.
+/// The length of a bundle of `count` rows, which have `row_bytes` in all.
 fn bytes_for(count: usize, row_bytes: usize) -> usize {
     HEADER_BYTES + count * LABEL_BYTES + row_bytes
 }
@@ -71,14 +71,14 @@ impl<'s> Bundle<'s> {
         Bundle { at, next: word as u32, ids, ends, rows }
     }
 
-    /// Asks for the header and the labels of a bundle.
+    /// Prefetches the header and the labels of a bundle.
     #[inline]
     pub(super) fn prefetch_header(segment: &Segment, at: Address) {
         segment.prefetch(at, 0);
         segment.prefetch(at, LINE_BYTES);
     }
 
-    /// Asks for some rows.
+    /// Prefetches some rows.
     #[inline]
     pub(super) fn prefetch(&self, segment: &Segment, rows: Range<usize>) {
         let Range { start, end } = self.place_of(rows);

@@ -6,7 +6,7 @@
 //!
 //! The clustering index is an ordinary tree from keys to ids, so no search knows about bundles. A
 //! walk takes its first id from that tree, finds the next records in the rows behind that one, and
-//! follows the chain to ask for memory in advance.
+//! follows the chain to prefetch.
 //!
 //! A bundle is copied when it changes, like any object. It keeps its number, so neither the homes
 //! of its rows nor the link to it change; only rows that go to another bundle get a new home. A
@@ -78,7 +78,7 @@ impl Home {
 }
 
 /// A copy of two numbers from the header of a bundle: its lines, and the next bundle. With hints a
-/// reader asks for bundles without waiting for their headers. A hint is only good for a prefetch,
+/// reader prefetches bundles without waiting for their headers. A hint is only good for a prefetch,
 /// because the highest bits of a number do not fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hint(u32);
@@ -113,7 +113,7 @@ struct Found<'s> {
 }
 
 impl Bundles {
-    /// Makes the table a clustered one, with at most so many rows in a bundle.
+    /// Makes the table a clustered one, with at most `most` rows in a bundle.
     pub(crate) fn limit_rows(&mut self, most: usize) {
         self.rows_max = most.min(layout::ROWS_MAX) as u16;
     }
@@ -145,7 +145,7 @@ impl Bundles {
         2 * u64::from(number)
     }
 
-    /// Asks for a whole bundle, so that its rows do not wait for its header.
+    /// Prefetches a whole bundle, so that its rows do not wait for its header.
     #[inline]
     fn approach(&self, segment: &Segment, number: u32) -> (Address, Hint) {
         let key = Bundles::address_key(number);

@@ -15,7 +15,7 @@ use crate::radix::value_in;
 use crate::rows::Stored;
 use crate::segment::{Address, Segment};
 
-/// How many bundles are asked for before they are read.
+/// How many bundles are prefetched before they are read.
 const BUNDLES_AHEAD: usize = 2;
 
 /// Asking for a whole bundle at once would stop the processor until most of it has come.
@@ -31,11 +31,11 @@ pub(crate) struct Walk<'s> {
     owed: usize,
 }
 
-/// Goes along the hints, ahead of the walk, and asks for memory. It reads no bundle.
+/// Goes along the hints, ahead of the walk, and prefetches. It reads no bundle.
 #[derive(Clone, Copy, Default)]
 struct Scout {
     at: Address,
-    /// The bytes of that bundle that are not asked for yet.
+    /// The bytes of that bundle that are not prefetched yet.
     start: usize,
     end: usize,
     /// The next bundle, and the node of the table that names it.
@@ -57,7 +57,7 @@ impl Scout {
         self.start += LINES_AT_ONCE * LINE_BYTES;
     }
 
-    /// Asks for the rest of its bundle, and goes to the next one.
+    /// Prefetches the rest of its bundle, and goes to the next one.
     #[inline(never)]
     fn go_on(&mut self, bundles: &Bundles, segment: &Segment) {
         while self.start < self.end {
