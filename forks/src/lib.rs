@@ -149,8 +149,8 @@ extern "C" fn in_child() {
             place.store(REPLACED, Ordering::SeqCst);
             if nothing < 0 {
                 // The parent is at its limit of open files. Closing this one makes room, and the
-                // next open takes its number, the only free one. SAFETY: closing a number harms no
-                // memory; the next line gives it out again.
+                // next open takes its number, the only free one.
+                // SAFETY: closing a number harms no memory; the next line gives it out again.
                 unsafe { libc::close(number) };
                 nothing = open_nothing();
                 is_spare = nothing != number;
