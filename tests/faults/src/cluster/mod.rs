@@ -1,17 +1,19 @@
 //! A cluster of node processes on a lab network. Scenarios are written against this type.
 
+mod faults;
+mod operators;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::history::{self, Operation};
 use crate::lab::{self, Lab};
 use crate::processes::Process;
-use crate::protocol::{Command, Errand, Flaw, Report, Setup, Work};
+use crate::protocol::{Command, Flaw, Report, Setup, Work};
 use crate::relay::Relay;
 use crate::trouble::{Result, Trouble};
 
@@ -238,149 +240,6 @@ impl Cluster {
         }
     }
 
-    /// Kills the node's process, as `kill -9` does.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn kill(&mut self, node: usize) -> Result<()> {
-        let place = &mut self.nodes[node];
-        (place.ready, place.stopped) = (false, false);
-        place.process.take().map_or(Ok(()), Process::kill)
-    }
-
-    /// Stops the node's process, as SIGSTOP does.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn stop(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].stopped = true;
-        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGSTOP))
-    }
-
-    /// Lets a stopped process go on.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn resume(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].stopped = false;
-        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGCONT))
-    }
-
-    /// Starts a new process of a node that was killed. It need not come up yet.
-    ///
-    /// # Errors
-    ///
-    /// If it cannot be started.
-    pub fn restart(&mut self, node: usize) -> Result<()> {
-        assert!(self.nodes[node].process.is_none(), "node {node} is running");
-        self.launch(node)
-    }
-
-    /// Starts a second process of the last node, which is the only node that no other node dials.
-    ///
-    /// # Errors
-    ///
-    /// If it cannot be started.
-    pub fn start_twin(&mut self) -> Result<()> {
-        let (place, node) = (self.size(), self.size() - 1);
-        self.lab.impersonate(place, node)?;
-        self.twin = Some(self.spawn(node, place)?);
-        Ok(())
-    }
-
-    /// Whether the twin has become a member.
-    ///
-    /// # Errors
-    ///
-    /// If it failed.
-    pub fn is_twin_ready(&mut self) -> Result<bool> {
-        let twin = self.twin.as_mut().ok_or_else(|| Trouble::new("there is no twin"))?;
-        Ok(twin.answer()? == Some(Report::Ready))
-    }
-
-    /// Waits until the twin is a member. From then on the twin is the last node. The replaced
-    /// process resumes if it was stopped, and is no longer monitored.
-    ///
-    /// # Errors
-    ///
-    /// If the twin does not become a member in time.
-    pub fn await_takeover(&mut self) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.is_twin_ready()? {
-            if Instant::now() > deadline {
-                return Err(Trouble::new("the twin did not become a member"));
-            }
-            thread::sleep(STEP);
-        }
-        let node = self.size() - 1;
-        let place = &mut self.nodes[node];
-        self.ousted = std::mem::replace(&mut place.process, self.twin.take());
-        (place.ready, place.stopped) = (true, false);
-        if let Some(work) = self.work.clone() {
-            self.send(node, &Command::Work(work))?;
-        }
-        self.ousted.as_mut().map_or(Ok(()), |process| process.signal(Signal::SIGCONT))
-    }
-
-    /// Sends an operator's request to a node, and waits until it is done.
-    ///
-    /// # Errors
-    ///
-    /// If it is refused.
-    pub fn operate(&mut self, asked: usize, errand: Errand) -> Result<()> {
-        self.send(asked, &Command::Operate(errand))?;
-        self.await_done(asked).map(|_| ())
-    }
-
-    /// Adds a node and waits until it is a member. The lab has room for one more node only.
-    ///
-    /// # Errors
-    ///
-    /// If it does not become one.
-    pub fn grow(&mut self, asked: usize) -> Result<usize> {
-        let node = self.size();
-        self.operate(asked, Errand::Add(format!("{}:{PORT}", lab::address(node))))?;
-        self.nodes.push(Place::default());
-        self.relays.push(None);
-        self.launch(node)?;
-        self.await_ready(node)?;
-        Ok(node)
-    }
-
-    /// Removes the node that was added.
-    ///
-    /// # Errors
-    ///
-    /// If that is refused.
-    pub fn shrink(&mut self, asked: usize) -> Result<()> {
-        let node = self.size() - 1;
-        self.operate(asked, Errand::Remove(node as u32))?;
-        self.relays.pop();
-        let process = self.nodes.pop().and_then(|place| place.process);
-        process.map_or(Ok(()), Process::kill)
-    }
-
-    /// Lets the clients rest, kills enough nodes to lose the quorum, and forms the cluster again
-    /// from a survivor. Then all nodes come back and the work resumes.
-    ///
-    /// # Errors
-    ///
-    /// If the cluster cannot be formed again, or a node does not come back.
-    pub fn lose_majority(&mut self, survivor: usize) -> Result<()> {
-        let work = self.work.clone().ok_or_else(|| Trouble::new("nobody works"))?;
-        self.rest()?;
-        let others = (0..self.size()).filter(|node| *node != survivor);
-        let lost: Vec<usize> = others.take(self.size().div_ceil(2)).collect();
-        lost.iter().try_for_each(|node| self.kill(*node))?;
-        self.operate(survivor, Errand::Recover)?;
-        lost.iter().try_for_each(|node| self.restart(*node))?;
-        lost.iter().try_for_each(|node| self.await_ready(*node))?;
-        self.go_on(&work)
-    }
-
     /// Whether the node's process is there.
     pub fn is_alive(&self, node: usize) -> bool {
         self.nodes[node].process.is_some()
@@ -394,51 +253,6 @@ impl Cluster {
     /// Whether the node's process is stopped.
     pub fn is_stopped(&self, node: usize) -> bool {
         self.nodes[node].stopped
-    }
-
-    /// Delays all packets to and from the node.
-    ///
-    /// # Errors
-    ///
-    /// If the relay cannot be inserted.
-    pub fn delay(&mut self, node: usize, delay: Duration) -> Result<()> {
-        self.undelay(node)?;
-        let (outer, inner) = self.lab.open_wire(node)?;
-        let relay = Relay::start(&self.lab, &outer, &inner, delay)?;
-        self.relays[node] = Some(relay);
-        Ok(())
-    }
-
-    /// Ends the delay. Packets under way are lost.
-    ///
-    /// # Errors
-    ///
-    /// If the link cannot be restored.
-    pub fn undelay(&mut self, node: usize) -> Result<()> {
-        self.relays[node] = None;
-        self.lab.close_wire(node)
-    }
-
-    /// Ends all faults of the network and the processes, and waits until all nodes are members.
-    ///
-    /// # Errors
-    ///
-    /// If a node does not come back.
-    pub fn heal(&mut self) -> Result<()> {
-        self.lab.heal()?;
-        for node in 0..self.size() {
-            self.undelay(node)?;
-            if self.nodes[node].stopped {
-                self.resume(node)?;
-            }
-            if !self.is_alive(node) {
-                self.restart(node)?;
-            }
-        }
-        for node in 0..self.size() {
-            self.await_ready(node)?;
-        }
-        self.await_leader().map(|_| ())
     }
 
     /// Lets time pass, and monitors the nodes meanwhile.

@@ -1,0 +1,147 @@
+//! Faults of a cluster's processes and links, and their repair. Cuts and loss are set on the
+//! [`Lab`](crate::lab::Lab) directly.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::Signal;
+
+use super::{Cluster, PATIENCE, STEP};
+use crate::processes::Process;
+use crate::protocol::{Command, Report};
+use crate::relay::Relay;
+use crate::trouble::{Result, Trouble};
+
+impl Cluster {
+    /// Kills the node's process, as `kill -9` does.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses.
+    pub fn kill(&mut self, node: usize) -> Result<()> {
+        let place = &mut self.nodes[node];
+        (place.ready, place.stopped) = (false, false);
+        place.process.take().map_or(Ok(()), Process::kill)
+    }
+
+    /// Stops the node's process, as SIGSTOP does.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses.
+    pub fn stop(&mut self, node: usize) -> Result<()> {
+        self.nodes[node].stopped = true;
+        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGSTOP))
+    }
+
+    /// Lets a stopped process go on.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses.
+    pub fn resume(&mut self, node: usize) -> Result<()> {
+        self.nodes[node].stopped = false;
+        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGCONT))
+    }
+
+    /// Starts a new process of a node that was killed. It need not come up yet.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be started.
+    pub fn restart(&mut self, node: usize) -> Result<()> {
+        assert!(self.nodes[node].process.is_none(), "node {node} is running");
+        self.launch(node)
+    }
+
+    /// Starts a second process of the last node, which is the only node that no other node dials.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be started.
+    pub fn start_twin(&mut self) -> Result<()> {
+        let (place, node) = (self.size(), self.size() - 1);
+        self.lab.impersonate(place, node)?;
+        self.twin = Some(self.spawn(node, place)?);
+        Ok(())
+    }
+
+    /// Whether the twin has become a member.
+    ///
+    /// # Errors
+    ///
+    /// If it failed.
+    pub fn is_twin_ready(&mut self) -> Result<bool> {
+        let twin = self.twin.as_mut().ok_or_else(|| Trouble::new("there is no twin"))?;
+        Ok(twin.answer()? == Some(Report::Ready))
+    }
+
+    /// Waits until the twin is a member. From then on the twin is the last node. The replaced
+    /// process resumes if it was stopped, and is no longer monitored.
+    ///
+    /// # Errors
+    ///
+    /// If the twin does not become a member in time.
+    pub fn await_takeover(&mut self) -> Result<()> {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.is_twin_ready()? {
+            if Instant::now() > deadline {
+                return Err(Trouble::new("the twin did not become a member"));
+            }
+            thread::sleep(STEP);
+        }
+        let node = self.size() - 1;
+        let place = &mut self.nodes[node];
+        self.ousted = std::mem::replace(&mut place.process, self.twin.take());
+        (place.ready, place.stopped) = (true, false);
+        if let Some(work) = self.work.clone() {
+            self.send(node, &Command::Work(work))?;
+        }
+        self.ousted.as_mut().map_or(Ok(()), |process| process.signal(Signal::SIGCONT))
+    }
+
+    /// Delays all packets to and from the node.
+    ///
+    /// # Errors
+    ///
+    /// If the relay cannot be inserted.
+    pub fn delay(&mut self, node: usize, delay: Duration) -> Result<()> {
+        self.undelay(node)?;
+        let (outer, inner) = self.lab.open_wire(node)?;
+        let relay = Relay::start(&self.lab, &outer, &inner, delay)?;
+        self.relays[node] = Some(relay);
+        Ok(())
+    }
+
+    /// Ends the delay. Packets under way are lost.
+    ///
+    /// # Errors
+    ///
+    /// If the link cannot be restored.
+    pub fn undelay(&mut self, node: usize) -> Result<()> {
+        self.relays[node] = None;
+        self.lab.close_wire(node)
+    }
+
+    /// Ends all faults of the network and the processes, and waits until all nodes are members.
+    ///
+    /// # Errors
+    ///
+    /// If a node does not come back.
+    pub fn heal(&mut self) -> Result<()> {
+        self.lab.heal()?;
+        for node in 0..self.size() {
+            self.undelay(node)?;
+            if self.nodes[node].stopped {
+                self.resume(node)?;
+            }
+            if !self.is_alive(node) {
+                self.restart(node)?;
+            }
+        }
+        for node in 0..self.size() {
+            self.await_ready(node)?;
+        }
+        self.await_leader().map(|_| ())
+    }
+}

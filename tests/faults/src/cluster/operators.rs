@@ -1,0 +1,65 @@
+//! An operator's changes to a running cluster: its members, and recovery from a lost majority.
+
+use super::{Cluster, PORT, Place};
+use crate::lab;
+use crate::processes::Process;
+use crate::protocol::{Command, Errand};
+use crate::trouble::{Result, Trouble};
+
+impl Cluster {
+    /// Sends an operator's request to a node, and waits until it is done.
+    ///
+    /// # Errors
+    ///
+    /// If it is refused.
+    pub fn operate(&mut self, asked: usize, errand: Errand) -> Result<()> {
+        self.send(asked, &Command::Operate(errand))?;
+        self.await_done(asked).map(|_| ())
+    }
+
+    /// Adds a node and waits until it is a member. The lab has room for one more node only.
+    ///
+    /// # Errors
+    ///
+    /// If it does not become one.
+    pub fn grow(&mut self, asked: usize) -> Result<usize> {
+        let node = self.size();
+        self.operate(asked, Errand::Add(format!("{}:{PORT}", lab::address(node))))?;
+        self.nodes.push(Place::default());
+        self.relays.push(None);
+        self.launch(node)?;
+        self.await_ready(node)?;
+        Ok(node)
+    }
+
+    /// Removes the node that was added.
+    ///
+    /// # Errors
+    ///
+    /// If that is refused.
+    pub fn shrink(&mut self, asked: usize) -> Result<()> {
+        let node = self.size() - 1;
+        self.operate(asked, Errand::Remove(node as u32))?;
+        self.relays.pop();
+        let process = self.nodes.pop().and_then(|place| place.process);
+        process.map_or(Ok(()), Process::kill)
+    }
+
+    /// Lets the clients rest, kills enough nodes to lose the quorum, and forms the cluster again
+    /// from a survivor. Then all nodes come back and the work resumes.
+    ///
+    /// # Errors
+    ///
+    /// If the cluster cannot be formed again, or a node does not come back.
+    pub fn lose_majority(&mut self, survivor: usize) -> Result<()> {
+        let work = self.work.clone().ok_or_else(|| Trouble::new("nobody works"))?;
+        self.rest()?;
+        let others = (0..self.size()).filter(|node| *node != survivor);
+        let lost: Vec<usize> = others.take(self.size().div_ceil(2)).collect();
+        lost.iter().try_for_each(|node| self.kill(*node))?;
+        self.operate(survivor, Errand::Recover)?;
+        lost.iter().try_for_each(|node| self.restart(*node))?;
+        lost.iter().try_for_each(|node| self.await_ready(*node))?;
+        self.go_on(&work)
+    }
+}
