@@ -13,370 +13,40 @@ either side ends a connection, its transaction is rolled back.
 A connection is a Unix socket in a folder that only this user can enter (``_places``), and each end
 checks the other's user id. ``_wire`` encodes the values. For a backup the guest opens the file
 itself and passes the descriptor, because the owner may see another file under that name.
+
+This module is the guest's side. ``_owner`` is the owner's side, and ``_line`` frames the messages.
 """
 
 from __future__ import annotations
 
-import array
-import contextlib
 import errno
-import fcntl
 import itertools
 import os
-import socket
-import stat
-import struct
 import threading
-import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
 from typing import Any
 
 from . import _native
-from ._errors import (
-    ClosedError,
-    Error,
-    FieldError,
-    ForkedError,
-    InDoubtError,
-    UsageError,
-)
-from ._places import Place, connected, is_mine
-from ._wire import Malformed, Names, Reader, encode
+from ._errors import ClosedError, ForkedError, InDoubtError, UsageError
+from ._line import _VERSION, _Line
+from ._owner import Owner
+from ._places import connected
+from ._wire import Malformed, Names
 
-#: The version of the protocol. A process with another version is refused.
-_VERSION = 2
+__all__ = ["Owner", "Shared", "_Line", "sync_names"]
 
-#: The longest message, bytes. A value has at most 64 MiB.
-_MESSAGE_MAX = 256 << 20
-
-_LENGTH = struct.Struct("!I")
-
-#: How many files come with a message, at most.
-_FILES_MAX = 1
-
-
-class _Line:
-    """One end of a connection between two processes. ``names`` gives, by type, the name to send for
-    an object that stays in its process; ``find`` resolves the other end's names."""
-
-    def __init__(self, peer: socket.socket, names: Names, find: Callable[..., Any]) -> None:
-        self._peer, self._names, self._find = peer, names, find
-        self._process = os.getpid()
-        self.is_open = True
-        #: The descriptors of received files that are still open.
-        self.files: list[int] = []
-
-    def encoded(self, message: Any) -> bytes:
-        """Encodes a message for ``packed``. A message that cannot be encoded sends nothing."""
-        return encode(message, self._names)
-
-    def packed(self, *messages: bytes) -> bytes:
-        """Frames encoded messages for ``send``."""
-        data = b"".join(messages)
-        if len(data) > _MESSAGE_MAX:
-            raise FieldError(f"{len(data)} bytes are too many for one call; nothing was done")
-        return _LENGTH.pack(len(data)) + data
-
-    def tell(self, message: Any) -> None:
-        self.send(self.packed(self.encoded(message)))
-
-    def send(self, packed: bytes, file: int | None = None) -> None:
-        if file is not None:
-            packed = packed[socket.send_fds(self._peer, [packed], [file]) :]
-        self._peer.sendall(packed)
-
-    def receive(self, *, takes_files: bool = False) -> Iterator[Any]:
-        """Yields the messages of one frame. Each may name an object that an earlier one made."""
-        data, end = bytearray(), _LENGTH.size
-        while len(data) < end:
-            piece = self._piece(max(end - len(data), 1 << 16), takes_files)
-            if not piece:
-                raise EOFError
-            data += piece
-            if len(data) >= _LENGTH.size:
-                (length,) = _LENGTH.unpack_from(data)
-                if not 0 < length <= _MESSAGE_MAX:
-                    raise Malformed(f"a message of {length} bytes")
-                end = _LENGTH.size + length
-        reader = Reader(bytes(memoryview(data)[_LENGTH.size :]), self._find)
-        while not reader.is_done:
-            yield reader.read()
-
-    def _piece(self, size: int, takes_files: bool) -> bytes:
-        if not takes_files:
-            return self._peer.recv(size)  # the kernel closes any attached files
-        files = array.array("i")
-        space = socket.CMSG_LEN(_FILES_MAX * files.itemsize)
-        data, beside, _, _ = self._peer.recvmsg(size, space, socket.MSG_CMSG_CLOEXEC)
-        for level, kind, told in beside:
-            if (level, kind) == (socket.SOL_SOCKET, socket.SCM_RIGHTS):
-                files.frombytes(told[: len(told) - len(told) % files.itemsize])
-        self.files += files
-        return data
-
-    def close_files(self) -> None:
-        """Closes the received files."""
-        while self.files:
-            os.close(self.files.pop())
-
-    def close(self) -> None:
-        """Closes the connection. A forked child closes only its own descriptor."""
-        self.is_open = False
-        self.close_files()
-        if self._process == os.getpid():
-            with contextlib.suppress(OSError):
-                self._peer.shutdown(socket.SHUT_RDWR)
-        self._peer.close()
-
-
-_owners: weakref.WeakSet[Owner] = weakref.WeakSet()
 _shared: weakref.WeakSet[Shared] = weakref.WeakSet()
 
 
 def _forget() -> None:
     """Closes the parent's connections in a forked child, which would otherwise keep them open."""
-    for owner in _owners:
-        owner.forget()
     for shared in _shared:
         shared.forget_line()
 
 
 os.register_at_fork(after_in_child=_forget)
-
-
-class Owner:
-    """Lets other processes use a database by its name, which it reserves meanwhile."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-        self._lines: set[_Line] = set()
-        self._listener: threading.Thread | None = None
-        self._is_open = True
-        self._place = Place(name)
-        self._socket = self._place.listener
-        _owners.add(self)
-
-    def start(
-        self,
-        dictionary: _native.Dictionary,
-        database: _native.Database,
-        connect: Callable[[], AbstractContextManager[Any]],
-        together: Any,
-    ) -> None:
-        """Starts to accept guests. ``connect()`` is entered for each guest, and raises if there are
-        too many. ``together`` is the state that all connections share (``_exdb.turns``)."""
-        self._dictionary, self._database, self._connect = dictionary, database, connect
-        self._together = together
-        self._socket.listen()
-        name = f"quorate-{self._name}"
-        self._listener = threading.Thread(target=self._listen, name=name, daemon=True)
-        self._listener.start()
-
-    def take(self, database: _native.Database) -> None:
-        """Gives future guests this database."""
-        self._database = database
-
-    def close(self) -> None:
-        """Stops accepting guests, and releases the name."""
-        _owners.discard(self)
-        self._is_open = False
-        with contextlib.suppress(OSError):  # it may not be listening yet
-            self._socket.shutdown(socket.SHUT_RDWR)
-        if self._listener is not None:
-            self._listener.join()
-        self._place.leave()
-
-    def forget(self) -> None:
-        """Closes a forked child's descriptors; the parent goes on."""
-        self._place.forget()
-        for line in self._lines:
-            line.close()
-        self._lines.clear()
-
-    def _listen(self) -> None:
-        while True:
-            try:
-                peer, _ = self._socket.accept()
-            except OSError:
-                if not self._is_open:
-                    return
-                time.sleep(0.1)  # perhaps too many open files, which will pass
-                continue
-            if not is_mine(peer):
-                peer.close()
-                continue
-            guest = _Guest(self._database, self._together)
-            line = guest.line = _Line(peer, guest.names(), guest.find)
-            self._lines.add(line)
-            try:
-                threading.Thread(target=self._serve, args=(line, guest), daemon=True).start()
-            except RuntimeError:  # too many threads
-                self._lines.discard(line)
-                line.close()
-
-    def _serve(self, line: _Line, guest: _Guest) -> None:
-        try:
-            try:
-                with self._connect():
-                    line.tell((None, (_VERSION, self._dictionary.text)))
-                    guest.serve(line)
-            except Error as error:
-                line.tell((error, None))
-        except (EOFError, OSError, Malformed):
-            pass  # the connection ended, or the peer is not a guest
-        finally:
-            guest.end()
-            self._lines.discard(line)
-            line.close()
-
-
-#: The types of objects that stay in the owner's process.
-_KEPT = (
-    _native.Transaction,
-    _native.Committed,
-    _native.Table,
-    _native.Cursor,
-    _native.Rows,
-    _native.Events,
-)
-
-#: The methods that guests may call on the database itself.
-_OF_THE_DATABASE = {
-    (_native.Database, method)
-    for method in ("outcome", "statistics", "status", "stop", "subscribe")
-}
-
-
-class _Guest:
-    """Serves one guest, and keeps its objects by number. Number 0 is the database."""
-
-    line: _Line
-
-    def __init__(self, database: _native.Database, together: Any) -> None:
-        self._database, self._together = database, together
-        self._objects: dict[int, Any] = {0: database}
-        self._next = 1
-
-    def serve(self, line: _Line) -> None:
-        while True:
-            for message in line.receive(takes_files=True):
-                match message:
-                    case (
-                        int() | None as keep_as,
-                        target,
-                        str(method),
-                        tuple(args),
-                        dict(named),
-                        list(forgotten),
-                    ) if all(type(number) is int for number in forgotten):
-                        self._answer(line, keep_as, (target, method, args, named))
-                    case _:
-                        raise Malformed("a message is no call")
-                for number in forgotten:
-                    self._objects.pop(number, None)
-            line.close_files()
-
-    def _answer(self, line: _Line, keep_as: int | None, asked: Any) -> None:
-        value = failure = None
-        try:
-            value = self._do(*asked)
-        except Exception as error:
-            failure = error
-        if keep_as is not None:
-            self._objects[keep_as] = value if failure is None else _Failed(failure)
-            return
-        try:
-            answer = line.packed(line.encoded((failure, value)))
-        except Exception as error:
-            return line.tell((UsageError(f"{asked[1]}: {failure or error}"), None))
-        line.send(answer)
-
-    def _do(self, target: Any, method: str, args: tuple[Any, ...], named: dict[str, Any]) -> Any:
-        if isinstance(target, _Failed):
-            raise target.error
-        kind = type(target)
-        if kind is _native.Row:
-            return (_fields(target), repr(target)) if method == "now" else target[args[0]]
-        if method == "iter" and kind in _KEPT:
-            return iter(target)
-        if method == "next" and kind is _native.Rows:
-            return next(target, None)
-        if target is self._database:
-            match method:
-                case "backup":
-                    return self._backup(*args, **named)
-                case "begin":
-                    return self._together.begin(self._database.begin, *args, **named)
-                case "release_waits" | "count_releases":
-                    return getattr(self._together, method)()
-        is_asked_for = kind in _KEPT or (kind, method) in _OF_THE_DATABASE
-        if method.startswith("_") or not is_asked_for:
-            raise UsageError(f"{method} is for the process that has the database")
-        try:
-            return getattr(target, method)(*args, **named)
-        finally:
-            if kind is _native.Transaction and method in ("commit", "rollback"):
-                self._together.ended()
-
-    def _backup(self, since: int | None = None) -> int:
-        """Writes a backup into the file that the guest sent, which must be writable. A path would
-        not do: it could name another file in this process."""
-        if not self.line.files:
-            raise UsageError("a backup wants a file")
-        file = self.line.files[0]
-        is_writable = fcntl.fcntl(file, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
-        if not is_writable or not stat.S_ISREG(os.fstat(file).st_mode):
-            raise UsageError("a backup wants a file that can be written to")
-        return _native.backup_into(self._database, file, since)
-
-    def find(self, number: Any) -> Any:
-        """The object that the guest names by this number."""
-        if number in self._objects:
-            return self._objects[number]
-        raise Malformed(f"a message names {number}, which is nothing")
-
-    def names(self) -> Names:
-        """The types that are sent by name. Rows and changes carry their values along."""
-        return {
-            _native.Row: lambda row: ("row", self._keep(row), _fields(row), repr(row)),
-            _native.Change: lambda it: ("change", it.kind, it.before, it.after, it.changed),
-            **{kind: lambda value: ("kept", self._keep(value)) for kind in _KEPT},
-        }
-
-    def _keep(self, value: Any) -> int:
-        number = self._next
-        self._next += 1
-        self._objects[number] = value
-        return number
-
-    def end(self) -> None:
-        for value in self._objects.values():
-            if isinstance(value, _native.Transaction) and value.is_open:
-                value.rollback()
-                self._together.ended()
-        self._objects.clear()
-
-
-class _Failed:
-    """Stands in for an object that could not be made; using it raises the error."""
-
-    def __init__(self, error: Exception) -> None:
-        self.error = error
-
-
-def _fields(row: Any) -> dict[str, Any]:
-    """The row's readable fields. An autoid is unknown before the commit, and some dates are outside
-    Python's range. A guest that asks for such a field gets the error then."""
-    with contextlib.suppress(UsageError, FieldError):
-        return dict(iter(row))  # it may have a field `keys`, which `dict` would call
-    fields = {}
-    for name in dir(row):
-        with contextlib.suppress(UsageError, FieldError):
-            fields[name] = row[name]
-    return fields
 
 
 class Shared:
