@@ -21,7 +21,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -39,7 +38,7 @@ from ._errors import (
     UnknownNameError,
     UsageError,
 )
-from ._exdb import backups, opening, restoring, runtime, statements, statistics
+from ._exdb import backups, opening, restoring, runtime, statements, statistics, transactions
 from ._exdb.backups import Backup, BackupInfo
 from ._exdb.cluster import DEBUG_OUTPUT, EARLY_DATA_SEND, network_options, notifier, size_options
 from ._exdb.connection import ConnectionBase, one_of
@@ -61,6 +60,7 @@ from ._exdb.constants import (
 from ._exdb.cursor import EQUALS, CursorBase, operation_of
 from ._exdb.database import DatabaseBase
 from ._exdb.dictionary import Class, DictionaryBase, Index, read_schema, refuse_files
+from ._exdb.nodes import ClusterNodeParams, ClusterWindow, NodeInfo
 from ._exdb.objects import PLAIN, ObjectBase, row_of
 from ._exdb.turns import Elsewhere
 from ._sharing import Shared
@@ -147,33 +147,6 @@ def load_dictionary(
     del wcharSize, use_prefix, compact, transient, suppress_api, nosort
     refuse_files(dumpxml=dumpxml, genhpp=genhpp, gencs=gencs, genjava=genjava)
     return Dictionary(read_schema(schema, include_dir), bool(persistent))
-
-
-@dataclass(frozen=True)
-class ClusterNodeParams:
-    """A node: its address, ``host:port``, and its weight in a quorum."""
-
-    addr: str
-    qrank: int = 1
-
-
-@dataclass(frozen=True)
-class ClusterWindow:
-    """Limits for batching transactions: a batch is sent at ``bsize`` bytes, at ``length``
-    transactions, or after ``timeout`` ms. 0 chooses the library's default."""
-
-    bsize: int = 0
-    length: int = 0
-    timeout: int = 1
-
-
-@dataclass(frozen=True)
-class NodeInfo:
-    """A node that an event is about."""
-
-    addr: str
-    qrank: int
-    nodeId: int
 
 
 class ClusterParams:
@@ -339,47 +312,15 @@ class Connection(ConnectionBase):
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
         commits, or take turns (see ``init_runtime``). All types but ``MCO_READ_ONLY`` may write."""
         del priority
-        self._check()
-        if self._sql is not None and self._sql.is_idle:
-            self.rollback()
-        if self._tx is not None or self._sql is not None:
-            raise UsageError("a transaction is open; commit it or roll it back first")
-        database = self.database
-        self._may_write, self._has_used_objects = type != MCO_READ_ONLY, False
-        self._tx = database._together.begin(database._native.begin, self._may_write)
+        transactions.begin(self, type != MCO_READ_ONLY)
 
     def commit(self) -> None:
         """Commits. After a ``ConflictError`` nothing was written: begin again."""
-        if self._end_sql("COMMIT"):
-            return
-        tx = self._transaction()
-        try:
-            self.flush()
-            if self._conflict is not None:
-                raise self._conflict
-            self._tx = None
-            self._tables.clear()
-            tx.commit()
-        except BaseException as error:
-            if self._tx is not None:
-                self.rollback()
-            if isinstance(error, ConflictError):
-                self._void.add(tx)
-            raise
-        finally:
-            self.database._together.ended()
+        transactions.commit(self)
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
-        if self._end_sql("ROLLBACK"):
-            return
-        tx = self._transaction()
-        self._tx = self._conflict = None
-        self._tables.clear()
-        self._new.clear()
-        self._void.add(tx)
-        tx.rollback()
-        self.database._together.ended()
+        transactions.rollback(self)
 
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
@@ -644,7 +585,8 @@ class Cursor(CursorBase):
 
 
 # Programs know these classes by this module's name: in messages, in `help` and in pickles.
-for _kind in (Backup, BackupInfo, Class, Index, Operation, Transaction):
+_kinds = Backup, BackupInfo, Class, Index, Operation, Transaction
+for _kind in (*_kinds, ClusterNodeParams, ClusterWindow, NodeInfo):
     _kind.__module__ = __name__
 
 if not TYPE_CHECKING:  # else a type checker would accept any name

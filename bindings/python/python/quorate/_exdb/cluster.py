@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._errors import ParameterError
+from .nodes import ClusterWindow, NodeInfo
 from .tls import known, tls_options
-
-if TYPE_CHECKING:
-    from ..exdb import ClusterWindow, NodeInfo
 
 #: Has no effect: data is always sent with the commit, which takes one round trip.
 EARLY_DATA_SEND = 1
