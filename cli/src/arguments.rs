@@ -5,11 +5,12 @@ use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory as _, Parser};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser};
 use clap_complete::Shell;
 
+use crate::backup::options::{self as backup, ActionOptions};
 use crate::operator::StatusOptions;
-use crate::shell::options as data;
+use crate::shell::{self, options as data};
 use crate::{help, lock, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
@@ -49,7 +50,7 @@ pub(crate) enum Subcommand {
     /// Write a table as CSV or JSON
     #[command(after_help = data::EXPORT_HELP)]
     Export(data::ExportCommand),
-    /// Write a backup of a running cluster
+    /// Save, verify, inspect and restore backups (formerly snapshot)
     #[command(after_help = data::BACKUP_HELP)]
     Backup(data::BackupOptions),
     /// Show how a running cluster is, as one of its nodes sees it
@@ -78,9 +79,9 @@ pub(crate) enum Subcommand {
     #[command(after_help = help::DOCTOR)]
     #[command(after_long_help = help::whole(help::DOCTOR, help::DOCTOR_MORE))]
     Doctor(DoctorOptions),
-    /// Save, verify and restore backups
-    #[command(after_help = help::SNAPSHOT)]
-    Snapshot(SnapshotOptions),
+    /// The former name of quorate backup
+    #[command(hide = true, name = "snapshot", after_help = help::SNAPSHOT)]
+    BackupAction(ActionOptions),
     /// Make the certificates of a cluster that speaks TLS
     #[command(after_help = help::CERT)]
     Cert(CertOptions),
@@ -293,61 +294,6 @@ pub(crate) struct DoctorOptions {
     pub(crate) json: bool,
 }
 
-/// Options of `quorate snapshot`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct SnapshotOptions {
-    /// The most that the data may take in memory, GiB, 1 to 32
-    #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32, global = true)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=32))]
-    pub(crate) memory: u64,
-
-    /// What to do.
-    #[command(subcommand)]
-    pub(crate) action: SnapshotAction,
-}
-
-/// What can be done with backups.
-#[derive(clap::Subcommand, Clone, Debug)]
-pub(crate) enum SnapshotAction {
-    /// Write a backup of a closed database, or with --node of a running cluster
-    #[command(allow_missing_positional = true)]
-    Save {
-        /// The folder of the database
-        #[arg(required_unless_present = "node", conflicts_with = "node")]
-        folder: Option<PathBuf>,
-        /// Where the backup goes; the file must not exist
-        file: PathBuf,
-        /// Write only what was committed behind this transaction, that of an earlier backup
-        #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with = "node")]
-        since: Option<u64>,
-        #[command(flatten)]
-        cluster: data::Node,
-    },
-    /// Read backups as a restore does, and check every record and index
-    Verify {
-        /// A full backup, and increments behind it in their order; or one increment
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
-    /// Show what a backup says of itself
-    Inspect {
-        /// The backup
-        file: PathBuf,
-    },
-    /// Make a database of backups
-    Restore {
-        /// A full backup, and increments behind it in their order
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-        /// Where the database will be; the folder must be empty
-        #[arg(long, value_name = "FOLDER", env = "QUORATE_INTO")]
-        into: PathBuf,
-        /// Restore the state after this transaction, not the newest one
-        #[arg(long, value_name = "INDEX", env = "QUORATE_TO")]
-        to: Option<u64>,
-    },
-}
-
 /// Options of `quorate cert`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CertOptions {
@@ -392,11 +338,35 @@ pub(crate) enum CertAction {
 }
 
 impl Arguments {
+    /// The whole grammar. The derived one lacks the subcommands of `backup`.
+    fn grammar() -> clap::Command {
+        Self::command().mut_subcommand("backup", backup::with_actions)
+    }
+
+    /// Parses the command line. [`backup`] explains why `quorate backup` takes two attempts.
+    fn parse_words(words: &[OsString]) -> Result<Self, clap::Error> {
+        if words.get(1).is_some_and(|word| word == "backup")
+            && let Ok(short) = Self::try_parse_from(words)
+            && matches!(&short.subcommand, Subcommand::Backup(options) if shell::has_node(options))
+        {
+            return Ok(short);
+        }
+        let mut grammar = Self::grammar();
+        let matches = grammar.try_get_matches_from_mut(words)?;
+        if let Some(matches) = matches.subcommand_matches("backup")
+            && let Some(command) = grammar.find_subcommand_mut("backup")
+            && let Some(options) = backup::action(command, matches)?
+        {
+            return Ok(Self { subcommand: Subcommand::BackupAction(options) });
+        }
+        Self::from_arg_matches(&matches).map_err(|error| error.format(&mut grammar))
+    }
+
     /// Parses the command line; what clap cannot check of one flag alone is checked here.
     pub(crate) fn parse_checked(
         arguments: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, clap::Error> {
-        let arguments = Self::try_parse_from(arguments)?;
+        let arguments = Self::parse_words(&arguments.into_iter().collect::<Vec<_>>())?;
         if let Subcommand::Demo(DemoOptions { nodes, kill: Some(kill), .. }) = arguments.subcommand
             && kill >= nodes
         {
@@ -433,7 +403,7 @@ impl Arguments {
 
 /// The script that completes the command in a shell.
 pub(crate) fn completions(shell: Shell) -> Vec<u8> {
-    let all = Arguments::command();
+    let all = Arguments::grammar();
     // Scripts for some shells name what is hidden, too.
     let shown = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
     let mut command = clap::Command::new("quorate")
@@ -457,7 +427,7 @@ mod tests {
 
     #[test]
     fn help_fits_any_terminal_and_no_word_is_broken() {
-        let mut root = Arguments::command();
+        let mut root = Arguments::grammar();
         root.build();
         for command in all(root).into_iter().filter(|command| !command.is_hide_set()) {
             for long in [false, true] {
@@ -493,6 +463,65 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Arguments::command().debug_assert();
+        Arguments::grammar().debug_assert();
+    }
+
+    fn parse(line: &str) -> Result<Subcommand, clap::Error> {
+        let words = std::iter::once("quorate").chain(line.split(' '));
+        Arguments::parse_checked(words.map(OsString::from)).map(|parsed| parsed.subcommand)
+    }
+
+    #[test]
+    fn backup_takes_every_line_that_snapshot_takes() {
+        for line in [
+            "save db file --since 3",
+            "save --node unix:/a --secret-file secret file",
+            "save save save",
+            "--memory 2 verify full more",
+            "inspect full --memory=2",
+            "restore full more --into copy --to 7",
+        ] {
+            let [new, old] = ["backup", "snapshot"].map(|name| parse(&format!("{name} {line}")));
+            assert!(matches!(new, Ok(Subcommand::BackupAction(_))), "{line}: {new:?}");
+            assert_eq!(format!("{new:?}"), format!("{old:?}"));
+        }
+    }
+
+    #[test]
+    fn the_short_form_of_backup_takes_any_file_name() {
+        for file in ["shop.backup", "save", "verify", "inspect", "restore", "help"] {
+            for line in ["--node unix:/a FILE", "FILE --node unix:/a", "--force FILE --node=a:1"] {
+                let parsed = parse(&format!("backup {}", line.replace("FILE", file)));
+                let Ok(Subcommand::Backup(options)) = parsed else { panic!("{line}: {parsed:?}") };
+                assert_eq!(options.file, PathBuf::from(file));
+                assert_eq!(options.force, line.contains("--force"));
+            }
+        }
+    }
+
+    #[test]
+    fn the_two_forms_of_backup_do_not_mix() {
+        for line in [
+            "--node unix:/a save db file",
+            "--force save db file",
+            "file verify full",
+            "--memory 2 --node unix:/a file",
+        ] {
+            let error = parse(&format!("backup {line}")).expect_err(line);
+            assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn help_lists_backup_with_its_subcommands_and_hides_snapshot() {
+        let lists = |line: &str, name: &str| {
+            let help = parse(line).expect_err("help ends the parsing").to_string();
+            help.contains(&format!("\n  {name} "))
+        };
+        assert!(lists("--help", "backup") && !lists("--help", "snapshot"));
+        for name in ["save", "verify", "inspect", "restore"] {
+            assert!(lists("backup --help", name) && lists("snapshot --help", name), "{name}");
+        }
     }
 
     #[test]

@@ -17,15 +17,12 @@ use rcgen::{
 };
 
 use crate::arguments::{CertAction, CertOptions};
-use crate::output;
-use crate::{FAILURE, SUCCESS};
+use crate::report::{self, Done, at};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// How long ago a new certificate began to be valid: clocks differ.
 const BEGUN: Duration = Duration::from_secs(3_600);
-
-type Done = Result<String, Box<dyn Error>>;
 
 /// Runs `quorate cert`.
 pub(crate) fn run(options: &CertOptions) -> u8 {
@@ -34,16 +31,7 @@ pub(crate) fn run(options: &CertOptions) -> u8 {
         CertAction::Node { folder, ids, days } => make_nodes(folder, ids, *days),
         CertAction::Operator { folder, days } => make_operator(folder, *days),
     };
-    match done {
-        Ok(text) => {
-            output::line(&text);
-            SUCCESS
-        }
-        Err(error) => {
-            output::note(&format!("error: {error}"));
-            FAILURE
-        }
-    }
+    report::finish(done)
 }
 
 fn make_ca(folder: &Path, days: u64) -> Done {
@@ -173,8 +161,4 @@ fn write(folder: &Path, file: &str, key: &KeyPair, pem: &str) -> Result<(), Box<
         written.map_err(|error| at(&path, &error))?;
     }
     Ok(())
-}
-
-fn at(path: &Path, error: &dyn Error) -> Box<dyn Error> {
-    format!("{}: {error}", path.display()).into()
 }

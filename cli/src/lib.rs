@@ -5,6 +5,7 @@
 //! end and never ends it itself, so that whatever it holds (child processes above all) is dropped.
 
 mod arguments;
+mod backup;
 mod cert;
 mod demo;
 mod doctor;
@@ -13,9 +14,9 @@ mod help;
 mod lock;
 mod operator;
 mod output;
+mod report;
 mod schema;
 mod shell;
-mod snapshot;
 mod transfer;
 mod whole_file;
 mod zookeeper;
@@ -61,7 +62,7 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Recover(options) => operator::recover(&options),
         Subcommand::Schema(options) => schema::schema(&options),
         Subcommand::Doctor(options) => doctor::run(&options),
-        Subcommand::Snapshot(options) => snapshot::run(&options),
+        Subcommand::BackupAction(options) => backup::run(&options),
         Subcommand::Cert(options) => cert::run(&options),
         Subcommand::Zookeeper(options) => zookeeper::run(&options),
         Subcommand::Lock(options) => lock::lock(&options, program),

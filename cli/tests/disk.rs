@@ -1,4 +1,4 @@
-//! `quorate doctor` and `quorate snapshot`: what they print, how they end, and what they leave.
+//! `quorate doctor` and `quorate backup`: their output, exit status and files.
 
 mod described;
 
@@ -42,29 +42,38 @@ fn fill(folder: &Path, numbers: std::ops::Range<u64>) {
 
 #[test]
 fn a_database_is_saved_verified_and_restored() {
+    save_verify_and_restore("backup");
+}
+
+#[test]
+fn snapshot_still_works_as_the_former_name_of_backup() {
+    save_verify_and_restore("snapshot");
+}
+
+fn save_verify_and_restore(backup: &str) {
     let place = tempfile::tempdir().expect("a folder");
     let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();
     let [database, full, more, copy] = ["db", "full", "more", "copy"].map(path);
-    let (code, _, error) = quorate(&["snapshot", "save", &database, &full]);
+    let (code, _, error) = quorate(&[backup, "save", &database, &full]);
     assert!(code == Some(1) && error.contains("no database"), "{error}");
     assert!(!Path::new(&database).exists() && !Path::new(&full).exists());
 
     fill(database.as_ref(), 0..20);
-    let save = ["snapshot", "save", &database, &full];
+    let save = [backup, "save", &database, &full];
     let (code, said, error) = quorate(&save);
     assert!(code == Some(0) && said.contains("up to transaction 20"), "{said}{error}");
     let (code, _, error) = quorate(&save);
     assert!(code == Some(1) && error.contains("full: File exists"), "{error}");
     fill(database.as_ref(), 20..30);
-    let save = ["snapshot", "save", &database, &more, "--since", "20"];
+    let save = [backup, "save", &database, &more, "--since", "20"];
     assert_eq!(quorate(&save).0, Some(0));
 
-    let (code, said, _) = quorate(&["snapshot", "inspect", &more]);
+    let (code, said, _) = quorate(&[backup, "inspect", &more]);
     assert!(code == Some(0) && said.contains("behind transaction 20"), "{said}");
     assert!(said.contains("unsigned<4> x"), "{said}");
-    assert_eq!(quorate(&["snapshot", "verify", &full, &more]).0, Some(0));
-    assert_eq!(quorate(&["snapshot", "verify", &more]).0, Some(0));
-    let restore = ["snapshot", "restore", &full, &more, "--into", &copy, "--to", "25"];
+    assert_eq!(quorate(&[backup, "verify", &full, &more]).0, Some(0));
+    assert_eq!(quorate(&[backup, "verify", &more]).0, Some(0));
+    let restore = [backup, "restore", &full, &more, "--into", &copy, "--to", "25"];
     let (code, said, error) = quorate(&restore);
     assert!(code == Some(0) && said.contains("at transaction 25"), "{said}{error}");
     assert_eq!(open(copy.as_ref()).statistics().classes[0].records, 25);
@@ -74,7 +83,7 @@ fn a_database_is_saved_verified_and_restored() {
     let mut bytes = fs::read(&full).expect("it is there");
     bytes.pop();
     fs::write(&full, bytes).expect("it is written");
-    let (code, _, error) = quorate(&["snapshot", "verify", &full]);
+    let (code, _, error) = quorate(&[backup, "verify", &full]);
     assert!(code == Some(1) && error.contains("before its end mark"), "{error}");
 }
 
@@ -87,8 +96,8 @@ fn only_the_owner_can_read_backups_and_restored_databases() {
     fill(database.as_ref(), 0..3);
     let command = env!("CARGO_BIN_EXE_quorate");
     let script = format!(
-        "umask 0; {command} snapshot save {database} {backup} \
-         && {command} snapshot restore {backup} --into {copy}"
+        "umask 0; {command} backup save {database} {backup} \
+         && {command} backup restore {backup} --into {copy}"
     );
     let output = Command::new("sh").args(["-c", &script]).output().expect("there is a shell");
     assert!(output.status.success(), "{output:?}");

@@ -116,7 +116,7 @@ fn what_is_printed_steers_no_terminal() {
         vec!["schema", "diff", &missing, &missing],
         vec!["doctor", &missing],
         vec!["doctor", &missing, "--json"],
-        vec!["snapshot", "inspect", &missing],
+        vec!["backup", "inspect", &missing],
         vec!["cert", "node", &missing, "0"],
         vec!["status", "--node", &missing],
         vec!["status", "--node", &missing, "--json"],

@@ -23,7 +23,7 @@ use quorate::Database;
 use crate::failure::Failure;
 use crate::transfer::options::ImportOptions;
 use crate::whole_file::WholeFile;
-use crate::{SUCCESS, output, snapshot, transfer};
+use crate::{SUCCESS, backup, output, transfer};
 use console::Console;
 use options::{
     BackupOptions, ExportCommand, ImportCommand, Printing, QueryOptions, ShellOptions, Source,
@@ -127,7 +127,12 @@ pub(crate) fn export(ExportCommand { options, source }: &ExportCommand) -> u8 {
     }))
 }
 
-/// Runs `quorate backup`.
+/// Whether `--node` or its environment variable names a node.
+pub(crate) fn has_node(options: &BackupOptions) -> bool {
+    source::address(&options.node).is_some()
+}
+
+/// Runs `quorate backup --node`.
 pub(crate) fn backup(options: &BackupOptions) -> u8 {
     let Some(address) = source::address(&options.node) else { return unnamed("--node ADDR") };
     let save = || {
@@ -140,7 +145,7 @@ pub(crate) fn backup(options: &BackupOptions) -> u8 {
             Failure::new(format!("{} was not written: {error}", options.file.display()))
         })?;
         file.keep()?;
-        output::line(&snapshot::told(&info));
+        output::line(&backup::told(&info));
         Ok(())
     };
     status(save())

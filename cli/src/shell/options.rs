@@ -156,10 +156,10 @@ pub(crate) struct ExportCommand {
     pub(super) source: Source,
 }
 
-/// Options of `quorate backup`.
+/// Options of the short form of `quorate backup`, for a running cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BackupOptions {
-    /// Where the backup goes; only its owner can read it
+    /// The file for the backup of a running cluster; only its owner can read it
     pub(crate) file: PathBuf,
 
     /// Replace the file if it exists
@@ -233,14 +233,15 @@ Exit status:
   130  interrupted";
 
 pub(crate) const BACKUP_HELP: &str = "\
-Example:
+Examples:
   quorate backup --node 127.0.0.1:7000 shop.backup
+  quorate backup save data/shop shop.backup
+  quorate backup restore shop.backup --into data/copy
 
-The cluster goes on working. quorate shell FILE looks into the backup, and quorate snapshot \
-restore FILE --into FOLDER makes a database of it.
+A cluster goes on working during its backup. quorate shell FILE looks into a backup.
 
 Exit status:
-  0    the backup is complete and on disk
-  1    not done; no file was made or changed
+  0    done; a saved backup is complete and on disk
+  1    not done, or the backup is damaged; no backup was made or changed
   2    wrong arguments
   130  interrupted";

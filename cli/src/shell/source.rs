@@ -16,7 +16,7 @@ use quorate::{
 
 use super::options::{Node, Source};
 use crate::failure::Failure;
-use crate::{operator, output, snapshot, transfer};
+use crate::{backup, operator, output, transfer};
 
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.
 const FRESH_LIMIT: Duration = Duration::from_secs(5);
@@ -60,7 +60,7 @@ pub(super) fn open(source: &Source) -> Result<Opened, Failure> {
     let address = address(&source.node).filter(|_| schema.is_none());
     let (database, description) = match (&source.db, address) {
         (Some(file), _) if file.is_file() => {
-            read_only = Some("a backup cannot be changed until quorate snapshot restore has run");
+            read_only = Some("a backup cannot be changed until quorate backup restore has run");
             (backup(file)?, format!("The backup {}, read-only.", file.display()))
         }
         (Some(path), _) => {
@@ -186,7 +186,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_create: bool) -> Result<Da
         kept
     } else if path.join("log").is_dir() {
         return Err(Failure::new(match doctor::examine(path) {
-            Err(DoctorError::OtherKind) => snapshot::of_node(path),
+            Err(DoctorError::OtherKind) => backup::of_node(path),
             Err(error) => format!("{error}\n{WHILE_OPEN}"),
             Ok(_) => format!("{} is missing; put it back from a copy", kept.display()),
         }));
@@ -199,7 +199,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_create: bool) -> Result<Da
     let database = dictionary.name().to_owned();
     let database =
         Database::open(&database, dictionary, options).map_err(|error| match &error {
-            OpenError::Durable(DurableError::OfNode) => Failure::new(snapshot::of_node(path)),
+            OpenError::Durable(DurableError::OfNode) => Failure::new(backup::of_node(path)),
             OpenError::Durable(DurableError::Folder { source, .. })
                 if source.kind() == ErrorKind::WouldBlock =>
             {

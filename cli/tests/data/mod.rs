@@ -139,7 +139,8 @@ fn a_cluster_is_asked_changed_and_backed_up_from_outside() {
     assert!(place.good(&["backup", "--node", node, "full"]).contains("full backup"));
     assert_eq!(place.mode("full"), 0o600);
     assert!(place.bad(&["snapshot", "save", "--node", node, "full"]).contains("it exists"));
-    place.good(&["snapshot", "restore", "full", "--into", "copy"]);
+    assert!(place.bad(&["backup", "save", "--node", node, "full"]).contains("it exists"));
+    place.good(&["backup", "restore", "full", "--into", "copy"]);
     for source in ["full", "copy"] {
         assert_eq!(place.good(&["query", "--db", source, "--csv", sum]), "s\n9\n");
     }

@@ -1,4 +1,8 @@
-//! `quorate snapshot`: backups of closed databases, and databases from backups.
+//! The subcommands of `quorate backup`: save, verify, inspect and restore.
+//!
+//! The backup of a running cluster is made in [`shell::backup`].
+
+pub(crate) mod options;
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -9,39 +13,27 @@ use quorate::{
     Backup, BackupInfo, Database, DatabaseParams, Dictionary, Durability, Index, NewFile, Options,
 };
 
-use crate::arguments::{SnapshotAction, SnapshotOptions};
-use crate::output;
+use self::options::{Action, ActionOptions};
+use crate::report::{self, Done, at};
 use crate::shell::{self, options::BackupOptions};
-use crate::{FAILURE, SUCCESS};
 
-type Done = Result<String, Box<dyn Error>>;
-
-/// Runs `quorate snapshot`.
-pub(crate) fn run(options: &SnapshotOptions) -> u8 {
+/// Runs a subcommand of `quorate backup`.
+pub(crate) fn run(options: &ActionOptions) -> u8 {
     // Memory is taken as it is used; this is only the limit.
     let params = DatabaseParams::default().with_segment_size_bytes(options.memory << 30);
     let done = match &options.action {
-        SnapshotAction::Save { folder: Some(folder), file, since, .. } => {
+        Action::Save { folder: Some(folder), file, since, .. } => {
             save(folder, file, since.map(Index), params)
         }
-        SnapshotAction::Save { folder: None, file, cluster, .. } => {
+        Action::Save { folder: None, file, cluster, .. } => {
             let (file, node) = (file.clone(), cluster.clone());
             return shell::backup(&BackupOptions { file, force: false, node });
         }
-        SnapshotAction::Verify { files } => verify(files, params),
-        SnapshotAction::Inspect { file } => inspect(file),
-        SnapshotAction::Restore { files, into, to } => restore(files, into, to.map(Index), params),
+        Action::Verify { files } => verify(files, params),
+        Action::Inspect { file } => inspect(file),
+        Action::Restore { files, into, to } => restore(files, into, to.map(Index), params),
     };
-    match done {
-        Ok(text) => {
-            output::line(&text);
-            SUCCESS
-        }
-        Err(error) => {
-            output::note(&format!("error: {error}"));
-            FAILURE
-        }
-    }
+    report::finish(done)
 }
 
 fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams) -> Done {
@@ -102,10 +94,6 @@ fn read(files: &[PathBuf]) -> Result<Backup<'static>, Box<dyn Error>> {
         backup = backup.then(one(file)?).map_err(|error| at(file, &error))?;
     }
     Ok(backup)
-}
-
-fn at(path: &Path, error: &dyn Error) -> Box<dyn Error> {
-    format!("{}: {error}", path.display()).into()
 }
 
 /// The refusal of a node's folder, with the commands that reach its data.

@@ -1,0 +1,109 @@
+//! The command line of `quorate backup`.
+//!
+//! The command has two forms: a subcommand (`backup verify FILE`), and the short form for a running
+//! cluster (`backup --node ADDR FILE`). `quorate snapshot` is the former name of the first form.
+//!
+//! Clap would take a FILE named `save` for the subcommand, so the short form is tried first, with a
+//! grammar that has no subcommands. It cannot match a complete line of the other form, because
+//! every subcommand needs at least one more word.
+
+use std::path::PathBuf;
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches as _};
+
+use crate::shell::options::Node;
+
+const USAGE: &str = "quorate backup <COMMAND>\n       \
+    quorate backup [OPTIONS] --node <ADDR> <FILE>";
+
+/// Options of the subcommands of `quorate backup`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ActionOptions {
+    /// The memory limit for the data in a subcommand, GiB, 1 to 32
+    #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32, global = true)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=32))]
+    pub(crate) memory: u64,
+
+    /// The subcommand.
+    #[command(subcommand)]
+    pub(crate) action: Action,
+}
+
+/// The subcommands of `quorate backup`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub(crate) enum Action {
+    /// Write a backup of a closed database, or with --node of a running cluster
+    #[command(allow_missing_positional = true)]
+    Save {
+        /// The folder of the database
+        #[arg(required_unless_present = "node", conflicts_with = "node")]
+        folder: Option<PathBuf>,
+        /// The backup file to write; it must not exist
+        file: PathBuf,
+        /// Write only the transactions after this log index, at which an earlier backup ended
+        #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with = "node")]
+        since: Option<u64>,
+        #[command(flatten)]
+        cluster: Node,
+    },
+    /// Read backups as a restore does, and check every record and index
+    Verify {
+        /// A full backup followed by its increments in order, or a single increment
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+    /// Show the header and the schema of a backup
+    Inspect {
+        /// The backup
+        file: PathBuf,
+    },
+    /// Create a database from backups
+    Restore {
+        /// A full backup followed by its increments in order
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        /// The folder of the new database; it must be empty
+        #[arg(long, value_name = "FOLDER", env = "QUORATE_INTO")]
+        into: PathBuf,
+        /// Restore the state at this log index instead of the newest state
+        #[arg(long, value_name = "INDEX", env = "QUORATE_TO")]
+        to: Option<u64>,
+    },
+}
+
+/// Adds the subcommands to the grammar of the short form.
+pub(crate) fn with_actions(short: Command) -> Command {
+    // The derived code replaces the summary with the doc comment of the struct.
+    let about = short.get_about().cloned().unwrap_or_default();
+    ActionOptions::augment_args(short.next_help_heading(None))
+        .about(about)
+        .override_usage(USAGE)
+        .subcommand_required(false)
+        .subcommand_negates_reqs(true)
+}
+
+/// The subcommand in the `matches` of the grammar `backup`, or `None` for the short form.
+///
+/// An option of the other form is an error: ignoring it could back up the wrong database.
+pub(crate) fn action(
+    backup: &mut Command,
+    matches: &ArgMatches,
+) -> Result<Option<ActionOptions>, clap::Error> {
+    let action = matches.subcommand_name();
+    let misplaced = backup.get_arguments().find(|argument| {
+        let id = argument.get_id().as_str();
+        let is_typed = matches.ids().any(|present| present == id)
+            && matches.value_source(id) == Some(ValueSource::CommandLine);
+        // Only the options of the subcommands are global.
+        is_typed && argument.is_global_set() != action.is_some()
+    });
+    let message = match (misplaced, action) {
+        (None, None) => return Ok(None),
+        (None, Some(_)) => return ActionOptions::from_arg_matches(matches).map(Some),
+        (Some(argument), None) => format!("'{argument}' needs a subcommand"),
+        (Some(argument), Some(action)) => format!("'{argument}' cannot stand before '{action}'"),
+    };
+    Err(backup.error(ErrorKind::ArgumentConflict, message))
+}
