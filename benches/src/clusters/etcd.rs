@@ -4,15 +4,12 @@
 use std::io::{BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
 
-use super::load::{Client, Load, Meter, RECORDS, drive_nodes};
-use super::place::{Server, connect, free_ports, is_there, nodes_at};
+use super::load::{Client, Load, Meter, drive_nodes};
+use super::place::{connect, free_ports, is_there, nodes_at};
 use super::records::{VALUE_BYTES, key, successor, value};
+use super::servers::{Forming, PAUSE, Servers, batches};
 use super::{AnyError, Cluster, Job, NODES, Workload};
-
-const FORM: Duration = Duration::from_secs(60);
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -24,8 +21,7 @@ const LOAD_BATCH: u64 = 100;
 
 /// See the module.
 pub struct Etcd {
-    ports: Vec<u16>,
-    servers: Vec<Server>,
+    servers: Servers,
 }
 
 impl Etcd {
@@ -40,7 +36,7 @@ impl Etcd {
         let url = |host, port: usize| format!("http://{host}:{}", ports[port]);
         let peers = (0..NODES).map(|node| format!("node{node}={}", url(nodes_at(), NODES + node)));
         let peers = peers.collect::<Vec<_>>().join(",");
-        let start = |node: usize| {
+        let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
             let client = url(Ipv4Addr::LOCALHOST, node);
             let peer = url(nodes_at(), NODES + node);
             let data = folder.join(node.to_string());
@@ -54,27 +50,18 @@ impl Etcd {
                 ["--initial-cluster", &peers],
                 ["--log-level", "error"],
             ];
-            let args: Vec<String> = args.concat().into_iter().map(str::to_owned).collect();
-            Server::start("etcd", &args, &folder.join(format!("{node}.log")))
+            Ok(args.concat().into_iter().map(str::to_owned).collect())
         };
-        let servers = (0..NODES).map(start).collect::<Result<_, _>>()?;
-        let mut etcd = Etcd { ports: ports[..NODES].to_vec(), servers };
+        let servers = Servers::start("etcd", folder, &ports, prepare)?;
+        let mut etcd = Etcd { servers };
         etcd.load()?;
         Ok(Some(etcd))
     }
 
     fn load(&mut self) -> Result<(), AnyError> {
-        let start = Instant::now();
-        let leader = loop {
-            match self.leader() {
-                Ok(leader) => break leader,
-                Err(error) if start.elapsed() > FORM => return Err(error),
-                Err(_) => thread::sleep(Duration::from_millis(100)),
-            }
-        };
-        let mut client = Connection::open(self.ports[leader])?;
-        for first in (0..RECORDS).step_by(LOAD_BATCH as usize) {
-            let batch: Vec<u64> = (first..RECORDS.min(first + LOAD_BATCH)).collect();
+        let leader = Forming::begin().retry(PAUSE, || self.leader())?;
+        let mut client = Connection::open(self.servers.port(leader))?;
+        for batch in batches(LOAD_BATCH) {
             client.write_all(&batch, &value(0), None)?;
         }
         Ok(())
@@ -87,8 +74,8 @@ impl Cluster for Etcd {
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {
-        for (node, port) in self.ports.iter().enumerate() {
-            let status = Connection::open(*port)?.call(STATUS, &[])?;
+        for node in 0..NODES {
+            let status = Connection::open(self.servers.port(node))?.call(STATUS, &[])?;
             let (header, leader) = (field(&status, 1)?, field(&status, 4)?);
             let own = field(header.bytes, 2)?;
             if own.number == leader.number && own.number != 0 {
@@ -99,11 +86,11 @@ impl Cluster for Etcd {
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.servers.iter().map(Server::id).collect()
+        self.servers.ids()
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
-        drive_nodes(job, meter, |node| Ok(Box::new(Connection::open(self.ports[node])?)))
+        drive_nodes(job, meter, |node| Ok(Box::new(Connection::open(self.servers.port(node))?)))
     }
 }
 

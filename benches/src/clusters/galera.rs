@@ -10,15 +10,12 @@ use std::io::{BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
 
-use super::load::{Client, Load, Meter, RECORDS, drive_nodes};
-use super::place::{Server, connect, free_ports, nodes_at};
+use super::load::{Client, Load, Meter, drive_nodes};
+use super::place::{connect, free_ports, nodes_at};
 use super::records::{VALUE_BYTES, successor, value};
+use super::servers::{Forming, PAUSE, Servers, batches};
 use super::{AnyError, Cluster, Job, NODES, Workload};
-
-const FORM: Duration = Duration::from_secs(60);
 
 const PROGRAM: &str = "/usr/sbin/mariadbd";
 const PROVIDER: &str = "/usr/lib/galera/libgalera_smm.so";
@@ -29,8 +26,7 @@ const LOAD_BATCH: u64 = 1_000;
 
 /// See the module.
 pub struct Galera {
-    ports: Vec<u16>,
-    servers: Vec<Server>,
+    servers: Servers,
 }
 
 impl Galera {
@@ -43,7 +39,7 @@ impl Galera {
         let ports = free_ports(3 * NODES)?;
         let peers: Vec<String> =
             ports[NODES..2 * NODES].iter().map(|port| format!("{}:{port}", nodes_at())).collect();
-        let start = |node: usize| -> Result<Server, AnyError> {
+        let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
             let data = folder.join(node.to_string());
             make_data(&data, node)?;
             let (own, data) = (&peers[node], data.display());
@@ -61,31 +57,24 @@ impl Galera {
                 nodes_at(),
                 ports[2 * NODES + node],
             );
-            let settings: Vec<String> = settings.split(' ').map(str::to_owned).collect();
-            Ok(Server::start(PROGRAM, &settings, &folder.join(format!("{node}.log")))?)
+            Ok(settings.split(' ').map(str::to_owned).collect())
         };
-        let servers = (0..NODES).map(start).collect::<Result<_, _>>()?;
-        let galera = Galera { ports: ports[..NODES].to_vec(), servers };
+        let servers = Servers::start(PROGRAM, folder, &ports, prepare)?;
+        let galera = Galera { servers };
         galera.load()?;
         Ok(Some(galera))
     }
 
     fn load(&self) -> Result<(), AnyError> {
-        let start = Instant::now();
-        for port in &self.ports {
-            let is_ready = || Connection::open(*port)?.run("SELECT number FROM record LIMIT 1");
-            while let Err(error) = is_ready() {
-                if start.elapsed() > FORM {
-                    return Err(error);
-                }
-                thread::sleep(Duration::from_millis(100));
-            }
+        let forming = Forming::begin();
+        for node in 0..NODES {
+            let open = || Connection::open(self.servers.port(node));
+            forming.retry(PAUSE, || open()?.run("SELECT number FROM record LIMIT 1"))?;
         }
-        let mut client = Connection::open(self.ports[0])?;
-        for first in (0..RECORDS).step_by(LOAD_BATCH as usize) {
-            let rows = first..RECORDS.min(first + LOAD_BATCH);
+        let mut client = Connection::open(self.servers.port(0))?;
+        for batch in batches(LOAD_BATCH) {
             let rows: Vec<String> =
-                rows.map(|record| format!("({record},{})", hex(&value(0)))).collect();
+                batch.iter().map(|record| format!("({record},{})", hex(&value(0)))).collect();
             client.run(&format!("INSERT INTO record VALUES {}", rows.join(",")))?;
         }
         Ok(())
@@ -131,12 +120,12 @@ impl Cluster for Galera {
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.servers.iter().map(Server::id).collect()
+        self.servers.ids()
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         drive_nodes(job, meter, |node| {
-            let mut client = Connection::open(self.ports[node])?;
+            let mut client = Connection::open(self.servers.port(node))?;
             if job.workload == Workload::ReadLinearizable {
                 client.run("SET SESSION wsrep_sync_wait=1")?;
             }

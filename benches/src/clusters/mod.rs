@@ -14,6 +14,7 @@ pub mod orders;
 pub mod place;
 pub mod records;
 pub mod redis;
+mod servers;
 pub mod zookeeper;
 
 use std::error::Error;

@@ -8,15 +8,13 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::load::{Client, Load, Meter, RECORDS, drive_nodes};
-use super::place::{Server, connect, free_ports, is_there, nodes_at};
+use super::load::{Client, Load, Meter, drive_nodes};
+use super::place::{connect, free_ports, is_there, nodes_at};
 use super::records::{VALUE_BYTES, successor, value};
+use super::servers::{Forming, Servers, batches};
 use super::{AnyError, Cluster, Job, NODES, Workload};
-
-const FORM: Duration = Duration::from_secs(60);
 
 /// Debian has one program for several jobs, which it tells by the name it is called by.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
@@ -26,8 +24,7 @@ const LOAD_BATCH: u64 = 1_000;
 
 /// See the module.
 pub struct Redis {
-    ports: Vec<u16>,
-    servers: Vec<Server>,
+    servers: Servers,
 }
 
 impl Redis {
@@ -39,7 +36,8 @@ impl Redis {
         // It binds no address twice.
         let elsewhere = Some(nodes_at()).filter(|address| *address != Ipv4Addr::LOCALHOST);
         let elsewhere = elsewhere.map(|address| format!(" {address}")).unwrap_or_default();
-        let start = |(node, port): (usize, &u16)| {
+        let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
+            let port = ports[node];
             let mut args = format!(
                 "--port {port} --bind 127.0.0.1{elsewhere} --protected-mode no --appendonly no \
                  --repl-diskless-sync-delay 0 --dir",
@@ -56,33 +54,27 @@ impl Redis {
                     ports[0].to_string(),
                 ]);
             }
-            Server::start(&program.to_string_lossy(), &args, &folder.join(format!("{node}.log")))
+            Ok(args)
         };
-        let servers = ports.iter().enumerate().map(start).collect::<Result<_, _>>()?;
-        let redis = Redis { ports, servers };
+        let servers = Servers::start(&program.to_string_lossy(), folder, &ports, prepare)?;
+        let redis = Redis { servers };
         redis.load()?;
         Ok(Some(redis))
     }
 
     /// Replicas that come back from the first copy have all that was written before.
     fn load(&self) -> Result<(), AnyError> {
-        let start = Instant::now();
-        let mut client = loop {
-            match Connection::open(self.ports[0]) {
-                Ok(client) => break client,
-                Err(error) if start.elapsed() > FORM => return Err(error),
-                Err(_) => thread::sleep(Duration::from_millis(50)),
-            }
-        };
-        for first in (0..RECORDS).step_by(LOAD_BATCH as usize) {
-            let batch: Vec<u64> = (first..RECORDS.min(first + LOAD_BATCH)).collect();
+        let forming = Forming::begin();
+        let open = || Connection::open(self.servers.port(0));
+        let mut client = forming.retry(Duration::from_millis(50), open)?;
+        for batch in batches(LOAD_BATCH) {
             batch.iter().for_each(|record| client.put_set(*record, &value(0)));
             client.send()?;
             batch.iter().try_for_each(|_| client.expect("+OK"))?;
         }
         // A replica counts for a `WAIT` when its copy is whole.
         while client.acknowledgements(NODES - 1)? < NODES - 1 {
-            if start.elapsed() > FORM {
+            if forming.is_overdue() {
                 return Err("Redis has no replicas".into());
             }
             client.put_set(0, &value(0));
@@ -116,13 +108,15 @@ impl Cluster for Redis {
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.servers.iter().map(Server::id).collect()
+        self.servers.ids()
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         // Only the primary takes writes, and only it has the newest.
         let port = |node| if job.workload == Workload::ReadLocal { node } else { 0 };
-        drive_nodes(job, meter, |node| Ok(Box::new(Connection::open(self.ports[port(node)])?)))
+        drive_nodes(job, meter, |node| {
+            Ok(Box::new(Connection::open(self.servers.port(port(node)))?))
+        })
     }
 }
 
@@ -269,7 +263,7 @@ mod tests {
     fn a_primary_finds_its_replicas_on_loopback() {
         let folder = tempfile::tempdir().unwrap();
         let Some(redis) = Redis::start(folder.path()).unwrap() else { return };
-        let mut client = Connection::open(redis.ports[0]).unwrap();
+        let mut client = Connection::open(redis.servers.port(0)).unwrap();
         client.write(&[1], &value(1)).unwrap();
         assert_eq!(client.read(1, false).unwrap(), value(1));
     }

@@ -4,15 +4,13 @@
 use std::io::{BufReader, Read, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
 
-use super::load::{Client, Load, Meter, RECORDS, drive_nodes};
-use super::place::{Server, connect, free_ports, is_there, nodes_at};
+use super::load::{Client, Load, Meter, drive_nodes};
+use super::place::{connect, free_ports, is_there, nodes_at};
 use super::records::{VALUE_BYTES, successor, value};
+use super::servers::{Forming, PAUSE, Servers, batches};
 use super::{AnyError, Cluster, Job, NODES, Workload};
 
-const FORM: Duration = Duration::from_secs(60);
 const SESSION_MS: i32 = 30_000;
 
 /// Where Debian has it; the file names all others it needs.
@@ -20,8 +18,7 @@ const JAR: &str = "/usr/share/java/zookeeper.jar";
 
 /// See the module.
 pub struct ZooKeeper {
-    ports: Vec<u16>,
-    servers: Vec<Server>,
+    servers: Servers,
 }
 
 impl ZooKeeper {
@@ -37,7 +34,7 @@ impl ZooKeeper {
             format!("server.{}={}:{data}:{vote}\n", node + 1, nodes_at())
         });
         let servers: String = servers.collect();
-        let start = |node: usize| -> Result<Server, AnyError> {
+        let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
             let data = folder.join(node.to_string());
             std::fs::create_dir_all(&data)?;
             std::fs::write(data.join("myid"), (node + 1).to_string())?;
@@ -53,26 +50,18 @@ impl ZooKeeper {
             let args = ["-Xmx1000m", "-Dzookeeper.admin.enableServer=false", "-cp", JAR, main];
             let mut args: Vec<String> = args.map(str::to_owned).to_vec();
             args.push(config.to_string_lossy().into_owned());
-            Ok(Server::start("java", &args, &folder.join(format!("{node}.log")))?)
+            Ok(args)
         };
-        let servers = (0..NODES).map(start).collect::<Result<_, _>>()?;
-        let mut zookeeper = ZooKeeper { ports: ports[..NODES].to_vec(), servers };
+        let servers = Servers::start("java", folder, &ports, prepare)?;
+        let mut zookeeper = ZooKeeper { servers };
         zookeeper.load()?;
         Ok(Some(zookeeper))
     }
 
     fn load(&mut self) -> Result<(), AnyError> {
-        let start = Instant::now();
-        let leader = loop {
-            match self.leader() {
-                Ok(leader) => break leader,
-                Err(error) if start.elapsed() > FORM => return Err(error),
-                Err(_) => thread::sleep(Duration::from_millis(100)),
-            }
-        };
-        let mut client = Session::begin(self.ports[leader])?;
-        for first in (0..RECORDS).step_by(LOAD_BATCH as usize) {
-            let batch: Vec<u64> = (first..RECORDS.min(first + LOAD_BATCH)).collect();
+        let leader = Forming::begin().retry(PAUSE, || self.leader())?;
+        let mut client = Session::begin(self.servers.port(leader))?;
+        for batch in batches(LOAD_BATCH) {
             client.change_all(CREATE, &batch, create_message)?;
         }
         Ok(())
@@ -85,8 +74,8 @@ impl Cluster for ZooKeeper {
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {
-        for (node, port) in self.ports.iter().enumerate() {
-            let mut server = connect(*port)?;
+        for node in 0..NODES {
+            let mut server = connect(self.servers.port(node))?;
             server.write_all(b"srvr")?;
             let mut answer = String::new();
             server.read_to_string(&mut answer)?;
@@ -98,11 +87,11 @@ impl Cluster for ZooKeeper {
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.servers.iter().map(Server::id).collect()
+        self.servers.ids()
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
-        drive_nodes(job, meter, |node| Ok(Box::new(Session::begin(self.ports[node])?)))
+        drive_nodes(job, meter, |node| Ok(Box::new(Session::begin(self.servers.port(node))?)))
     }
 }
 
