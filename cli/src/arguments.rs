@@ -1,4 +1,4 @@
-//! The command line. What is here is what `--help` shows.
+//! The command line. The doc comments here are the text of `--help`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ use crate::{help, lock, zookeeper};
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, max_term_width = 100)]
 pub(crate) struct Arguments {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub(crate) subcommand: Subcommand,
 }
@@ -32,7 +32,7 @@ pub(crate) enum Subcommand {
             into one replicated database; in mid-load the leader is killed with SIGKILL, and \
             restarted when the others have gone on. Then all nodes update and delete airports, \
             increment the same counters and move money between the same accounts. At the end \
-            each node's records and indexes are compared with what was acknowledged. Writes no \
+            each node's records and indexes are compared with the acknowledged writes. Writes no \
             file, except that --stay keeps the user's secret in ~/.quorate.",
         after_help = help::DEMO,
         after_long_help = help::whole(help::DEMO, help::DEMO_MORE)
@@ -53,7 +53,7 @@ pub(crate) enum Subcommand {
     /// Save, verify, inspect and restore backups (formerly snapshot)
     #[command(after_help = data::BACKUP_HELP)]
     Backup(data::BackupOptions),
-    /// Show how a running cluster is, as one of its nodes sees it
+    /// Show the status of a running cluster, as one of its nodes sees it
     #[command(after_help = help::STATUS)]
     #[command(after_long_help = help::whole(help::STATUS, help::STATUS_MORE))]
     Status(StatusOptions),
@@ -65,17 +65,17 @@ pub(crate) enum Subcommand {
     #[command(
         long_about = "Form a cluster again from a survivor, after a majority of rank was lost for \
             good.\n\n\
-            The cluster goes on from what this one node holds, in a new epoch. Transactions \
+            The cluster goes on from the state of this one node, in a new epoch. Transactions \
             that others acknowledged and this node does not hold are lost, and the lost nodes can \
-            come back only without their state. Choose the survivor with the greatest index (see \
-            quorate status).",
+            come back only without their state. Choose the survivor with the greatest log index \
+            (see quorate status).",
         after_help = help::CHANGE,
         after_long_help = help::whole(help::CHANGE, help::RECOVER_MORE)
     )]
     Recover(RecoverOptions),
     /// Look at schema files
     Schema(SchemaOptions),
-    /// Look at the folder of a closed database, and save what can be saved of a damaged one
+    /// Examine the folder of a closed database, and save the intact part of a damaged one
     #[command(after_help = help::DOCTOR)]
     #[command(after_long_help = help::whole(help::DOCTOR, help::DOCTOR_MORE))]
     Doctor(DoctorOptions),
@@ -102,7 +102,7 @@ pub(crate) enum Subcommand {
     },
     /// One node of the demo; speaks JSON lines on standard input and output.
     ///
-    /// Its name is unlike any other, so that nobody with a slip of the finger is led to it.
+    /// Its name is unlike any other, so that clap never suggests it after a typo.
     #[command(hide = true, name = "internal-node")]
     DemoNode,
     /// The supervisor of the command of `lock` and `elect`.
@@ -118,7 +118,7 @@ pub(crate) enum Subcommand {
 /// The summary goes to standard output, progress to standard error.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DemoOptions {
-    /// How many nodes to start, 1 to 7. With fewer than 3 no node is killed: nobody could go on
+    /// How many nodes to start, 1 to 7. With fewer than 3 none is killed: no quorum would be left
     #[arg(long, value_name = "COUNT", env = "QUORATE_DEMO_NODES", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=7))]
     pub(crate) nodes: u32,
@@ -128,7 +128,7 @@ pub(crate) struct DemoOptions {
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub(crate) seconds: u64,
 
-    /// Which node to kill, instead of whichever leads
+    /// Which node to kill, instead of the leader
     #[arg(long, value_name = "NODE", env = "QUORATE_DEMO_KILL")]
     #[arg(value_parser = clap::value_parser!(u32).range(0..=6))]
     pub(crate) kill: Option<u32>,
@@ -149,7 +149,7 @@ pub(crate) struct DemoOptions {
 /// How a node is reached, and how its answer is shown.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Reach {
-    /// Print one JSON object; --help says what is in it
+    /// Print one JSON object; --help describes its fields
     #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new(), global = true)]
     pub(crate) json: bool,
 
@@ -177,7 +177,7 @@ pub(crate) struct Reach {
 }
 
 impl Reach {
-    /// Whether there is all that TLS needs, or nothing.
+    /// Whether all three TLS options are given, or none.
     pub(crate) fn is_complete(&self) -> bool {
         let given = [&self.ca, &self.cert, &self.key].map(Option::is_some);
         given == [true; 3] || given == [false; 3]
@@ -194,12 +194,12 @@ pub(crate) struct MemberOptions {
     #[command(flatten)]
     pub(crate) reach: Reach,
 
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub(crate) action: MemberAction,
 }
 
-/// What can be done with the nodes of a cluster.
+/// The subcommands of `quorate member`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum MemberAction {
     /// List the nodes
@@ -228,10 +228,10 @@ pub(crate) enum MemberAction {
     Address {
         /// Its id
         id: u32,
-        /// Where
+        /// Its new address
         addr: String,
     },
-    /// Let a node lead
+    /// Make a node the leader
     Transfer {
         /// Its id
         id: u32,
@@ -256,15 +256,15 @@ pub(crate) struct RecoverOptions {
 /// Options of `quorate schema`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SchemaOptions {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub(crate) action: SchemaAction,
 }
 
-/// What can be asked about schema files.
+/// The subcommands of `quorate schema`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum SchemaAction {
-    /// Show what a newer schema changes, and whether it can be opened on existing data
+    /// Show the changes between two schemas, and whether the new one can be opened on existing data
     #[command(after_help = help::DIFF)]
     #[command(after_long_help = help::whole(help::DIFF, help::DIFF_MORE))]
     Diff {
@@ -272,7 +272,7 @@ pub(crate) enum SchemaAction {
         old: PathBuf,
         /// The schema it is to be opened with
         new: PathBuf,
-        /// Print one JSON object; --help says what is in it
+        /// Print one JSON object; --help describes its fields
         #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
         json: bool,
     },
@@ -284,12 +284,12 @@ pub(crate) struct DoctorOptions {
     /// The folder of the database
     pub(crate) folder: PathBuf,
 
-    /// If it cannot be opened, give up what is behind the damage; damaged files are renamed and
-    /// kept
+    /// If it cannot be opened, give up the transactions after the damage; damaged files are
+    /// renamed and kept
     #[arg(long, env = "QUORATE_SALVAGE", value_parser = BoolishValueParser::new())]
     pub(crate) salvage: bool,
 
-    /// Print one JSON object; --help says what is in it
+    /// Print one JSON object; --help describes its fields
     #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
     pub(crate) json: bool,
 }
@@ -297,12 +297,12 @@ pub(crate) struct DoctorOptions {
 /// Options of `quorate cert`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CertOptions {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub(crate) action: CertAction,
 }
 
-/// Which certificates can be made.
+/// The subcommands of `quorate cert`.
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(crate) enum CertAction {
     /// Make a CA, which issues the others
@@ -362,7 +362,7 @@ impl Arguments {
         Self::from_arg_matches(&matches).map_err(|error| error.format(&mut grammar))
     }
 
-    /// Parses the command line; what clap cannot check of one flag alone is checked here.
+    /// Parses the command line, and checks the rules that span several flags.
     pub(crate) fn parse_checked(
         arguments: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, clap::Error> {
@@ -404,7 +404,7 @@ impl Arguments {
 /// The script that completes the command in a shell.
 pub(crate) fn completions(shell: Shell) -> Vec<u8> {
     let all = Arguments::grammar();
-    // Scripts for some shells name what is hidden, too.
+    // Scripts for some shells would name the hidden commands, too.
     let shown = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
     let mut command = clap::Command::new("quorate")
         .version(env!("CARGO_PKG_VERSION"))
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn completions_name_what_there_is_and_nothing_hidden() {
+    fn completions_name_the_commands_and_nothing_hidden() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish, Shell::Elvish, Shell::PowerShell] {
             let script = String::from_utf8(completions(shell)).expect("it is text");
             for name in ["status", "member", "secret-file", "completions", "elect", "no-wait"] {

@@ -1,8 +1,8 @@
 //! `quorate cert`: certificates for clusters that speak TLS.
 //!
-//! A folder holds one CA and what it issued. Nothing in it is ever overwritten, and keys can be
-//! read by their owner only. Which names a node looks for is the cluster's business; they are only
-//! written here.
+//! A folder holds one CA and the certificates it issued. No file in it is ever overwritten, and
+//! only their owner can read the keys. The cluster decides which names a node expects in a
+//! certificate; this module only writes them.
 
 use std::error::Error;
 use std::fs::{self, DirBuilder, OpenOptions};
@@ -21,7 +21,7 @@ use crate::report::{self, Done, at};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// How long ago a new certificate began to be valid: clocks differ.
+/// How far a new certificate is backdated, because clocks differ.
 const BEGUN: Duration = Duration::from_secs(3_600);
 
 /// Runs `quorate cert`.
@@ -44,8 +44,8 @@ fn make_ca(folder: &Path, days: u64) -> Done {
     write(folder, "ca", &key, &params.self_signed(&key)?.pem())?;
     let shown = folder.display();
     Ok(format!(
-        "The CA is made, for {days} days. {shown}/ca.pem is for every node and operator. Whoever \
-         has\n{shown}/ca.key can take part in the cluster: keep it away from the nodes.\n\n\
+        "The CA is made, for {days} days. {shown}/ca.pem is for every node and operator. Anyone \
+         with\n{shown}/ca.key can take part in the cluster: keep it away from the nodes.\n\n\
          Next, with the ids of your nodes:  quorate cert node {shown} 0 1 2"
     ))
 }
@@ -79,7 +79,7 @@ fn make_operator(folder: &Path, days: u64) -> Done {
     ))
 }
 
-/// Makes a key and a certificate for each file; the name in it is that of the file.
+/// Makes a key and a certificate for each file; the certificate is named after its file.
 fn issue(
     folder: &Path,
     files: &[String],
@@ -95,7 +95,7 @@ fn issue(
         )
     })?;
     refuse_old(folder, files)?;
-    // The CA's certificate is not needed: all that this program makes have the same subject.
+    // The CA's certificate is not needed: all CAs of this program have the same subject.
     let issuer = Issuer::new(ca_params(), KeyPair::from_pem(&key)?);
     for file in files {
         let mut params = CertificateParams::new([format!("{file}.quorate")])?;
@@ -132,7 +132,7 @@ fn set_days(params: &mut CertificateParams, days: u64) -> Result<(), Box<dyn Err
     Ok(())
 }
 
-/// Looks at all before anything is written.
+/// Fails if any of the files exists. Called before the first file is written.
 fn refuse_old(folder: &Path, files: &[String]) -> Result<(), Box<dyn Error>> {
     let paths = files.iter().flat_map(|file| pair(folder, file));
     match paths.into_iter().find(|path| path.exists()) {
@@ -145,7 +145,7 @@ fn refuse_old(folder: &Path, files: &[String]) -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Where a key and its certificate are.
+/// The paths of a key and its certificate.
 fn pair(folder: &Path, file: &str) -> [PathBuf; 2] {
     [folder.join(format!("{file}.key")), folder.join(format!("{file}.pem"))]
 }

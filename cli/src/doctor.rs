@@ -1,4 +1,4 @@
-//! `quorate doctor`: what is whole and what is damaged in the folder of a closed database.
+//! `quorate doctor`: reports the intact and the damaged parts in the folder of a closed database.
 
 use quorate::Index;
 use quorate::doctor::{Examination, Salvaged, Verdict, examine, salvage};
@@ -8,13 +8,13 @@ use crate::SUCCESS;
 use crate::arguments::DoctorOptions;
 use crate::output;
 
-/// It could not be looked at, or nothing could be saved.
+/// The folder could not be examined, or nothing could be saved.
 const FAILED: u8 = 1;
 
-/// It cannot be opened.
+/// The database cannot be opened.
 const CLOSED: u8 = 4;
 
-/// It can be opened although something is damaged.
+/// The database can be opened although a part is damaged.
 const USABLE: u8 = 5;
 
 /// The JSON object; described in `cli/README.md`.
@@ -127,9 +127,9 @@ fn screen(found: &Examination, salvaged: Option<&Salvaged>) -> String {
             "it can be opened, at transaction {index}; the damaged checkpoint will be replaced"
         ),
         (None, Verdict::Salvageable(index)) => format!(
-            "it cannot be opened; --salvage saves the state at transaction {index}, gives up what \
-             is behind it,\nand keeps the damaged files. If there is a backup that leads further, \
-             restore that"
+            "it cannot be opened; --salvage saves the state at transaction {index}, gives up \
+             later transactions,\nand keeps the damaged files. If there is a backup that leads \
+             further, restore that"
         ),
         (None, Verdict::Unfinished) => {
             "a backup was not restored to its end; restore it again into this folder".into()

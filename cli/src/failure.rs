@@ -15,7 +15,7 @@ const TRY_AGAIN: u8 = 4;
 /// The status that shells give to a command that SIGINT ended.
 const INTERRUPTED: u8 = 130;
 
-/// Why a statement, an import, an export or a backup did not end well.
+/// Why a statement, an import, an export or a backup failed.
 #[derive(Debug, Default)]
 pub(crate) struct Failure {
     pub(crate) message: String,
@@ -31,7 +31,7 @@ impl Failure {
         Failure { message: message.to_string(), ..Failure::default() }
     }
 
-    /// Prints the message, and gives the exit status.
+    /// Prints the message, and returns the exit status.
     pub(crate) fn show(&self) -> u8 {
         if self.is_closed_pipe {
             return SUCCESS;

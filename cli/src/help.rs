@@ -1,6 +1,6 @@
 //! The texts below the help of each subcommand: users of an installed command have no other page.
 //!
-//! Paragraphs are one line each, however long: they are wrapped where they are shown.
+//! Each paragraph is one line, however long, and is wrapped when it is shown.
 
 /// Both texts: `-h` shows the first, `--help` all.
 pub(crate) fn whole(first: &str, more: &str) -> String {
@@ -10,7 +10,7 @@ pub(crate) fn whole(first: &str, more: &str) -> String {
 pub(crate) const DEMO: &str = "Each flag can be given as the environment variable shown beside it.";
 
 pub(crate) const DEMO_MORE: &str = "\
-QUORATE_LOG=debug makes the nodes log; what they wrote is shown if one fails.
+QUORATE_LOG=debug makes the nodes log; a node's log is shown if it fails.
 
 Exit status:
   0    all checks held; with --stay, Ctrl-C then ended the cluster
@@ -30,9 +30,9 @@ time without a commit around the kill), records, state_hash
   in_doubt            operations that the killed process had open
   refused             operations without effect
   failover            killed_node, was_leader, term, loaded_percent, gap_ms, rejoin_ms, or null
-  failover_skipped    why nobody was killed, or null
+  failover_skipped    why no node was killed, or null
   records             of each class at the end
-  index, state_hash   the index that all nodes reached, and the hash of the state there
+  index, state_hash   the log index that all nodes reached, and the hash of the state there
   checks              for each: name, ok, detail";
 
 pub(crate) const STATUS: &str = "\
@@ -54,8 +54,8 @@ pub(crate) const STATUS_MORE: &str = "\
   role, term, leader  leader, candidate or follower; its term; the leader's id or null
   quorum              whether the node and those it is connected to are a quorum
   ready               whether it holds the newest state, has its rank, and can commit
-  waiting_for         what keeps it from that: node and why
-  index               the newest transaction that can be read there
+  waiting_for         the reasons why it is not ready: node and why
+  index               the log index of the newest transaction that can be read there
   log_entries         entries of the log that it keeps in memory
   members             for each: node, address, rank, wanted_rank, joined, connected, refusal
   counters            see below
@@ -72,15 +72,15 @@ happen:
   transfers_resumed, pieces_sent, pieces_received  the same in pieces
   conflicts           transactions that lost to others, refused as the leader
   duplicates, resubmissions, repeats  requests that came or were sent again
-  in_doubt, no_quorum own commits that ended so
+  in_doubt, no_quorum own commits with that outcome
   windows             groups of transactions, logged as the leader
   applied             transactions
-  configs, joint_configs  changes of who is a member
-  reads_asked, read_rounds  questions for fresh reads
-  fences              transactions given up by who asked for their outcome
+  configs, joint_configs  membership changes
+  reads_asked, read_rounds  requests for fresh reads
+  fences              transactions given up because a client asked for their outcome
   calls, batches_lost procedures, and how often some of them ran again
   digests_compared    comparisons of its state with that of others, all equal
-  dictionaries        newer schemas";
+  dictionaries        schema changes";
 
 pub(crate) const CHANGE: &str = "\
 Each flag can be given as the environment variable shown beside it.
@@ -101,22 +101,22 @@ pub(crate) const MEMBER_MORE: &str = "\
 For a change it is an object:
   done                added, removed, rank, address or leads
   node                the id
-  index               the newest transaction before it, or null
+  index               the log index of the newest transaction before it, or null
 A failure is an object with error and may_still_happen.";
 
 pub(crate) const RECOVER_MORE: &str = "\
 --json prints one object:
   epoch_counter, epoch_bits  the new epoch
-  index               transactions go on behind it
-  survivor_index      the newest transaction that the survivor held
-  may_be_lost         what others may have acknowledged beyond that
+  index               new transactions follow this log index
+  survivor_index      the newest log index that the survivor held
+  may_be_lost         the later transactions that other nodes may have acknowledged
 After a failure the object has error and may_still_happen instead.";
 
 pub(crate) const DIFF: &str = "\
 The flag can be given as the environment variable shown beside it.
 
-A line with + is new, one with - is gone. ! says why records that exist cannot be taken over, ? on \
-what it depends, x what is lost.
+A line with + is new, one with - is gone. ! says why existing records cannot be converted, \
+? names a condition that they must meet, and x marks data that is lost.
 
 Exit status:
   0    the new schema can be opened on data of the old one
@@ -127,13 +127,13 @@ pub(crate) const DIFF_MORE: &str = "\
 --json prints one object:
   can_open            whether the new schema can be opened
   changes             for each: within (such as class Airport, or null), old and new (the \
-declaration, or null), if_unique, refused (why, or null), lost (what is dropped, or null)";
+declaration, or null), if_unique, refused (why, or null), lost (the dropped data, or null)";
 
 pub(crate) const DOCTOR: &str = "\
 Each flag can be given as the environment variable shown beside it.
 
 Exit status:
-  0    all is whole, or what could be saved was saved
+  0    no damage, or the intact part was saved
   1    the folder could not be looked at, or nothing could be saved
   2    wrong arguments
   4    it cannot be opened
@@ -143,10 +143,11 @@ pub(crate) const DOCTOR_MORE: &str = "\
 --json prints one object:
   verdict             whole, usable, salvageable, lost, or unfinished (a restore that did not \
 end), before anything was saved
-  index               the transaction up to which the state is there or can be saved, or null
-  log_damage          what is wrong with the log, or null
+  index               the log index up to which the state is intact or can be saved, or null
+  log_damage          the damage in the log, or null
   logged              first and last transaction of each part of the log that can be read
-  checkpoints         for each: index of the state in it, and damage; both null if there is none
+  checkpoints         for each: the log index of the state in it, and damage; both null if there \
+is none
   given_up            with --salvage: transactions that could be read and are given up
   aside               with --salvage: where the damaged parts are now
 If nothing could be looked at or saved it has error only.";
@@ -171,7 +172,7 @@ pub(crate) const COMPLETIONS: &str = "\
 The script goes to standard output. For bash, in this shell and in all later ones:
   source <(quorate completions bash)
   echo 'source <(quorate completions bash)' >> ~/.bashrc
-For zsh, behind compinit in ~/.zshrc:
+For zsh, after compinit in ~/.zshrc:
   source <(quorate completions zsh)
 For fish:
   quorate completions fish > ~/.config/fish/completions/quorate.fish";

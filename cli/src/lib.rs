@@ -1,8 +1,8 @@
-//! The `quorate` command: a function that a program calls with its arguments. The program
-//! `quorate` does, and so does the Python package, whose users get the same command.
+//! The `quorate` command as a function that takes the arguments. Both the program `quorate` and the
+//! Python package call it, so their users get the same command.
 //!
-//! Parsing and dispatch only: each subcommand has its own module, returns how the process should
-//! end and never ends it itself, so that whatever it holds (child processes above all) is dropped.
+//! Parsing and dispatch only. Each subcommand has its own module and returns an exit status. It
+//! never ends the process itself, so that its resources (child processes above all) are dropped.
 
 mod arguments;
 mod backup;
@@ -29,12 +29,12 @@ use arguments::{Arguments, Subcommand};
 /// The exit status of a command that did its work.
 const SUCCESS: u8 = 0;
 
-/// That of one that did not, unless it has one of its own for the reason.
+/// The exit status of a command that failed, unless it has a specific status for the reason.
 const FAILURE: u8 = 1;
 
-/// Runs the command and gives the exit status that the process should end with.
+/// Runs the command and returns the exit status that the process should end with.
 ///
-/// `arguments` begin with the name of the program. `program` is what starts the command in another
+/// `arguments` begin with the name of the program. `program` starts the command in another
 /// process: a path, and arguments before those of the command.
 pub fn run(arguments: impl IntoIterator<Item = OsString>, program: &[OsString]) -> u8 {
     let ended = match Arguments::parse_checked(arguments) {
@@ -45,7 +45,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, program: &[OsString]) 
             if error.print().is_ok() { code } else { 2 }
         }
     };
-    let _ = io::stdout().flush(); // only programs in Rust do that at their end
+    let _ = io::stdout().flush(); // a Python process would not flush it at exit
     ended
 }
 

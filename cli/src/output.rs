@@ -1,10 +1,10 @@
 //! Writing to standard output and standard error.
 //!
-//! A reader that went away (`quorate demo | head -1`) is no reason to panic: the text is lost and
-//! the exit code still tells how it went.
+//! A reader that went away (`quorate demo | head -1`) is no reason to panic: the text is lost, and
+//! the exit status still reports the result.
 //!
-//! Much of what is printed was written by others: addresses, errors, schemas, names of files. None
-//! of it may steer the terminal, so all goes through [`shown`].
+//! Much of the output comes from outside: addresses, errors, schemas, file names. None of it may
+//! control the terminal, so all of it goes through [`shown`].
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -18,7 +18,7 @@ pub(crate) fn line(text: &str) {
     try_line(text);
 }
 
-/// [`line()`] for output without an end. False means that the reader has gone.
+/// [`line()`] for endless output. False means that the reader has gone.
 pub(crate) fn try_line(text: &str) -> bool {
     let mut out = io::stdout().lock();
     writeln!(out, "{}", shown(text)).and_then(|()| out.flush()).is_ok()
@@ -36,7 +36,7 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", shown(text));
 }
 
-/// Some lines without anything that a terminal takes for an order.
+/// The text with all terminal control characters escaped, except line breaks.
 pub(crate) fn shown(text: &str) -> String {
     text.split('\n').map(quorate::printable).collect::<Vec<_>>().join("\n")
 }
@@ -47,8 +47,8 @@ pub(crate) fn to_json(value: &impl Serialize) -> String {
     shown_json(&json)
 }
 
-/// JSON that reads the same and steers no terminal. It has no ASCII controls but between its
-/// values.
+/// Equivalent JSON with terminal control characters escaped. ASCII controls are left alone, because
+/// JSON has them only between values.
 pub(crate) fn shown_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for char in json.chars() {
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_stay_lines_and_nothing_else_steers() {
+    fn lines_stay_lines_and_other_controls_are_escaped() {
         let text = "a\tb\n\u{1b}[2Jc\r\u{202e}d\n";
         assert_eq!(shown(text), "a\tb\n\\u{1b}[2Jc\\r\\u{202e}d\n");
     }

@@ -29,7 +29,7 @@ enum Failure {
     NoSchema { path: String, errors: SchemaErrors },
 }
 
-/// What `--json` prints; described in `cli/README.md`.
+/// The object that `--json` prints; described in `cli/README.md`.
 #[derive(Debug, Serialize)]
 struct Answer<'d> {
     can_open: bool,
@@ -75,12 +75,14 @@ fn told(diff: &SchemaDiff) -> String {
     let is_conditional =
         diff.changes().iter().any(|change| change.effect == Effect::AppliedIfUnique);
     let verdict = match diff.is_applicable() {
-        true if is_conditional => "can be opened on data of the old one, if what `?` says holds",
+        true if is_conditional => {
+            "can be opened on data of the old one, if each `?` condition holds"
+        }
         true => "can be opened on data of the old one",
-        false => "cannot be opened on data of the old one: mend what `!` points at",
+        false => "cannot be opened on data of the old one: mend the lines marked `!`",
     };
     let is_lossy = diff.changes().iter().any(|change| change.lost.is_some());
-    let lost = if is_lossy { " What `x` marks is lost when it is." } else { "" };
+    let lost = if is_lossy { " Data marked `x` is lost when it is." } else { "" };
     format!("{diff}\n\nThe new schema {verdict}.{lost}")
 }
 

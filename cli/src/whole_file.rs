@@ -42,7 +42,7 @@ impl WholeFile {
         Ok(WholeFile { partial: BufWriter::new(partial), path: path.to_owned(), replaces })
     }
 
-    /// Gives the file its name. Blocks until it would be there after a power cut.
+    /// Gives the file its name. Blocks until the file would survive a power cut.
     pub(crate) fn keep(self) -> Result<(), Failure> {
         let WholeFile { partial, path, replaces } = self;
         let keep = || -> io::Result<()> {

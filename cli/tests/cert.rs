@@ -1,4 +1,4 @@
-//! `quorate cert`: what it makes serves nodes and operators, and is never overwritten.
+//! `quorate cert`: its certificates serve nodes and operators, and are never overwritten.
 
 use std::fs;
 use std::net::TcpListener;
@@ -45,7 +45,7 @@ fn certificates_serve_a_node_and_its_operator() {
         let mode = fs::metadata(path).expect("a file").permissions().mode() & 0o777;
         assert!(!path.ends_with(".key") || mode == 0o600, "{path} has mode {mode:o}");
     }
-    // Nothing is made if anything is there, of several nodes too.
+    // Nothing is made if any of the files exists, even with several nodes.
     for arguments in [&["ca", shown][..], &["node", shown, "2", "1"], &["operator", shown]] {
         let (status, text) = run(&[&["cert"], arguments].concat());
         assert!(status == Some(1) && text.contains("is left as it is"), "{text}");
@@ -68,7 +68,7 @@ fn certificates_serve_a_node_and_its_operator() {
     assert_eq!(run(&ask[..3]).0, Some(1), "without a certificate");
     let (status, text) = run(&ask[..5]);
     assert!(status == Some(2) && text.contains("all three"), "{text}");
-    // The key itself in the variable: it is used, and shown by nothing.
+    // The variable may hold the key itself, which is used but never printed.
     let key = fs::read_to_string(&key).expect("a key");
     for (arguments, status) in [(&ask[..7], 0), (&["status", "--help"], 0), (&ask[..1], 2)] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));

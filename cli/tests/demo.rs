@@ -1,4 +1,4 @@
-//! The `quorate` command from outside: what it prints, how it ends, and that it leaves nothing
+//! The `quorate` command from outside: its output, its exit status, and that it leaves no process
 //! behind.
 
 mod described;
@@ -85,7 +85,7 @@ fn whichever_node_is_killed_the_others_go_on() {
 }
 
 #[test]
-fn one_and_two_nodes_say_why_nobody_is_killed() {
+fn one_and_two_nodes_say_why_no_node_is_killed() {
     for nodes in ["1", "2"] {
         let summary = demo(&["--nodes", nodes, "--seconds", "1"]);
         assert_eq!(summary["failover"], Value::Null);
@@ -165,7 +165,7 @@ mod endings {
                 sleep(STEP);
                 running.nodes = children(running.demo.id());
             }
-            sleep(Duration::from_secs(1)); // into whatever it does then
+            sleep(Duration::from_secs(1)); // any phase will do
             running
         }
 
@@ -180,7 +180,7 @@ mod endings {
             }
         }
 
-        /// What it printed, once it has ended.
+        /// The summary that the demo printed, once it has ended.
         fn summary(&mut self) -> Value {
             let mut stdout = String::new();
             let pipe = self.demo.stdout.as_mut().expect("piped");
@@ -196,7 +196,7 @@ mod endings {
         }
     }
 
-    /// The processes whose parent this is.
+    /// The children of a process.
     fn children(parent: u32) -> Vec<u32> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc").expect("Linux has it").flatten() {
@@ -217,7 +217,7 @@ mod endings {
         Some(fields.split(' ').map(str::to_owned).collect())
     }
 
-    /// True while the process runs; one that nobody reaped yet does not.
+    /// True while the process runs; a zombie does not count.
     fn runs(pid: u32) -> bool {
         let same_program = std::fs::read_link(format!("/proc/{pid}/exe"))
             .is_ok_and(|exe| exe.starts_with(Path::new(env!("CARGO_BIN_EXE_quorate"))));
@@ -262,7 +262,7 @@ mod endings {
     #[test]
     fn a_node_that_dies_fails_the_demo() {
         let mut running = Running::start();
-        // Two at once, so that it is not the one that the demo itself is about to kill.
+        // Kill two, because the demo itself may be about to kill one of them.
         send("-KILL", running.nodes[0]);
         send("-KILL", running.nodes[1]);
         assert_eq!(running.wait().code(), Some(1));

@@ -87,7 +87,7 @@ fn save_verify_and_restore(backup: &str) {
     assert!(code == Some(1) && error.contains("before its end mark"), "{error}");
 }
 
-/// Where every new file is open to all unless the program says otherwise.
+/// Runs with umask 0, where a new file is open to all unless the program restricts it.
 #[test]
 fn only_the_owner_can_read_backups_and_restored_databases() {
     let place = tempfile::tempdir().expect("a folder");
@@ -112,7 +112,7 @@ fn only_the_owner_can_read_backups_and_restored_databases() {
 }
 
 #[test]
-fn the_doctor_says_what_is_left_and_saves_it() {
+fn the_doctor_reports_the_intact_part_and_saves_it() {
     let place = tempfile::tempdir().expect("a folder");
     let folder = place.path().to_str().expect("it is text");
     assert_eq!(quorate(&["doctor", folder]).0, Some(1));

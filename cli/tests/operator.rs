@@ -1,4 +1,4 @@
-//! `quorate status`, `member` and `recover` from outside: what they print, and how they end.
+//! `quorate status`, `member` and `recover` from outside: their output and exit status.
 //!
 //! The nodes run in this process, the commands in their own.
 
@@ -239,7 +239,7 @@ fn a_secret_comes_from_a_file_or_a_variable_and_is_never_shown() {
     }
     drop(db);
     let _ = listener.join();
-    // A node without one is not asked by somebody who has one.
+    // A client with a secret refuses a node without one.
     let (db, listener) = open(0, std::slice::from_ref(addr));
     assert_eq!(ask(&[], &[]).0, Some(0));
     let (code, _, error) = ask(&["--secret-file", file], &[]);
@@ -265,7 +265,7 @@ fn members_are_listed_and_flags_can_be_variables() {
 }
 
 #[test]
-fn what_cannot_be_done_says_why_and_changes_nothing() {
+fn a_refused_change_says_why_and_changes_nothing() {
     let nodes = Nodes::start(2);
     let addr = nodes.addresses[0].as_str();
     let refused: [&[&str]; 4] = [
@@ -309,7 +309,7 @@ fn a_recovery_wants_to_be_confirmed() {
 }
 
 #[test]
-fn nobody_there_is_an_error_that_says_what_to_do() {
+fn an_unreachable_node_is_an_error_with_advice() {
     let addr = &free_addresses(1)[0];
     let commands: [&[&str]; 4] = [
         &["status", "--node", addr],
@@ -324,7 +324,7 @@ fn nobody_there_is_an_error_that_says_what_to_do() {
         let (code, failure) = json(arguments);
         assert_eq!((code, &failure["may_still_happen"]), (Some(1), &false.into()));
     }
-    // Who listens and says nothing is given up on.
+    // The command gives up on a listener that never answers.
     let silent = TcpListener::bind(addr).expect("still free");
     let (code, _, stderr) = run(&["status", "--node", addr, "--timeout", "1"]);
     assert_eq!(code, Some(1));

@@ -1,4 +1,4 @@
-//! `quorate schema diff`: what it prints, and how it ends.
+//! `quorate schema diff`: its output and exit status.
 
 mod described;
 
@@ -32,11 +32,16 @@ fn the_answer_is_shown_and_is_the_exit_status() {
     let folder = tempfile::tempdir().expect("a folder");
     let cases = [
         ("signed<2> elevation; nullable string city;", 0, "+     nullable string city;", "can be"),
-        ("signed<2> elevation; unique tree<name> i;", 0, "?         if no two", "if what `?` says"),
+        (
+            "signed<2> elevation; unique tree<name> i;",
+            0,
+            "?         if no two",
+            "each `?` condition",
+        ),
         ("signed<2> elevation;", 0, "no change", "can be opened"),
         ("signed<1> elevation;", 1, "!         values of records may not fit", "cannot be opened"),
         ("signed<2> height was elevation;", 0, "+     signed<2> height was elevation;", "can be"),
-        ("drop field elevation;", 0, "x         its values are lost", "What `x` marks is lost"),
+        ("drop field elevation;", 0, "x         its values are lost", "Data marked `x` is lost"),
         ("", 1, "`drop field elevation;`", "cannot be opened"),
     ];
     for (members, code, line, verdict) in cases {
@@ -71,7 +76,7 @@ fn json_has_every_change() {
 }
 
 #[test]
-fn what_is_no_schema_is_said_with_its_place() {
+fn a_schema_error_names_its_file_and_line() {
     let folder = tempfile::tempdir().expect("a folder");
     let (ended, shown, errors) = diff(folder.path(), &with("strin city;"), &[]);
     assert_eq!((ended, shown.as_str()), (Some(2), ""));
@@ -103,9 +108,9 @@ fn a_file_that_is_something_else_does_not_fill_the_screen() {
     }
 }
 
-/// Schemas and names of files come from anywhere, and terminals obey what is written to them.
+/// Schemas and file names come from anywhere, and terminals obey control characters.
 #[test]
-fn what_is_printed_steers_no_terminal() {
+fn the_output_has_no_terminal_controls() {
     let folder = tempfile::tempdir().expect("a folder");
     let titled = "\u{1b}]0;owned\u{7}\u{9b}2J\u{202e}";
     let comment = format!("{OLD} // {titled}");

@@ -82,7 +82,7 @@ fn restore(files: &[PathBuf], into: &Path, to: Option<Index>, params: DatabasePa
     Ok(format!("database {name:?} is in {}, at transaction {index}", into.display()))
 }
 
-/// The first of the files, with the others behind it.
+/// Opens the first file as a backup and appends the others to it.
 fn read(files: &[PathBuf]) -> Result<Backup<'static>, Box<dyn Error>> {
     let one = |file: &PathBuf| {
         let opened = File::open(file).map_err(|error| at(file, &error))?;

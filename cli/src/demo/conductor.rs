@@ -1,14 +1,14 @@
-//! The demo itself: one thread that starts the nodes, tells them what to do, kills one, keeps the
-//! model from what they report, and judges.
+//! The demo itself: one thread that starts the nodes, sends them commands, kills one node, updates
+//! the model from their reports, and checks the result.
 //!
 //! ```text
 //!   open -> setup -> load --------------------------> change -> settle -> check -> stop or stay
 //!                      \-- kill leader, restart it --/
 //! ```
 //!
-//! All phases wait in one place, [`Conductor::pump`], which handles events until a condition
-//! holds, and gives up when the user interrupts, a node dies that should not, or time is up. So
-//! nothing here can hang, and everything it holds is dropped on the way out.
+//! All phases wait in one place, [`Conductor::pump`], which handles events until a condition holds.
+//! It gives up when the user interrupts, a node dies unexpectedly, or time is up. So the conductor
+//! cannot hang, and all its resources are dropped on the way out.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -34,9 +34,8 @@ pub(super) const POLL: Duration = Duration::from_millis(20);
 /// The time allowed beyond the work, and after each record that arrives for the check.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Shares of the wanted time, in percent: by when to have loaded (a fast machine is through
-/// sooner), how long to change data at least, and by when to have changed it. The rest is for the
-/// check.
+/// Shares of the requested run time, in percent: the deadline of the load (a fast machine finishes
+/// sooner), the minimum duration of the changes, and their deadline. The rest is for the check.
 const LOAD_PERCENT: u64 = 55;
 const CHANGE_PERCENT: u64 = 35;
 const WORK_PERCENT: u64 = 90;
@@ -52,33 +51,33 @@ pub(crate) enum DemoError {
     NodeDied { node: u32, status: String, stderr: String },
     #[error("node {node} failed: {reason}{stderr}")]
     NodeFailed { node: u32, reason: String, address_in_use: bool, stderr: String },
-    #[error("node {node} wrote what is no report: {line}")]
+    #[error("node {node} wrote a line that is not a report: {line}")]
     Garbage { node: u32, line: String },
     #[error("the system refused: {0}")]
     System(#[from] io::Error),
 }
 
-/// What the conductor knows of one node.
+/// The conductor's view of one node.
 pub(crate) struct NodeView {
-    /// Which of its processes runs; what earlier ones still say is not heard.
+    /// The number of the node's current process; late events of earlier processes are ignored.
     pub(super) life: u32,
-    /// It was killed and started again.
+    /// The node was killed and restarted.
     pub(crate) restarted: bool,
     pub(crate) figures: Figures,
-    /// Since when the node works, while it does.
+    /// The start of the node's current work, if it is working.
     working_since: Option<Instant>,
     ready: bool,
     pub(super) status: Option<(Option<u32>, u64)>,
     /// Answers to [`Command::Mark`], in microseconds of the node's clock.
     pub(super) marks: Vec<u64>,
     pub(super) done: bool,
-    /// Index and state hash last reported.
+    /// The log index and state hash last reported.
     pub(crate) reached: Option<(u64, String)>,
     pub(super) records: Vec<Record>,
     pub(super) dump: Option<(Vec<IndexWalk>, Option<String>)>,
     pub(super) stopped: bool,
     pub(super) closed: bool,
-    /// Its end is expected.
+    /// The process is expected to end.
     pub(super) may_end: bool,
 }
 
@@ -92,7 +91,7 @@ pub(crate) struct Conductor<'a> {
     pub(super) processes: Processes,
     pub(super) nodes: Vec<NodeView>,
     pub(super) addresses: Vec<SocketAddr>,
-    /// Keeps everybody else on the machine out of the cluster.
+    /// Keeps other users of the machine out of the cluster.
     secret: String,
     pub(super) checks: Vec<Check>,
     started: Instant,
@@ -130,7 +129,7 @@ impl NodeView {
 }
 
 impl<'a> Conductor<'a> {
-    /// Nothing is started yet.
+    /// Creates the conductor without starting any process.
     pub(crate) fn new(
         options: &'a DemoOptions,
         program: &[OsString],
@@ -159,7 +158,7 @@ impl<'a> Conductor<'a> {
     /// Starts all nodes and waits until each is a member of the cluster.
     pub(crate) fn open(&mut self) -> Result<(), DemoError> {
         self.progress.phase("open", u64::from(self.options.nodes));
-        // The user's other programs know the user's secret without being told.
+        // The user's other programs find the user's secret by themselves.
         self.secret = if self.options.stay { quorate::user_secret() } else { random_secret()? };
         for attempt in 1.. {
             match self.try_open() {
@@ -244,19 +243,19 @@ impl<'a> Conductor<'a> {
         self.processes.send(node, command);
     }
 
-    /// The same for one whose time counts as work.
+    /// Like [`Self::command`], and counts the command's time as work.
     pub(super) fn work(&mut self, node: u32, command: &Command) {
         self.nodes[node as usize].working_since = Some(Instant::now());
         self.command(node, command);
     }
 
-    /// Waits until the index is visible on these nodes; their answers are in `reached`.
+    /// Waits until the log index is visible on these nodes; their answers are in `reached`.
     pub(super) fn reach(&mut self, nodes: &[u32], index: u64) -> Result<(), DemoError> {
         for node in nodes {
             self.nodes[*node as usize].reached = None;
             self.processes.send(*node, &Command::Reach { index });
         }
-        self.pump("an index to be visible", |this| {
+        self.pump("a log index to be visible", |this| {
             nodes.iter().all(|node| this.nodes[*node as usize].reached.is_some())
         })
     }
@@ -277,7 +276,8 @@ impl<'a> Conductor<'a> {
         }
     }
 
-    /// The same until a time since the start: `false` if the condition does not hold by then.
+    /// Like [`Self::pump`], but returns `false` if the condition does not hold by `limit`, which is
+    /// measured from the start of the demo.
     pub(super) fn pump_within(
         &mut self,
         limit: Duration,
@@ -302,7 +302,8 @@ impl<'a> Conductor<'a> {
         self.started.elapsed()
     }
 
-    /// The watchdog: no run may take longer. Only records move it, and their number is finite.
+    /// The watchdog: no run may take longer. Only arriving records extend it, and their number is
+    /// finite.
     fn limit(&self) -> Duration {
         PATIENCE + Duration::from_secs(3 * self.options.seconds).max(self.record_came)
     }
@@ -322,7 +323,7 @@ impl<'a> Conductor<'a> {
     fn handle(&mut self, event: Event) -> Result<(), DemoError> {
         let node = event.node;
         if event.life != self.nodes[node as usize].life {
-            return Ok(()); // the last words of an attempt to open that was given up
+            return Ok(()); // a late event from an abandoned attempt to open
         }
         match event.what {
             EventKind::Report(report) => self.handle_report(node, report),
@@ -407,13 +408,12 @@ pub(super) fn describe_status(status: Option<ExitStatus>) -> String {
     status.map_or_else(|| "still running".to_owned(), |status| status.to_string())
 }
 
-/// Loopback addresses that nobody listens on now, below the range from which the system takes the
-/// local ports of outgoing connections: no connection of the cluster itself can take one of them
-/// while its node is dead.
+/// Loopback addresses that are free now. Their ports are below the range that the system uses for
+/// outgoing connections, so the cluster's own connections cannot take the port of a dead node.
 pub(super) fn free_addresses(count: u32) -> io::Result<Vec<SocketAddr>> {
     const FIRST: u16 = 20_000;
     const PORTS: u16 = 12_000;
-    // Somewhere else for each process and each attempt, so that demos side by side seldom meet.
+    // Start at a random port, so that concurrent demos seldom collide.
     let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), count);
     let offset = (seed % u64::from(PORTS)) as u16;
     let mut held = Vec::new();

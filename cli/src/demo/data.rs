@@ -1,7 +1,7 @@
 //! The demo's data: the airports, the counters, the accounts, and the classes that hold them.
 //!
-//! What a row looks like in a given revision is a function of the row and the revision alone, so
-//! nodes and checker need to exchange only those two numbers.
+//! The content of a row is a function of its number and its revision alone, so nodes and checker
+//! need to exchange only those two numbers.
 
 use std::collections::HashMap;
 
@@ -15,7 +15,7 @@ pub(crate) const COUNTERS: u32 = 6;
 /// How many accounts all nodes move money between.
 pub(crate) const ACCOUNTS: u32 = 24;
 
-/// What each account holds at first.
+/// The initial balance of each account.
 pub(crate) const OPENING_BALANCE: i64 = 1_000;
 
 const CSV: &[u8] = include_bytes!("../../../samples/data/airports.csv");
@@ -66,7 +66,7 @@ impl Airports {
         Self { rows, by_icao }
     }
 
-    /// How many there are.
+    /// The number of airports.
     pub(crate) fn count(&self) -> u32 {
         u32::try_from(self.rows.len()).expect("28 298 rows")
     }
@@ -81,7 +81,7 @@ impl Airports {
         &self.rows[row as usize].icao
     }
 
-    /// A row in a revision; 0 is as it is in the data.
+    /// A row at a revision; revision 0 is the original data.
     pub(crate) fn airport(&self, row: u32, revision: u32) -> Airport {
         let mut airport = self.rows[row as usize].clone();
         if revision > 0 {
@@ -91,8 +91,8 @@ impl Airports {
         airport
     }
 
-    /// The rows that a worker of a node owns: it alone inserts, updates and deletes them, so that
-    /// the order of its own operations is the order of their effects.
+    /// The rows that a node owns. Only one of its workers inserts, updates and deletes each row, so
+    /// operations on a row take effect in the order in which they were made.
     pub(crate) fn share(&self, node: u32, nodes: u32) -> impl Iterator<Item = u32> {
         (node..self.count()).step_by(nodes as usize)
     }

@@ -22,7 +22,7 @@ class Airport {
     list;
 };
 
-// What all nodes fight over.
+// All nodes increment the same counters, so they conflict.
 class Counter {
     unsigned<4> number;
     unsigned<8> value;

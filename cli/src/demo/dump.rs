@@ -1,4 +1,4 @@
-//! What a node shows for the check: its state hash, all its records, and a walk along every index.
+//! A node's input to the check: its state hash, all its records, and a walk along every index.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,9 +10,9 @@ use super::data::Airport;
 use super::node::{Fatal, Reporter};
 use super::protocol::{IndexWalk, Operation, Record, Report};
 
-/// The visible index and the state hash at it, in hexadecimal.
+/// The visible log index and its state hash, in hexadecimal.
 pub(super) fn state(database: &Database) -> Result<(u64, String), Fatal> {
-    // The hash belongs to the newest state: no index may pass between the two answers.
+    // The hash belongs to the newest state, so no commit may be applied between the calls.
     loop {
         let before = database.visible_index();
         let hash = database.state_hash();
@@ -76,8 +76,8 @@ fn walk(
     })
 }
 
-/// Walks an index forwards and backwards: both must meet each record once, in a tree in the order
-/// of the keys.
+/// Walks an index forwards and backwards. Both walks must visit each record once, in key order if
+/// the index is a tree.
 fn walk_both_ways(
     transaction: &Transaction<'_>,
     class: &ClassDef,
@@ -139,7 +139,7 @@ fn look_up_all(
     Ok(None)
 }
 
-/// The values of a record that an index is over. The demo's indexes are over plain fields.
+/// The values of a record that form its key in an index. The demo's keys are plain fields.
 fn key<'a>(index: &'a IndexDef, values: &'a [Value]) -> impl Iterator<Item = &'a Value> {
     index.parts.iter().map(|part| &values[part.path[0].0 as usize])
 }
@@ -153,7 +153,7 @@ fn key_order(index: &IndexDef, a: Option<&Vec<Value>>, b: Option<&Vec<Value>>) -
         .unwrap_or(Ordering::Equal)
 }
 
-/// A record by the names of its class's fields, as the demo sends it.
+/// Converts a record's values to the form in which the demo sends it.
 fn to_record(class: &str, values: &[Value]) -> Result<Record, Fatal> {
     let mut fields = Fields { class, values: values.iter() };
     Ok(match class {

@@ -9,7 +9,7 @@ use super::summary::{Check, Failover};
 /// How much of the data is loaded when the leader is killed, in percent.
 const KILL_AT_PERCENT: u64 = 30;
 
-/// The fewest nodes of which one can be killed and the others still are a quorum.
+/// The smallest cluster that still has a quorum after one node is killed.
 const FEWEST_NODES: u32 = 3;
 
 /// How long survivors may take to commit again before that counts as a failure.
@@ -25,7 +25,7 @@ impl Conductor<'_> {
         }
     }
 
-    /// Kills the leader (or whom the options name) in mid-load, waits until all others commit
+    /// Kills the leader (or the node named by `--kill`) in mid-load, waits until all others commit
     /// again, restarts the node and gives it the rest of its share.
     pub(crate) fn failover(&mut self) -> Result<Failover, DemoError> {
         let (leader, term) = self.await_leader()?;
@@ -84,7 +84,7 @@ impl Conductor<'_> {
         }
     }
 
-    /// Kills the node and handles all that it still said.
+    /// Kills the node and handles its remaining reports.
     fn kill(&mut self, node: u32) -> Result<(), DemoError> {
         self.nodes[node as usize].may_end = true;
         self.nodes[node as usize].done = false;
@@ -92,8 +92,9 @@ impl Conductor<'_> {
         self.pump("a killed node to be gone", |this| this.nodes[node as usize].closed)
     }
 
-    /// Waits for a new leader, if the old one of `led` was killed, and then for a commit on each
-    /// survivor: one acknowledged right after the kill may owe itself to the old leader.
+    /// Waits for a new leader, if the leader of term `led` was killed, and then for a commit on
+    /// each survivor. A commit acknowledged right after the kill may still be the old leader's
+    /// work.
     fn await_survivors(&mut self, survivors: &[u32], led: Option<u64>) -> Result<(), DemoError> {
         let killed_at = Instant::now();
         let limit = self.elapsed() + COMMIT_AGAIN_WITHIN;
@@ -130,7 +131,7 @@ impl Conductor<'_> {
     }
 }
 
-/// What the killed node was.
+/// The role of the killed node, in words.
 pub(crate) fn role(was_leader: bool) -> &'static str {
     if was_leader { "the leader" } else { "a follower" }
 }

@@ -1,16 +1,16 @@
-//! What the demo measures of a node: commits, latencies, retries, and gaps between commits.
+//! The demo's measurements of a node: commits, latencies, retries, and gaps between commits.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// The longest latency told apart, in microseconds: what is longer counts as this.
+/// The longest latency that is recorded, in microseconds; longer ones are clamped to it.
 const LONGEST_US: u64 = 60_000_000;
 
 /// One node's figures, over all its processes.
 pub(crate) struct Figures {
     latencies_us: Histogram<u64>,
-    /// When each commit was acknowledged, in microseconds of the clock of the process that runs.
+    /// When each commit was acknowledged, in microseconds on the clock of the current process.
     acknowledged_at_us: Vec<u64>,
     /// Operations begun again after a conflict.
     pub(crate) retries: u64,
@@ -70,8 +70,8 @@ impl Figures {
     }
 }
 
-/// The longest time between two neighbours of `times` (sorted) that has a moment of
-/// `from..=to` in it. `None` if nothing came after `from`: then the gap never ended.
+/// The longest gap between two neighbours of `times` (sorted) that overlaps `from..=to`. `None` if
+/// no time follows `from`: then the gap never ended.
 fn longest_gap(times: &[u64], from: u64, to: u64) -> Option<u64> {
     let first = times.partition_point(|time| *time <= from);
     let mut previous = if first == 0 { from } else { times[first - 1] };
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_and_rates_come_from_what_was_recorded() {
+    fn quantiles_and_rates_come_from_the_recorded_commits() {
         let mut figures = Figures::new();
         assert_eq!(figures.commits_per_second(), 0.0);
         (1..=100).for_each(|i| figures.acknowledged(i, i * 10, 1));

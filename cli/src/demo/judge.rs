@@ -1,5 +1,5 @@
-//! The check at the end: what every node holds against what was acknowledged, and against each
-//! other; then the orderly stop.
+//! The final check and the orderly stop. The check compares the records of every node with the
+//! acknowledged writes and with the other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use super::protocol::Command;
 use super::summary::Check;
 use super::verify::{Verdict, Verifier};
 
-/// How often the nodes are asked for a common index before that counts as a failure.
+/// How often the nodes are asked for a common log index before that counts as a failure.
 const SETTLE_ATTEMPTS: u32 = 20;
 
 /// How long a node may take to stop and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
 impl Conductor<'_> {
-    /// Waits until all nodes have the same index.
+    /// Waits until all nodes are at the same log index.
     pub(crate) fn settle(&mut self) -> Result<(), DemoError> {
         self.progress.phase("check", u64::from(self.options.nodes));
         let all: Vec<u32> = (0..self.options.nodes).collect();
@@ -27,7 +27,7 @@ impl Conductor<'_> {
             if indexes.len() == 1 {
                 break;
             }
-            // A transaction in doubt was committed meanwhile, and not all had it yet.
+            // A transaction in doubt was committed meanwhile, and some nodes lacked it.
             target = indexes.into_iter().next_back().unwrap_or(target);
         }
         Ok(())
@@ -91,7 +91,7 @@ impl Conductor<'_> {
         self.hold("each acknowledged write is on every node, and no other", writes);
         self.hold("counters are the sum of their increments", counters);
         self.hold("accounts are what transfers made of them, their total is unchanged", accounts);
-        self.hold("each acknowledged index was given once, each operation ended once", reports);
+        self.hold(Check::ONCE, reports);
     }
 
     fn check_indexes(&mut self) {
@@ -127,7 +127,7 @@ impl Conductor<'_> {
         let hashes = differ(hashes.len() != 1, format!("they are {hashes:?}"));
         self.hold("record counts are equal on all nodes", counts);
         self.hold("records are equal on all nodes", contents);
-        self.hold("index and state hash are equal on all nodes", hashes);
+        self.hold(Check::EQUAL, hashes);
     }
 
     fn reached(&self) -> impl Iterator<Item = (u64, &str)> {
@@ -136,7 +136,7 @@ impl Conductor<'_> {
             .filter_map(|node| node.reached.as_ref().map(|(index, hash)| (*index, hash.as_str())))
     }
 
-    /// Notes a check, which holds if nothing is wrong.
+    /// Records a check, which holds if `wrong` is empty.
     fn hold(&mut self, name: &'static str, wrong: Vec<String>) {
         self.checks.push(Check { name, ok: wrong.is_empty(), detail: wrong.join("; ") });
     }

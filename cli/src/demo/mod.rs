@@ -1,5 +1,5 @@
 //! `quorate demo`: a cluster of processes on this machine that loads real data, loses its leader,
-//! fights over records, and is then checked write by write.
+//! runs conflicting transactions, and is then checked write by write.
 //!
 //! ```text
 //!   conductor (this process)              node processes (`quorate internal-node`)
@@ -9,8 +9,8 @@
 //!                              reports    (the database itself, over loopback TCP)
 //! ```
 //!
-//! The conductor never opens a database. It judges from what nodes report: what they announced and
-//! settled (`model`), and the records they hold at the end (`verify`).
+//! The conductor never opens a database. It judges by the nodes' reports: the operations that they
+//! announced and their outcomes (`model`), and the records they hold at the end (`verify`).
 
 mod conductor;
 mod data;
@@ -47,7 +47,7 @@ use verify::Verdict;
 
 pub(crate) use node::run as run_node;
 
-/// The exit status of a command ended by a signal that asks for it, as shells give it.
+/// The status that shells give to a command that SIGINT ended.
 const INTERRUPTED: u8 = 130;
 
 /// Runs the demo and prints the summary. `program` starts the command in another process.
@@ -78,7 +78,7 @@ pub(crate) fn run(options: &DemoOptions, program: &[OsString]) -> u8 {
     staying.map_or(code, |mut conductor| conductor.stay(program))
 }
 
-/// All phases. What was found until an error is in the summary and the conductor.
+/// Runs all phases. After an error, the summary and the conductor hold the results so far.
 fn conduct(conductor: &mut Conductor<'_>, summary: &mut Summary) -> Result<(), DemoError> {
     conductor.open()?;
     conductor.setup()?;
@@ -135,7 +135,7 @@ fn node_summaries(conductor: &Conductor<'_>, verdicts: &[Verdict]) -> Vec<NodeSu
         .collect()
 }
 
-/// A flag that is set by Ctrl-C and its kin.
+/// A flag that is set by SIGINT (Ctrl-C), SIGTERM and SIGHUP.
 fn catch_signals() -> io::Result<Arc<AtomicBool>> {
     let flag = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM, SIGHUP] {

@@ -1,4 +1,4 @@
-//! What the cluster must hold, judged from what the nodes announced and settled.
+//! The expected content of the cluster, derived from the announced operations and their outcomes.
 //!
 //! An operation is *open* from its announcement until it is acknowledged, refused, or in doubt (its
 //! node said so, or died). The model keeps for each row the set of states it may be in:
@@ -9,34 +9,34 @@
 //! operation
 //! ```
 //!
-//! Rows have one writer at a time, so its last settled operation decides: once an operation on a
-//! row is acknowledged, an earlier one in doubt either happened before it or must be refused by
-//! certification for ever, since the row was written after its snapshot. Counters and accounts
-//! have many writers; each increment or transfer leaves a posting in its own transaction, and what
-//! they must hold is the sum of the postings.
+//! A row has one writer at a time, so the last acknowledged operation decides its state. An earlier
+//! operation in doubt either happened before that one, or can never pass certification because the
+//! row was written after its snapshot. Counters and accounts have many writers. Each increment or
+//! transfer inserts a posting in the same transaction, so their expected values are the sums of the
+//! postings.
 //!
-//! The model never looks at a database: it is the judge.
+//! The model never reads a database, because it must stay independent of the system it checks.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::protocol::Operation;
 
-/// Which operation: the node and the number it gave it.
+/// Identifies an operation: its node, and the number that the node gave it.
 pub(crate) type OperationKey = (u32, u64);
 
 /// A row's state: `None` is absent, otherwise the revision.
 pub(crate) type RowState = Option<u32>;
 
-/// What is known of an increment or transfer that may have left a posting.
+/// An increment or transfer that may have left a posting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PostingState {
-    /// What it does.
+    /// The increment or transfer.
     pub(crate) operation: Operation,
-    /// Acknowledged, so it must be there; else it may be.
+    /// True if it was acknowledged, so that the posting must exist; otherwise it may.
     pub(crate) certain: bool,
 }
 
-/// What must be in the database. See the module.
+/// The expected content of the database. See the module.
 #[derive(Default)]
 pub(crate) struct Model {
     rows: Vec<Vec<RowState>>,
@@ -51,14 +51,14 @@ pub(crate) struct Model {
     counts: Counts,
 }
 
-/// How many operations ended how.
+/// The number of operations with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     /// Acknowledged as committed.
     pub(crate) acknowledged: u64,
     /// Certainly not committed.
     pub(crate) refused: u64,
-    /// Never settled: may be committed or not.
+    /// Outcome unknown: committed or not.
     pub(crate) in_doubt: u64,
 }
 
@@ -75,11 +75,11 @@ impl Model {
         }
     }
 
-    /// The operation is committed at `index`.
+    /// The operation is committed at the log index `index`.
     pub(crate) fn acknowledge(&mut self, key: OperationKey, index: u64) {
         let Some(operation) = self.close(key, "acknowledged") else { return };
         if !self.indexes.insert(index) {
-            self.violation(format!("index {index} was acknowledged twice, last for {key:?}"));
+            self.violation(format!("log index {index} was acknowledged twice, last for {key:?}"));
         }
         self.newest_index = self.newest_index.max(index);
         self.counts.acknowledged += 1;
@@ -112,7 +112,7 @@ impl Model {
         }
     }
 
-    /// The node's process is gone: what it had open may be committed or not.
+    /// The node's process is gone: its open operations are now in doubt.
     pub(crate) fn died(&mut self, node: u32) {
         let mut left: Vec<OperationKey> =
             self.open.keys().copied().filter(|(owner, _)| *owner == node).collect();
@@ -122,14 +122,14 @@ impl Model {
         }
     }
 
-    /// A node found a row, whose insert was in doubt, committed in its first revision.
+    /// A node found a row at revision 0 after its insert had been in doubt.
     pub(crate) fn found(&mut self, row: u32) {
         match self.rows.get_mut(row as usize) {
             Some(states) if states.contains(&Some(0)) => {
                 *states = vec![Some(0)];
                 self.rows_loaded += 1;
             }
-            _ => self.violation(format!("row {row} was found, but nobody inserted it")),
+            _ => self.violation(format!("row {row} was found, but never inserted")),
         }
     }
 
@@ -148,7 +148,7 @@ impl Model {
         self.setup
     }
 
-    /// The newest acknowledged index.
+    /// The newest acknowledged log index.
     pub(crate) fn newest_index(&self) -> u64 {
         self.newest_index
     }
@@ -158,17 +158,17 @@ impl Model {
         self.rows_loaded
     }
 
-    /// How many operations have no end yet.
+    /// How many operations have no outcome yet.
     pub(crate) fn open_count(&self) -> usize {
         self.open.len()
     }
 
-    /// What the nodes reported that cannot be, before any database was looked at.
+    /// Contradictions in the nodes' reports, found without reading any database.
     pub(crate) fn violations(&self) -> &[String] {
         &self.violations
     }
 
-    /// How many operations ended how.
+    /// The number of operations with each outcome.
     pub(crate) fn counts(&self) -> Counts {
         self.counts
     }
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_process_had_open_may_be_there_or_not() {
+    fn open_operations_of_a_killed_process_are_in_doubt() {
         let mut model = announced(Operation::Insert { rows: vec![3] });
         model.announce((1, 1), Operation::Insert { rows: vec![2] });
         model.died(0);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_noted() {
+    fn contradictory_reports_are_violations() {
         let mut model = announced(Operation::Setup);
         model.acknowledge(KEY, 1);
         model.acknowledge(KEY, 2);

@@ -1,4 +1,4 @@
-//! One node of the demo: a process that opens the database, does what it is told, and reports.
+//! One node of the demo: a process that opens the database, runs commands, and reports.
 //!
 //! ```text
 //!   stdin -> reader -> main thread --commands--> driver (owns the database, runs the workers)
@@ -6,9 +6,9 @@
 //!                      ends the process              +--reports--> stdout
 //! ```
 //!
-//! The main thread owns nothing that takes time to drop, and waits for one thing only, the next
-//! wake-up; so when standard input closes (the demo is gone) the process ends at once, whatever
-//! the driver is waiting for.
+//! The main thread owns nothing that is slow to drop, and waits only for the next wake-up. So when
+//! standard input closes (the demo is gone), the process ends at once, even if the driver is
+//! blocked.
 
 use std::io::{self, BufRead as _, BufWriter, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +33,7 @@ use crate::{FAILURE, SUCCESS};
 /// The exit status when the demo is gone.
 const ORPHANED: u8 = 3;
 
-/// The variable that says what a node logs to standard error, as in `debug` or
+/// The variable with the filter for a node's log on standard error, as in `debug` or
 /// `quorate_cluster=trace`.
 const LOG_VARIABLE: &str = "QUORATE_LOG";
 
@@ -47,21 +47,21 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(25);
 
 const REACH_STEP: Duration = Duration::from_millis(1);
 
-/// What wakes the main thread.
+/// An event that wakes the main thread.
 enum Wake {
     Command(Command),
-    /// Standard input closed, or holds what is no command.
+    /// Standard input closed, or holds a line that is not a command.
     Orphaned,
     Ended(u8),
 }
 
-/// Where reports go, from any thread; and the clock that they tell.
+/// Writes reports from any thread, and holds the clock for their timestamps.
 pub(super) struct Reporter {
     out: Mutex<BufWriter<io::Stdout>>,
     started: Instant,
 }
 
-/// Ends the demo of this node: there is nothing it could do about it.
+/// An error that the node cannot handle; the node ends.
 pub(super) struct Fatal {
     pub(super) reason: String,
     pub(super) address_in_use: bool,
@@ -74,7 +74,7 @@ struct Driver {
     open: Option<Open>,
 }
 
-/// The open database and what belongs to it.
+/// The open database with its listener and workers.
 struct Open {
     node: u32,
     nodes: u32,
@@ -150,7 +150,7 @@ impl Reporter {
 }
 
 impl Fatal {
-    /// From anything that can be said.
+    /// Creates the error from any printable reason.
     pub(super) fn new(reason: impl std::fmt::Display) -> Self {
         Self { reason: reason.to_string(), address_in_use: false }
     }
@@ -234,7 +234,7 @@ impl Driver {
 }
 
 impl Open {
-    /// Rows by the worker that owns them.
+    /// Splits rows by the worker that owns them.
     fn deal(&self, rows: &[u32]) -> Vec<Vec<u32>> {
         let mut hands = vec![Vec::new(); WORKERS];
         for row in rows {
@@ -264,7 +264,7 @@ impl Open {
         })
     }
 
-    /// Why the listener has ended, if it has: mostly the cause of what went wrong elsewhere.
+    /// Why the listener has ended, if it has. That is usually the cause of other errors.
     fn listener_end(&mut self) -> Option<ClusterError> {
         self.listener.take_if(|listener| listener.is_finished())?.join().err()
     }
@@ -293,7 +293,7 @@ fn open(
     let mut options = Options::default().database(params);
     if clustered {
         let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
-        let connect_timeout_ms = 30_000; // as long as the demo has patience, on a busy machine
+        let connect_timeout_ms = 30_000; // generous, for a busy machine
         let params = ClusterParams::new(node, nodes).with_connect(connect_timeout_ms, 50);
         options = options.cluster(params.with_secret(secret));
     }
@@ -346,8 +346,8 @@ fn read_commands(wake: &Sender<Wake>) {
     let _ = wake.send(Wake::Orphaned);
 }
 
-/// Ctrl-C reaches every process of the terminal; the demo is the one to act on it, and ends its
-/// nodes. Catching a signal without looking at it ignores it.
+/// Ctrl-C reaches every process of the terminal, but only the demo should act on it and end its
+/// nodes. Registering a flag that is never read ignores the signal.
 fn leave_signals_to_the_demo() -> io::Result<()> {
     for signal in [SIGINT, SIGTERM, SIGHUP] {
         signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)))?;

@@ -1,8 +1,8 @@
-//! The node processes: started, spoken to, killed, waited for. None outlives the demo.
+//! Starts the node processes, talks to them, kills and reaps them. None outlives the demo.
 //!
-//! Three things see to that. Dropping [`Processes`] (at the end, on an error, in a panic) kills
-//! and reaps what still runs. A node ends when its standard input closes, which covers a demo that
-//! was itself killed. And all waiting here has a limit.
+//! Three things ensure that. Dropping [`Processes`] (at the end, on an error, in a panic) kills and
+//! reaps all running processes. A node ends when its standard input closes, which covers a demo
+//! that was itself killed. And every wait here has a time limit.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -20,31 +20,31 @@ const STDERR_LINES: usize = 40;
 
 const WAIT_STEP: Duration = Duration::from_millis(2);
 
-/// Something a node's process did.
+/// An event from a node's process.
 #[derive(Debug)]
 pub(crate) struct Event {
     /// The node.
     pub(crate) node: u32,
-    /// Which of its processes.
+    /// The number of the node's process: 0 for the first.
     pub(crate) life: u32,
-    /// What it did.
+    /// The kind of event.
     pub(crate) what: EventKind,
 }
 
-/// What a process did.
+/// The kinds of events from a process.
 #[derive(Debug)]
 pub(crate) enum EventKind {
-    /// It reported.
+    /// The process sent a report.
     Report(Report),
-    /// It wrote a line that is no report.
+    /// The process wrote a line that is not a report.
     Garbage(String),
-    /// Its standard output ended: it is gone or about to be. Nothing follows from this life.
+    /// Standard output ended: the process is gone or about to be. This is its last event.
     Closed,
 }
 
 /// All node processes.
 pub(crate) struct Processes {
-    /// Starts the command.
+    /// The program and arguments that start the `quorate` command.
     program: Vec<OsString>,
     nodes: Vec<Option<Process>>,
     sender: Sender<Event>,
@@ -113,7 +113,7 @@ impl Processes {
         }
     }
 
-    /// Waits for the end of a node's process at most so long; `None` if it goes on.
+    /// Waits at most `limit` for a node's process to end; `None` if it still runs.
     pub(crate) fn wait(&mut self, node: u32, limit: Duration) -> io::Result<Option<ExitStatus>> {
         let Some(process) = &mut self.nodes[node as usize] else { return Ok(None) };
         let start = Instant::now();
@@ -126,7 +126,7 @@ impl Processes {
         }
     }
 
-    /// The last lines of a gone process's standard error.
+    /// The last lines of an ended process's standard error.
     pub(crate) fn stderr(&mut self, node: u32) -> Vec<String> {
         let Some(process) = &mut self.nodes[node as usize] else { return Vec::new() };
         if let Some(reader) = process.stderr_reader.take_if(|reader| reader.is_finished()) {
@@ -136,7 +136,7 @@ impl Processes {
         lines.iter().cloned().collect()
     }
 
-    /// The next event, waited for at most so long.
+    /// Waits at most `limit` for the next event.
     pub(crate) fn receive(&self, limit: Duration) -> Option<Event> {
         match self.receiver.recv_timeout(limit) {
             Ok(event) => Some(event),
@@ -160,7 +160,7 @@ fn read_reports(stdout: impl Read, node: u32, life: u32, sender: &Sender<Event>)
     loop {
         line.clear();
         let what = match reader.read_line(&mut line) {
-            // A line cut short is one that a killed process did not finish: as if never written.
+            // A killed process may leave an unfinished line, which is ignored.
             Ok(length) if length > 0 && line.ends_with('\n') => {
                 match serde_json::from_str(line.trim_end()) {
                     Ok(report) => EventKind::Report(report),

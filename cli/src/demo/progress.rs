@@ -1,4 +1,4 @@
-//! What is seen while the demo runs: a bar on a terminal, lines elsewhere, or nothing.
+//! The demo's progress display: a bar on a terminal, lines elsewhere, or nothing.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl Progress {
         Self::Bar(bar)
     }
 
-    /// A new phase of so many steps begins.
+    /// Begins a phase of `steps` steps.
     pub(crate) fn phase(&self, name: &'static str, steps: u64) {
         if let Self::Bar(bar) = self {
             bar.set_prefix(name);
@@ -45,7 +45,7 @@ impl Progress {
         }
     }
 
-    /// So many steps of the phase are done.
+    /// Shows that `step` steps of the phase are done.
     pub(crate) fn at(&self, step: u64, message: impl FnOnce() -> String) {
         if let Self::Bar(bar) = self {
             bar.set_position(step);
@@ -53,7 +53,7 @@ impl Progress {
         }
     }
 
-    /// Something happened that is worth a line.
+    /// Prints a line about an event.
     pub(crate) fn note(&self, text: &str) {
         match self {
             Self::Bar(bar) => bar.println(output::shown(text)),

@@ -1,9 +1,9 @@
-//! What the demo and its node processes say to each other: one JSON object a line, commands on the
+//! The messages between the demo and its node processes: one JSON object a line, commands on the
 //! node's standard input, reports on its standard output.
 //!
-//! A node *announces* each operation before it submits it and *settles* it afterwards, and a pipe
-//! keeps what a killed process wrote: so the demo knows all that a node can have committed, and of
-//! an announced operation without an end it knows that it may or may not have.
+//! A node *announces* each operation before it submits it and reports the outcome afterwards. A
+//! pipe keeps the output of a killed process, so the demo knows every operation that a node can
+//! have committed. An announced operation without an outcome is in doubt.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,11 +28,11 @@ pub(crate) enum Command {
     Setup,
     /// Insert rows of the data. Answered by [`Report::Done`].
     Load {
-        /// Rows nobody has tried to insert.
+        /// Rows that no process has tried to insert.
         rows: Vec<u32>,
         /// Rows that may be there already: look first.
         uncertain: Vec<u32>,
-        /// When to be through, in milliseconds from now: the more rows a transaction, the faster.
+        /// The deadline, in milliseconds from now; the node uses larger transactions to meet it.
         pace_ms: u64,
     },
     /// Update, delete and conflict. Answered by [`Report::Done`].
@@ -40,12 +40,12 @@ pub(crate) enum Command {
         /// For how long.
         duration_ms: u64,
     },
-    /// Wait until this index is visible. Answered by [`Report::Reached`].
+    /// Wait until this log index is visible. Answered by [`Report::Reached`].
     Reach {
-        /// The index.
+        /// The log index.
         index: u64,
     },
-    /// Tell what time it is. Answered by [`Report::Marked`] at once, whatever else goes on.
+    /// Report the time. Answered by [`Report::Marked`] at once, even during another command.
     Mark,
     /// Send all records, and walk all indexes. Answered by [`Report::Record`]s, then
     /// [`Report::Dumped`].
@@ -64,25 +64,25 @@ pub(crate) enum Report {
     Status {
         /// The leader it follows, if it knows one.
         leader: Option<u32>,
-        /// The term it believes in.
+        /// Its current term.
         term: u64,
     },
     /// An operation is about to be submitted.
     Announced {
         /// Its number: rising in one worker, unique over all lives of a node.
         number: u64,
-        /// What it does.
+        /// The operation.
         operation: Operation,
     },
     /// The operation is committed.
     Acknowledged {
         /// From [`Report::Announced`].
         number: u64,
-        /// The index of its transaction.
+        /// The log index of its transaction.
         index: u64,
         /// When, in microseconds of this process's clock.
         at_us: u64,
-        /// From its begin to here, retries included.
+        /// From the start of the operation to now, retries included.
         latency_us: u64,
         /// How often it had to start again.
         retries: u32,
@@ -110,9 +110,9 @@ pub(crate) enum Report {
     },
     /// The current command is done.
     Done,
-    /// The index asked for is visible.
+    /// The requested log index is visible.
     Reached {
-        /// The visible index now.
+        /// The log index that is visible now.
         index: u64,
         /// The state hash at it, in hexadecimal.
         state_hash: String,
@@ -128,7 +128,7 @@ pub(crate) enum Report {
     Dumped {
         /// All indexes of all classes.
         indexes: Vec<IndexWalk>,
-        /// What the engine's own check of itself found wrong.
+        /// The damage that the engine's self-check found.
         engine_check: Option<String>,
     },
     /// The node stopped in order.
@@ -174,9 +174,9 @@ pub(crate) enum Operation {
     },
     /// Move an amount from one account to another, and note a posting.
     Transfer {
-        /// Whose balance shrinks.
+        /// The account that pays.
         from: u32,
-        /// Whose balance grows.
+        /// The account that is paid.
         to: u32,
         /// By how much.
         amount: u64,
@@ -200,10 +200,10 @@ pub(crate) enum Record {
     Account {
         /// Its number.
         number: u32,
-        /// What it holds.
+        /// Its balance.
         balance: i64,
     },
-    /// What one operation did to a counter or to accounts.
+    /// The record of one increment or transfer.
     Posting {
         /// The node that ran it.
         node: u32,
@@ -214,7 +214,7 @@ pub(crate) enum Record {
     },
 }
 
-/// What walking one index found.
+/// The result of walking one index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IndexWalk {
     /// The class.
@@ -225,7 +225,7 @@ pub(crate) struct IndexWalk {
     pub(crate) records: u64,
     /// How many of them the index led to.
     pub(crate) entries: u64,
-    /// What was wrong with it.
+    /// The problem that the walk found, if any.
     pub(crate) problem: Option<String>,
 }
 

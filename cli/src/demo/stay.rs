@@ -1,6 +1,6 @@
 //! `quorate demo --stay`: the cluster runs on after the check, and the user tries commands on it.
 //!
-//! Nothing is judged any more and no time limit holds: the user may kill and remove nodes.
+//! Nothing is checked any more and no time limit applies: the user may kill and remove nodes.
 
 use std::env;
 use std::ffi::OsString;

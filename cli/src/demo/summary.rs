@@ -1,4 +1,4 @@
-//! What the demo found, as tables and as JSON. The JSON is described in `cli/README.md`.
+//! The results of the demo, as tables and as JSON. The JSON is described in `cli/README.md`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 use super::failover::role;
 use crate::output::shown_json;
 
-/// All that a run of the demo found.
+/// The results of one run of the demo.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
     /// True if the run came to its end and all checks held.
@@ -27,7 +27,7 @@ pub(crate) struct Summary {
     /// Commits per second of all nodes together, while they worked.
     #[serde(serialize_with = "rounded")]
     pub(crate) commits_per_second: f64,
-    /// Operations in doubt: what the killed process had open, mostly.
+    /// Operations in doubt, mostly those that were open in the killed process.
     pub(crate) in_doubt: u64,
     /// Operations refused for good after all their retries.
     pub(crate) refused: u64,
@@ -37,11 +37,11 @@ pub(crate) struct Summary {
     pub(crate) failover_skipped: Option<&'static str>,
     /// Records of each class at the end.
     pub(crate) records: BTreeMap<String, u64>,
-    /// The index that all nodes reached.
+    /// The log index that all nodes reached.
     pub(crate) index: u64,
     /// The state hash at it.
     pub(crate) state_hash: Option<String>,
-    /// What was checked.
+    /// The checks and their results.
     pub(crate) checks: Vec<Check>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct NodeSummary {
     pub(crate) restarted: bool,
     /// Acknowledged commits.
     pub(crate) commits: u64,
-    /// Per second of the time it was asked to work, the time in which it was dead not counted.
+    /// Commits per second of working time, not counting the time in which the node was dead.
     #[serde(serialize_with = "rounded")]
     pub(crate) commits_per_second: f64,
     /// Median latency from begin to acknowledgement, retries included, in microseconds.
@@ -72,7 +72,7 @@ pub(crate) struct NodeSummary {
     pub(crate) state_hash: Option<String>,
 }
 
-/// How the cluster took the loss of a node, its leader unless another was asked for.
+/// How the cluster handled the loss of a node: its leader, unless `--kill` named another.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Failover {
     /// The node that was killed.
@@ -95,12 +95,27 @@ pub(crate) struct Failover {
 /// One thing that was checked.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Check {
-    /// What must be so.
+    /// The condition that must hold.
     pub(crate) name: &'static str,
-    /// Whether it is.
+    /// Whether it holds.
     pub(crate) ok: bool,
-    /// What is instead, or on what it was judged.
+    /// The deviation, or the evidence for the result.
     pub(crate) detail: String,
+}
+
+impl Check {
+    /// Names that scripts may read in the JSON, so they cannot say "log index" as their titles do.
+    pub(crate) const ONCE: &str =
+        "each acknowledged index was given once, each operation ended once";
+    pub(crate) const EQUAL: &str = "index and state hash are equal on all nodes";
+
+    /// The name as it is shown to people.
+    fn title(&self) -> String {
+        match self.name {
+            Self::ONCE | Self::EQUAL => self.name.replace("index", "log index"),
+            name => name.to_owned(),
+        }
+    }
 }
 
 impl Summary {
@@ -131,11 +146,11 @@ impl Summary {
             let records: Vec<String> =
                 self.records.iter().map(|(class, count)| format!("{class} {count}")).collect();
             text += &format!("records        {}\n", records.join(", "));
-            text += &format!("state          hash {hash} at index {}\n", self.index);
+            text += &format!("state          hash {hash} at log index {}\n", self.index);
         }
         for check in &self.checks {
             let verdict = if check.ok { "ok" } else { "FAILED" };
-            text += &format!("\n{verdict:>6}  {}", check.name);
+            text += &format!("\n{verdict:>6}  {}", check.title());
             if !check.detail.is_empty() {
                 text += &format!(" ({})", check.detail);
             }

@@ -10,21 +10,21 @@ use super::protocol::{Operation, Record};
 /// How many differences are spelled out; the rest is counted.
 const SHOWN: usize = 5;
 
-/// Differences between what is and what must be.
+/// Differences between the actual and the expected records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Differences {
     shown: Vec<String>,
     count: u64,
 }
 
-/// What one node's records came to.
+/// The result of checking one node's records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Verdict {
-    /// Acknowledged writes that are not there, or writes that are and nobody made.
+    /// Acknowledged writes that are missing, and writes that no node made.
     pub(crate) writes: Differences,
     /// Counters that are not the sum of their increments.
     pub(crate) counters: Differences,
-    /// Balances that are not what the transfers left, or a total that changed.
+    /// Balances that do not match the transfers, or a total that changed.
     pub(crate) accounts: Differences,
     /// Records of each class.
     pub(crate) records: BTreeMap<String, u64>,
@@ -68,7 +68,7 @@ impl Differences {
 }
 
 impl<'a> Verifier<'a> {
-    /// For one node.
+    /// Creates a verifier for one node.
     pub(crate) fn new(model: &'a Model, airports: &'a Airports) -> Self {
         Self {
             model,
@@ -112,7 +112,7 @@ impl<'a> Verifier<'a> {
         *self.verdict.records.entry(class.to_owned()).or_default() += 1;
     }
 
-    /// All records were taken.
+    /// Completes the check after the last record.
     pub(crate) fn finish(mut self) -> Verdict {
         self.check_missing_rows();
         self.check_missing_postings();
@@ -206,7 +206,7 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Whether counters and accounts must be there, or may and are.
+    /// Whether to expect counters and accounts: they must exist, or they may and do.
     fn expects_setup(&self, empty: bool) -> bool {
         let (may, must) = self.model.setup();
         must || (may && !empty)
@@ -248,7 +248,7 @@ mod tests {
         records
     }
 
-    /// The verdict on the right records after `spoil` had its way with them.
+    /// The verdict on the correct records after `spoil` has changed them.
     fn verdict(spoil: impl FnOnce(&mut Vec<Record>, &Airports)) -> Verdict {
         let (airports, model) = (Airports::load(), setup_model());
         let mut records = right_records(&airports);
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_nobody_made_is_found() {
+    fn a_write_that_no_node_made_is_found() {
         let unknown = verdict(|records, a| records.push(Record::Airport(a.airport(3, 0))));
         assert!(!unknown.writes.is_empty());
         let changed = verdict(|records, a| records[1] = Record::Airport(a.airport(1, 1)));

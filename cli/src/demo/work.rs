@@ -1,8 +1,8 @@
-//! What a node's workers do to the database: load, update, delete, and fight.
+//! The work of a node's workers: loads, updates, deletes and conflicting transactions.
 //!
-//! A worker announces an operation before its first attempt and settles it after the last, so that
-//! at any moment the demo knows all that may be committed. Operations of one worker follow one
-//! another, and a row is touched by one worker only.
+//! A worker announces an operation before its first attempt and reports the outcome after the last,
+//! so the demo always knows every operation that may be committed. A worker runs one operation at a
+//! time, and each row belongs to one worker.
 
 use std::collections::VecDeque;
 use std::thread;
@@ -22,7 +22,7 @@ pub(super) const WORKERS: usize = 4;
 /// The most rows that one transaction loads, when the load is late.
 const ROWS_PER_TRANSACTION_MAX: usize = 100;
 
-/// How long a node without quorum tries on.
+/// How long a node without a quorum keeps retrying.
 const NO_QUORUM_LIMIT: Duration = Duration::from_secs(30);
 
 const NO_QUORUM_PAUSE: Duration = Duration::from_millis(5);
@@ -44,7 +44,7 @@ enum Ended {
     InDoubt,
 }
 
-/// Connection and reporter: what every operation needs.
+/// The connection and the reporter, which every operation needs.
 struct Tools<'a> {
     connection: Connection,
     reporter: &'a Reporter,
@@ -182,7 +182,7 @@ impl Worker {
         airports: &Airports,
         row: u32,
     ) -> Result<Ended, Fatal> {
-        // Never the same again for this row: its worker counts, and its life comes first.
+        // Unique for this row: the high bits are the life, the low bits count the operations.
         let revision = (self.life + 1) << 24 | (self.operations as u32 & 0xFF_FFFF);
         let changed = airports.airport(row, revision);
         let operation = Operation::Update { row, revision };
@@ -265,12 +265,13 @@ impl Worker {
         ]
     }
 
-    /// The number of the next operation: rising, and unlike any of other workers and lives.
+    /// The number of the next operation: rising, and distinct from those of other workers and
+    /// lives.
     fn number(&self) -> u64 {
         u64::from(self.life) << 48 | (self.id as u64) << 40 | self.operations
     }
 
-    /// Announces an operation, tries it until it is settled, and settles it.
+    /// Announces an operation, retries it until it has an outcome, and reports the outcome.
     fn run(
         &mut self,
         tools: &mut Tools<'_>,
@@ -311,7 +312,7 @@ impl Worker {
                     error @ (Error::Exhausted { .. }
                     // An insert in doubt was committed after the row was looked for.
                     | Error::UniqueViolation { .. }
-                    // A long run on a fast machine.
+                    // A long run on a fast machine fills the segment.
                     | Error::Commit(CommitError::SegmentFull { .. })),
                 ) => {
                     return Ok(refuse(reporter, number, retries, &error.to_string()));
@@ -371,7 +372,7 @@ fn refuse(reporter: &Reporter, number: u64, retries: u32, reason: &str) -> Ended
     Ended::Refused
 }
 
-/// As few rows as finish in time at the pace so far.
+/// The smallest batch with which the load finishes in time at the pace so far.
 fn batch_size(rows: usize, transactions: u32, start: Instant, until: Instant) -> usize {
     let now = Instant::now();
     let left = until.saturating_duration_since(now).as_secs_f64();

@@ -17,7 +17,7 @@ use super::order::now;
 const POLL: Duration = Duration::from_millis(20);
 
 pub(super) struct Family {
-    /// Children from before: a shell's `exec` leaves its own children to the new program.
+    /// Children that predate this program: a shell's `exec` leaves its own children to it.
     strangers: Vec<Pid>,
 }
 

@@ -47,7 +47,7 @@ pub(crate) struct LockOptions {
     #[arg(long, conflicts_with = "holders")]
     pub(super) shared: bool,
 
-    /// Allow so many holders at once; all users of the name must give the same number
+    /// Allow this many holders at once; all users of the name must give the same number
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) holders: Option<u32>,
 
@@ -86,7 +86,7 @@ pub(crate) struct ElectOptions {
 /// a nested `quorate lock` would inherit the others.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct Contest {
-    /// Give up after so many seconds, with status 124 [default: wait for ever]
+    /// Give up after this many seconds, with status 124 [default: wait for ever]
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     timeout: Option<Duration>,
 

@@ -46,7 +46,7 @@ fn run(options: &MemberOptions) -> Result<String, Failure> {
     Ok(if json { to_json(&Done { done, node, index }) } else { told(&options.action, node) })
 }
 
-/// What is asked for, and the node it is about if that is known; `None` for the list.
+/// The request and the node that it concerns, if known; `None` for `list`.
 fn request(action: &MemberAction) -> Option<(AdminRequest, u32)> {
     Some(match action.clone() {
         MemberAction::List => return None,
@@ -74,7 +74,7 @@ fn done(action: &MemberAction) -> &'static str {
     }
 }
 
-/// What is so now, and what to do next.
+/// The message that describes the new state and the next step.
 fn told(action: &MemberAction, node: u32) -> String {
     match action {
         MemberAction::List => String::new(),

@@ -1,7 +1,7 @@
-//! What an operator does with a running cluster: look at it, change its nodes, form it again.
+//! The operator's commands for a running cluster: show it, change its nodes, form it again.
 //!
-//! Each command connects to one node as a program that is none, asks, and shows the answer. What
-//! can be asked and what the answers mean is the cluster's; here are only words and tables.
+//! Each command connects to one node as an admin client, sends a request, and shows the answer. The
+//! cluster defines the requests and their meaning; this module only formats words and tables.
 
 mod member;
 mod recover;
@@ -32,18 +32,18 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Refused or not reached: nothing was changed.
 const REFUSED: u8 = 1;
 
-/// What was asked may still happen.
+/// The requested change may still happen.
 const UNKNOWN: u8 = 3;
 
 /// The node cannot commit now.
 const NOT_READY: u8 = 4;
 
-/// Why a command did not do what was asked.
+/// Why a command failed.
 #[derive(Debug, Serialize)]
 struct Failure {
-    /// What happened, and what to do next.
+    /// The cause, and advice on the next step.
     error: String,
-    /// True if what was asked may still happen.
+    /// True if the requested change may still happen.
     may_still_happen: bool,
 }
 
@@ -53,12 +53,12 @@ impl Failure {
         Self { error: error.to_string(), may_still_happen }
     }
 
-    /// Nothing was asked yet.
+    /// A failure before any change was requested.
     fn before(error: &AdminClientError) -> Self {
         Self { error: error.to_string(), may_still_happen: false }
     }
 
-    /// The request was on its way.
+    /// A failure after the request may have been sent.
     fn after(error: &AdminClientError) -> Self {
         Self { error: error.to_string(), may_still_happen: true }
     }
@@ -101,8 +101,8 @@ pub(crate) fn credentials(reach: &Reach) -> Result<Credentials, String> {
     Ok(credentials)
 }
 
-/// The cluster's secret, if one was given: in a file or a variable, which nobody else can read, and
-/// never as an argument, which everybody can.
+/// The cluster's secret, if one was given. It comes from a file or a variable and never from an
+/// argument, which other users could read.
 fn secret(reach: &Reach) -> Result<Option<Vec<u8>>, String> {
     let Some(file) = &reach.secret_file else {
         return Ok(env::var_os("QUORATE_SECRET").map(OsString::into_vec));
@@ -112,9 +112,9 @@ fn secret(reach: &Reach) -> Result<Option<Vec<u8>>, String> {
     })
 }
 
-/// Asks a node how the cluster is.
+/// Asks a node for the status of the cluster.
 fn ask_status(client: &mut AdminClient) -> Result<ClusterStatus, Failure> {
-    // Asking changes nothing, whatever becomes of the answer.
+    // A status request changes nothing, even if its answer is lost.
     match client.request(&AdminRequest::Status).map_err(|error| Failure::before(&error))? {
         AdminAnswer::Status(status) => Ok(*status),
         AdminAnswer::Refused(error) => {
@@ -124,7 +124,7 @@ fn ask_status(client: &mut AdminClient) -> Result<ClusterStatus, Failure> {
     }
 }
 
-/// Asks for a change; a node that says who leads instead is taken at its word, once.
+/// Requests a change. If the node names the leader instead, follows that redirect once.
 fn ask_change(
     client: &mut AdminClient,
     request: &AdminRequest,

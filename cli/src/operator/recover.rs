@@ -10,7 +10,7 @@ use crate::SUCCESS;
 use crate::arguments::RecoverOptions;
 use crate::output;
 
-/// What has to be typed: more than a slip of the finger.
+/// The word that the user must type, too long to be typed by accident.
 const CONFIRMATION: &str = "recover";
 
 /// The JSON object of a recovery; described in `cli/README.md`.
@@ -40,7 +40,7 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
         let status = ask_status(&mut client)?;
         output::note(&warning(&status, &options.from));
         confirm()?;
-        // The node closes a connection on which nothing is asked for long.
+        // The node closes a connection that has been idle for long.
         client = connect(&options.from, &options.reach)?;
     }
     let recovery = match ask_change(&mut client, &AdminRequest::Recover, &options.reach)? {
@@ -56,10 +56,11 @@ fn warning(status: &ClusterStatus, from: &str) -> String {
     let gone: Vec<String> = gone.map(|member| member.info.node_id.to_string()).collect();
     let gone = if gone.is_empty() { "none".to_owned() } else { gone.join(", ") };
     format!(
-        "Node {node} at {from} holds the state up to index {}. Nodes it is not connected to: \
-         {gone}.\n\
-         The cluster will go on from this state in a new epoch. Whatever the others acknowledged \
-         beyond\nit is lost, and nodes of the old epoch can come back only without their state.",
+        "Node {node} at {from} holds the state up to log index {}. Nodes it is not connected \
+         to: {gone}.\n\
+         The cluster will go on from this state in a new epoch. Later transactions that other \
+         nodes\nacknowledged are lost, and nodes of the old epoch can come back only without \
+         their state.",
         status.index.0
     )
 }

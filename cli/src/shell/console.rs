@@ -33,7 +33,7 @@ pub(super) struct Console<'d> {
     pub(super) has_timer: bool,
     pub(super) has_pager: bool,
     pub(super) has_prompt: bool,
-    /// Of the terminal, in lines; None without a prompt.
+    /// The height of the terminal, in lines; None without a prompt.
     pub(super) height: Option<usize>,
     pub(super) is_ended: bool,
     open_scripts: usize,
@@ -81,7 +81,7 @@ impl<'d> Console<'d> {
         )))
     }
 
-    /// Runs what the user typed or pasted, up to the first error. False if there was one.
+    /// Runs the typed or pasted text, up to the first error. False if there was one.
     pub(super) fn run_typed(&mut self, pieces: &[Piece]) -> bool {
         interrupt::lower();
         if let Some(why) = source::lag(self.database).filter(|_| !pieces.is_empty()) {

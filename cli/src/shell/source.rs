@@ -130,7 +130,7 @@ pub(super) fn visit(
         other => other,
     };
     let database = visited.map_err(Failure::new)?;
-    // A command must see what the command before it wrote, even through another node.
+    // A command must see the writes of the command before it, even through another node.
     let lag = lag(&database).or_else(|| match database.connect() {
         Ok(connection) => connection
             .fresh(quorate::Freshness::Linearizable, Some(FRESH_LIMIT))

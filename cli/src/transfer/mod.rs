@@ -1,6 +1,6 @@
 //! Import and export of CSV and JSON, for the subcommands and for the shell.
 //!
-//! An import reads its file several times. The first reading finds what a single cell cannot tell:
+//! An import reads its file several times. The first reading finds facts that no single cell has:
 //! the decimal sign, the order of dates, and the types of a new table. Where the file leaves two
 //! readings open, the import stops and names the option that decides; it must never choose
 //! silently. Records go to the engine directly, so that every type of the schema keeps its value.

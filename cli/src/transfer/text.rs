@@ -147,7 +147,7 @@ pub(super) struct Text<'a> {
     after_return: bool,
     /// Bytes of the file that were decoded.
     pub(super) offset: u64,
-    /// Of the next character, from 1.
+    /// The position of the next character, from 1.
     pub(super) line: u64,
     pub(super) column: u64,
 }

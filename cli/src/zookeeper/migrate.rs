@@ -26,7 +26,7 @@ const DATABASE: &str = "zookeeper";
 
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(super) enum Migration {
-    /// Take over the data of a stopped ZooKeeper, on one server of the new ensemble
+    /// Import the data of a stopped ZooKeeper, on one server of the new ensemble
     #[command(after_help = "Example:\n  quorate zookeeper import /var/lib/zookeeper")]
     Import(Import),
     /// Write the data of stopped servers, or of a backup, as a snapshot for ZooKeeper
@@ -236,7 +236,7 @@ pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Fa
     Ok(database)
 }
 
-/// Waits for the other founders in rounds, since only a timeout tells of a second import.
+/// Waits for the other founders in rounds, since only a timeout reveals a second import.
 fn restore(file: &Path, options: Options) -> Result<Database, Failure> {
     let mut round = options.clone();
     if let Some(cluster) = &mut round.cluster {
@@ -258,7 +258,7 @@ fn restore(file: &Path, options: Options) -> Result<Database, Failure> {
     }
 }
 
-/// Finds the import of a rehearsal, after which ZooKeeper has gone on.
+/// Detects a stale import, such as from a rehearsal, after which ZooKeeper has written more.
 fn expect_no_later_log(file: &Path, log_dir: &Path) -> Result<(), Failure> {
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
     let entries = fs::read_dir(log_dir.join("version-2")).into_iter().flatten().flatten();

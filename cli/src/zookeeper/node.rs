@@ -235,7 +235,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Logs a failure that will be tried again, once.
+    /// Logs a failure that will be retried, unless it repeats the previous one.
     fn complain(&mut self, outcome: Result<(), Failure>) {
         let complaint = outcome.err().map(|failure| failure.to_string()).unwrap_or_default();
         if !complaint.is_empty() && complaint != self.complaint {

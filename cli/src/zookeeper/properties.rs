@@ -50,8 +50,8 @@ impl Properties {
         Ok(properties)
     }
 
-    /// Adds `-D` flags. As in ZooKeeper the file goes before `zookeeper.NAME`; a bare `NAME` goes
-    /// before the file.
+    /// Adds `-D` flags. As in ZooKeeper, the file overrides `zookeeper.NAME`; a bare `NAME`
+    /// overrides the file.
     pub(super) fn define<'a>(&mut self, flags: impl IntoIterator<Item = &'a str>) {
         let in_file: BTreeSet<String> = self.values.keys().cloned().collect();
         for flag in flags {

@@ -27,7 +27,7 @@ pub(super) struct Record {
     pub(super) servers: Servers,
     /// The zxid of the last change of `servers`.
     pub(super) version: i64,
-    /// Whether `servers` comes from `reconfig`, and so goes before the files.
+    /// Whether `servers` comes from `reconfig`, and so overrides the files.
     pub(super) is_reconfigured: bool,
     /// The node of each server that has run, whether it is listed or not.
     pub(super) nodes: BTreeMap<ServerId, u32>,

@@ -81,7 +81,7 @@ impl Seat {
         }
     }
 
-    /// This server's line, if `reconfig` has set one that goes before its files.
+    /// This server's line, if `reconfig` has set one that overrides its files.
     pub(super) fn reconfigured(&self, ensemble: &Ensemble) -> Option<&Listed> {
         let counts = ensemble.allows_reconfig && self.record.is_reconfigured;
         self.record.servers.0.get(&self.myid).filter(|_| counts)
@@ -193,8 +193,8 @@ impl Survey {
     fn seat(&self, ensemble: &Ensemble) -> Option<Seat> {
         let founding = Seat::from_files(ensemble);
         let Some((_, status)) = self.member() else {
-            // Amid silence a guessed node id could be that of another server. Node 0 dials no
-            // other node, so it can begin without that risk.
+            // If no server answers, a guessed node id could belong to another server. Node 0 dials
+            // no other node, so it can begin without that risk.
             return founding.filter(|seat| seat.node == 0 || !self.answers.is_empty());
         };
         let mut seat = Seat::from_status(ensemble.myid, status, Record::default());
