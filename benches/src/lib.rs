@@ -1,8 +1,8 @@
-//! Measuring: repeated runs, side by side, of things that should be compared.
+//! Measurement by repeated runs of several contestants side by side.
 //!
-//! All contestants of one figure take turns within the same process, so that whatever else the
-//! machine does meets all of them; what counts is the median of the rounds. Which contestants
-//! there are and what they do belongs to the programs in `src/bin`, not here.
+//! All contestants of one figure take turns within the same process, so that other load on the
+//! machine affects all of them; the median of the rounds counts. The contestants themselves belong
+//! to the programs in `src/bin`, not here.
 
 pub mod clusters;
 
@@ -15,18 +15,18 @@ use serde::Serialize;
 
 use clusters::AnyError;
 
-/// Who does the same work in a comparison.
+/// One of the implementations in a comparison.
 pub struct Contestant<'a> {
-    /// What it is, honestly.
+    /// An honest description.
     pub name: &'static str,
-    /// Does the work so many times.
+    /// Does the work the given number of times.
     pub run: Box<dyn FnMut(u64) + 'a>,
 }
 
-/// What one contestant needed for one operation.
+/// One contestant's time for one operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Figure {
-    /// Whose figure it is.
+    /// The contestant's name.
     pub name: &'static str,
     /// Median of the rounds, in nanoseconds for one operation.
     pub median_ns: f64,
@@ -46,7 +46,7 @@ pub struct Effort {
 }
 
 impl<'a> Contestant<'a> {
-    /// Names it and says what to do once.
+    /// Creates a contestant from its name and one operation.
     pub fn new(name: &'static str, mut once: impl FnMut() + 'a) -> Self {
         let run = Box::new(move |times| (0..times).for_each(|_| once()));
         Self { name, run }
@@ -67,7 +67,7 @@ pub fn compare(effort: Effort, contestants: &mut [Contestant<'_>]) -> Vec<Figure
     contestants.iter().zip(rounds).map(|(c, results)| Figure::new(c.name, results)).collect()
 }
 
-/// A block of text for one comparison: the first contestant is ours, the others are told as
+/// A block of text for one comparison. The first contestant is ours; the others are also shown as
 /// multiples of it.
 pub fn describe(title: &str, figures: &[Figure]) -> String {
     let mut text = format!("{title}\n");
@@ -94,7 +94,7 @@ impl Figure {
     }
 }
 
-/// How many times fill a round. Warms up on the way.
+/// The number of operations that fill a round. Also warms the contestant up.
 fn calibrate(round: Duration, contestant: &mut Contestant<'_>) -> u64 {
     let mut times = 1;
     loop {
@@ -109,7 +109,7 @@ fn calibrate(round: Duration, contestant: &mut Contestant<'_>) -> u64 {
     }
 }
 
-/// Writes rows for those who compare them later, one a line, to a file of `benches/results`.
+/// Writes rows to a file in `benches/results`, one a line, for later comparison.
 pub fn keep<Row: Serialize>(name: &str, rows: &[Row]) -> Result<(), AnyError> {
     let lines = rows.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
     let folder = Path::new("benches/results");

@@ -1,8 +1,8 @@
-//! One contender in a process of its own, seen from both sides.
+//! One contender in a process of its own: the parent's side and the child's side.
 //!
-//! So each has its own memory, which can be measured, and its own background threads, which work
-//! only in its own time: between jobs the whole process is stopped. Jobs go in and figures come
-//! out, a line of JSON each. The first line out tells of the loading.
+//! A separate process has its own memory, which can be measured, and its own background threads,
+//! which run only in its turn: between jobs the whole process is stopped. Jobs go in and figures
+//! come out, a line of JSON each. The first line out has the figures of the load.
 
 use std::io::{BufRead as _, BufReader, Write as _, stdin, stdout};
 use std::path::Path;
@@ -17,7 +17,7 @@ use crate::contenders::Entry;
 use crate::data::Data;
 use crate::workloads::{Bench, Job, Measure, Order, SCAN, load};
 
-/// The first argument of a process that serves.
+/// The first argument of a contender's process.
 pub(crate) const SERVE: &str = "serve";
 
 /// A process with a loaded contender. It ends when this is dropped.
@@ -51,7 +51,7 @@ impl Served {
         Ok((served, loaded))
     }
 
-    /// Lets it run one slice, and nothing after that.
+    /// Resumes the process for one slice, then stops it again.
     pub(crate) fn run(&mut self, job: &Job) -> Result<Vec<Measure>, Failure> {
         self.signal(Signal::SIGCONT)?;
         writeln!(self.jobs, "{}", serde_json::to_string(job)?)?;
@@ -76,13 +76,13 @@ impl Served {
 
 impl Drop for Served {
     fn drop(&mut self) {
-        // Whatever it could still do, nobody would see: errors leave nothing to mend.
+        // The process has no result left to deliver, so errors here do not matter.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
 }
 
-/// The other side: loads, answers, runs jobs until there are no more.
+/// The child's side: loads the records, reports the figures, and runs jobs until its input ends.
 pub(crate) fn serve(arguments: &[String]) -> Result<(), Failure> {
     // A stopped process would not notice that its parent is gone.
     set_pdeathsig(Signal::SIGKILL)?;

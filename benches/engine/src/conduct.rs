@@ -1,10 +1,10 @@
-//! The order of a run: who does which slice when.
+//! The schedule of a run: the order in which the contenders run their slices.
 //!
 //! Contenders take turns within every round, in an order that changes from round to round, so that
-//! whatever else the machine does meets all of them alike. First come the rounds of loading, each
-//! in new processes. What a held snapshot costs shows once in a process, and leaves some contenders
-//! slower than before: so it is the last workload of the first round's processes, and the other
-//! workloads run on those of the last round.
+//! other load on the machine affects all of them alike. The rounds of loading come first, each in
+//! new processes. The cost of a held snapshot shows only once in a process, and leaves some
+//! contenders slower than before. So it is the last workload of the first round's processes, and
+//! the other workloads run on the processes of the last round.
 
 use std::fs;
 use std::path::Path;
@@ -22,9 +22,9 @@ use crate::workloads::{Job, Order, Workload};
 #[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) records: u64,
-    /// Of loading, at least 1.
+    /// Rounds of loading, at least 1.
     pub(crate) loads: u64,
-    /// Of each other workload.
+    /// Rounds of each other workload.
     pub(crate) rounds: u64,
     pub(crate) slice: Duration,
     pub(crate) contenders: Vec<&'static Entry>,
@@ -64,7 +64,7 @@ const ON_LOADED: &[(Workload, usize)] = &[
     (Workload::W5, 2),
 ];
 
-/// Measures everything. Files go into `folder`, and what it says about its progress to `say`.
+/// Measures everything. Files go into `folder`, and progress messages to `say`.
 pub(crate) fn run(plan: &Plan, folder: &Path, say: &dyn Fn(&str)) -> Result<Samples, Failure> {
     let mut samples = Samples::default();
     for round in 0..plan.loads {
@@ -97,7 +97,7 @@ fn start(
     folder: &Path,
     samples: &mut Samples,
 ) -> Result<Served, Failure> {
-    // Whoever had files here before has ended, or holds them open.
+    // An earlier process with files here has ended, or holds them open.
     let own = folder.join(entry.name);
     if own.exists() {
         fs::remove_dir_all(&own)?;

@@ -1,10 +1,10 @@
-//! What a contender must be able to do: the operations of the workloads, and nothing that only one
-//! of them has.
+//! The interface of a contender: the operations of the workloads, and no feature that only one
+//! contender has.
 //!
-//! A method of [`Session`] that is called a transaction is one: atomic, isolated, and visible to
-//! all threads once it has returned. How a contender does it is its own affair, as its
-//! documentation recommends for speed; keys must be found in their order. Errors end the program:
-//! a contender that fails has no figures.
+//! A method of [`Session`] that is described as a transaction must be atomic, isolated, and visible
+//! to all threads once it has returned. Each contender implements it in the way that its
+//! documentation recommends for speed; keys must be found in their order. Errors end the program: a
+//! contender that fails has no figures.
 
 use crate::data::Value;
 
@@ -13,17 +13,17 @@ pub(crate) type SnapshotRead<'a> = dyn FnMut(u64) -> u64 + 'a;
 
 /// A database in memory, shared by threads.
 pub(crate) trait Contender: Sync {
-    /// A way in for one thread, `thread` counting from 0, while `threads` have one: 1 or 2.
+    /// Opens the session of `thread`, counted from 0, for a job with `threads` threads: 1 or 2.
     fn session(&self, thread: usize, threads: usize) -> Box<dyn Session + '_>;
 
-    /// What its documentation recommends to do after loading, if anything. Not timed.
+    /// The step that the contender's documentation recommends after loading, if any. Not timed.
     fn settle(&self) {}
 
     /// Holds one snapshot while `body` runs, which may read it and write through a session.
     fn hold_snapshot(&self, body: &mut dyn FnMut(&mut SnapshotRead<'_>));
 }
 
-/// One thread's way to the data.
+/// One thread's access to the data.
 pub(crate) trait Session {
     /// Inserts new records in one transaction.
     fn insert(&mut self, records: &[(u64, Value)]);
@@ -36,7 +36,7 @@ pub(crate) trait Session {
     /// Reads one record by an ordered index, in a transaction of its own.
     fn read(&mut self, key: u64) -> u64;
 
-    /// As [`Session::read`], by an index for single keys alone.
+    /// As [`Session::read`], by an index that supports only point lookups.
     fn read_hashed(&mut self, key: u64) -> u64;
 
     /// Reads many records by the fastest index in one transaction, or by one call if there is one

@@ -1,26 +1,26 @@
 //! The records of every workload: the same keys, values and sums in every run and for every
 //! contender.
 //!
-//! Nothing here is stored: a key is a function of its number, so that choosing one costs no access
-//! to memory that the contender could have used.
+//! Keys are not stored but computed from their numbers, so choosing a key takes no cache space from
+//! the contender.
 
 use std::hint::black_box;
 
 /// The length of a value.
 pub(crate) const VALUE_BYTES: usize = 100;
 
-/// What one record has at first, to be moved between records by transfers.
+/// The initial balance of a record; transfers move balances between records.
 pub(crate) const BALANCE: u64 = 1_000;
 
 /// The value of a record: its balance, its key, then bytes that every update changes.
 pub(crate) type Value = [u8; VALUE_BYTES];
 
-/// How many records there are, and which.
+/// The set of records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Data {
     /// At least [`crate::workloads::SCAN`].
     pub(crate) records: u64,
-    /// No scan begins after it, so that each finds enough records.
+    /// The greatest key at which a scan still finds enough records.
     last_start: u64,
 }
 
@@ -32,18 +32,18 @@ impl Data {
         Data { records, last_start: *last_start }
     }
 
-    /// Any of the keys.
+    /// A random key.
     pub(crate) fn key(&self, chance: &mut Chance) -> u64 {
         key(chance.below(self.records))
     }
 
-    /// A key with enough others behind it for a scan.
+    /// A key with enough others after it for a scan.
     pub(crate) fn scan_start(&self, chance: &mut Chance) -> u64 {
         self.key(chance).min(self.last_start)
     }
 }
 
-/// The key of a number: all are different, and their order is none of the numbers'.
+/// The key of a number. Keys are distinct, and their order is unrelated to that of the numbers.
 pub(crate) fn key(number: u64) -> u64 {
     mix(number.wrapping_add(1))
 }
@@ -59,8 +59,8 @@ pub(crate) fn balance(value: &[u8]) -> u64 {
     u64::from_le_bytes(value[..8].try_into().expect("eight bytes"))
 }
 
-/// Reads a value as a program would, at its beginning and its end, and proves that it is the
-/// right one. Gives the balance.
+/// Reads a value as a program would, at its beginning and its end, and checks that it belongs to
+/// the key. Returns the balance.
 pub(crate) fn touch(key: u64, value: &[u8]) -> u64 {
     assert_eq!(value.len(), VALUE_BYTES, "the value of {key} has another length");
     assert_eq!(value[8..16], key.to_le_bytes(), "the value of {key} is that of another key");
@@ -68,7 +68,7 @@ pub(crate) fn touch(key: u64, value: &[u8]) -> u64 {
     balance(value)
 }
 
-/// Chance that is the same in every run.
+/// Random numbers that are the same in every run.
 #[derive(Clone, Debug)]
 pub(crate) struct Chance(u64);
 
@@ -82,7 +82,7 @@ impl Chance {
         mix(self.0)
     }
 
-    /// Less than `limit`.
+    /// A number less than `limit`.
     pub(crate) fn below(&mut self, limit: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(limit)) >> 64) as u64
     }

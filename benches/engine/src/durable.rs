@@ -1,8 +1,8 @@
-//! Commits that a power cut cannot take back: one record each, by many threads, on a real disk.
+//! Commits that survive a power cut: one record each, by many threads, on a real disk.
 //!
-//! All wait for the disk before they answer, as their documentation says it is done. What differs
-//! is how many commits share a wait. Turns are short and interleaved, because disks change their
-//! pace.
+//! All contenders sync before they answer, as their documentation describes. They differ in how
+//! many commits share one sync. Turns are short and interleaved, because the speed of a disk
+//! varies.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ type Writer<'c> = Box<dyn FnMut(u64, &Value) + 'c>;
 trait Contender: Sync {
     fn name(&self) -> &'static str;
 
-    /// Gives what one thread commits with: a record in a transaction of its own.
+    /// Returns one thread's writer, which commits each record in a transaction of its own.
     fn writer(&self) -> Writer<'_>;
 }
 

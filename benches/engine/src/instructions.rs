@@ -1,8 +1,8 @@
 //! How many instructions single operations of Quorate take, counted by callgrind.
 //!
-//! A count hardly depends on the machine or on what else it does, so CI can compare it with the
-//! last one. It does not know what a cache miss costs: it finds a longer path, not a slower one.
-//! Callgrind counts inside of [`counted_calls`] only, and writes a file whenever that returns.
+//! A count hardly depends on the machine or its load, so CI can compare it with the last one. It
+//! ignores the cost of cache misses: it finds a longer path, not a slower one. Callgrind counts
+//! only inside [`counted_calls`], and writes a file whenever that returns.
 
 use std::fs;
 use std::path::Path;
@@ -48,7 +48,7 @@ const OPERATIONS: &[(&str, Once)] = &[
         session.transfer(from, to, 1);
     }),
     ("insert", |session, data, chance| {
-        // Chance gives no number twice in so short a time, nor one of the loaded.
+        // In so few draws no random number repeats or hits a loaded record.
         session.insert(&[record(key(data.records + (chance.next() >> 1)))]);
     }),
 ];
@@ -60,7 +60,7 @@ struct Counted {
     instructions: u64,
 }
 
-/// Runs this program under callgrind, and writes and prints what it counted.
+/// Runs this program under callgrind, and writes and prints the counts.
 pub(crate) fn count(results: &Path) -> Result<(), Failure> {
     let folder = tempfile::tempdir()?;
     let output = folder.path().join("counted");
@@ -91,7 +91,7 @@ pub(crate) fn count(results: &Path) -> Result<(), Failure> {
     Ok(fs::write(results.join("instructions.json"), crate::json_lines(&counts)?)?)
 }
 
-/// The process that callgrind watches: loads, and does each operation so many times.
+/// The process that callgrind watches: loads the records, and does each operation [`TIMES`] times.
 pub(crate) fn counted() -> Result<(), Failure> {
     let data = Data::new(RECORDS, SCAN);
     let contender = (contenders::ALL[0].open)(RECORDS, Path::new(""));
@@ -99,7 +99,7 @@ pub(crate) fn counted() -> Result<(), Failure> {
     session.insert(&(0..RECORDS).map(|number| record(key(number))).collect::<Vec<_>>());
     for (_, once) in OPERATIONS {
         let mut chance = Chance::new(0);
-        once(&mut *session, &data, &mut chance); // what is done at the first time only
+        once(&mut *session, &data, &mut chance); // keeps one-time costs out of the count
         counted_calls(&mut *session, &data, &mut chance, *once);
     }
     Ok(())

@@ -1,9 +1,9 @@
-//! Quorate beside what programs would use in its place: the same workloads on the same records.
+//! Quorate beside its alternatives: the same workloads on the same records.
 //!
-//! What lives here: the workloads ([`workloads`]), the contenders ([`contenders`]), each in a
-//! process of its own ([`child`]), whose turn it is ([`conduct`]), and what becomes of the figures
-//! ([`results`], [`table`], [`targets`], [`plot`]). What must never live here: a setting that helps
-//! one contender and is not in its documentation, or a workload that one of them is spared.
+//! The crate has the [`workloads`], the [`contenders`], each in a process of its own ([`child`]),
+//! the order of their turns ([`conduct`]), and the reports ([`results`], [`table`], [`targets`],
+//! [`plot`]). It must never have a setting that helps one contender and is not in its
+//! documentation, or a workload that one contender is spared.
 #![allow(clippy::print_stdout, reason = "a command talks to its user")]
 
 mod arguments;

@@ -1,4 +1,4 @@
-//! Where contenders that need files have them: in memory, and for one run at a time.
+//! The folder for contenders that need files: in memory, and used by one run at a time.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// Refused while another run is under way: both would measure each other.
+    /// Fails while another run is under way, because the runs would disturb each other.
     pub(crate) fn take() -> Result<Place, Failure> {
         let tmpfs = Path::new(TMPFS);
         let base = if tmpfs.is_dir() { tmpfs.to_owned() } else { std::env::temp_dir() };
@@ -36,7 +36,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        // What stays is removed by the next run.
+        // The next run removes any leftovers.
         let _ = fs::remove_dir_all(&self.folder);
     }
 }

@@ -11,7 +11,7 @@ use crate::workloads::{Measure, Workload};
 #[derive(Debug, Default)]
 pub(crate) struct Samples(BTreeMap<Place, Vec<f64>>);
 
-/// What a figure is of. Ordered by workload and threads, then unit, then contender.
+/// The key of a figure. Ordered by workload and threads, then unit, then contender.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     workload: Workload,
@@ -78,7 +78,7 @@ fn row(place: &Place, values: &[f64]) -> Row {
     }
 }
 
-/// To four digits: no more of them mean anything.
+/// Rounds to four digits; further digits are noise.
 fn rounded(value: f64) -> f64 {
     format!("{value:.3e}").parse().expect("it was printed as a number")
 }

@@ -7,7 +7,7 @@ use crate::contenders::{self, Entry};
 use crate::results::Row;
 use crate::workloads::Workload;
 
-/// What leaving out the waits for processors cannot mend.
+/// A caveat that remains although the waits for processors are left out.
 const BUSY: &str = "Two threads that had to share a processor with other programs seldom ran at \
     once, so they got in each other's way less than they would: on a busy machine their figures \
     are too good, most of all those of writers.";
@@ -24,7 +24,7 @@ struct Cell {
     value: f64,
 }
 
-/// What the workload is, in the words of a table.
+/// The title of a workload in the table.
 pub(crate) fn title(workload: Workload) -> &'static str {
     match workload {
         Workload::W1 => "W1 point reads, ordered index",
@@ -48,7 +48,7 @@ pub(crate) fn title_of(row: &Row) -> String {
     }
 }
 
-/// Markdown: what was measured, the table, and who the contenders are.
+/// Markdown with the plan, the table, and a description of each contender.
 pub(crate) fn markdown(plan: &Plan, rows: &[Row]) -> String {
     let Plan { records, loads, rounds, slice, contenders, .. } = plan;
     let mut text = format!(
@@ -80,7 +80,7 @@ fn measured(rows: &[Row]) -> Vec<Line> {
     lines
 }
 
-/// What a second thread brings; the control shows what the machine allows.
+/// The gain from a second thread; the control shows the machine's limit.
 fn scaling(rows: &[Row], workload: Workload) -> Option<Line> {
     let with =
         |threads| rows.iter().filter(move |r| r.workload == workload && r.threads == threads);
@@ -108,7 +108,7 @@ fn table(contenders: &[&'static Entry], lines: &[Line]) -> String {
     aligned(&grid)
 }
 
-/// Columns as wide as their widest cell, so that the text is a table without being rendered too.
+/// Pads each column to its widest cell, so that the table is readable as plain text too.
 pub(crate) fn aligned(grid: &[Vec<String>]) -> String {
     let width = |column: usize| grid.iter().map(|texts| texts[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..grid[0].len()).map(width).collect();

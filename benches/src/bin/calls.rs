@@ -26,7 +26,7 @@ const SCHEMA: &str = "
 
 const CALLERS_MAX: usize = 256;
 
-/// Numbers of new records, above those of the callers' own.
+/// The number of the next new record, above the numbers of the callers' own records.
 static CREATED: AtomicU64 = AtomicU64::new(CALLERS_MAX as u64);
 
 fn main() -> Result<(), AnyError> {

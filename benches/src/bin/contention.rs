@@ -1,10 +1,10 @@
 //! The cost of conflicts: three clients that add one to the same record, each reading it first and
 //! trying again after a conflict.
 //!
-//! They are at three nodes of a cluster in memory, or at one database on disk. Each setting is run
-//! with the loop that programs write themselves, and with `transact`. All of them take turns; the
-//! medians of the rounds are printed. An attempt is *stale* if it read the value that made the one
-//! before it lose: it was in vain from the beginning.
+//! The clients are at three nodes of a cluster in memory, or at one database on disk. Each setting
+//! is run with a hand-written retry loop and with `transact`. All cases take turns; the medians of
+//! the rounds are printed. An attempt is *stale* if it read the same value as the attempt that lost
+//! before it: it was bound to fail.
 //!
 //! `contention [--quick]`: one short round, to see that it works.
 #![allow(clippy::print_stdout, reason = "a command talks to its user")]
@@ -112,7 +112,7 @@ fn describe(kind: &str, rounds: &[Round]) {
     );
 }
 
-/// One client at each of these.
+/// Runs one round, with one client at each database.
 fn run(databases: &[Database], retry: Retry, time: Duration) -> Result<Round, AnyError> {
     let together = Barrier::new(databases.len() + 1);
     let client = |database: &Database| {
@@ -144,7 +144,7 @@ fn run(databases: &[Database], retry: Retry, time: Duration) -> Result<Round, An
     })
 }
 
-/// Adds one again and again, for so long.
+/// Increments the counter repeatedly for `time`.
 fn add(connection: &mut Connection, retry: Retry, time: Duration) -> Result<Done, AnyError> {
     let start = Instant::now();
     let mut done = Done::default();
@@ -179,7 +179,7 @@ fn add(connection: &mut Connection, retry: Retry, time: Duration) -> Result<Done
 /// Processor time of this process so far, its own and the kernel's for it.
 fn processor_us() -> Result<f64, AnyError> {
     let stat = fs::read_to_string("/proc/self/stat")?;
-    // Its name, in brackets, may contain anything; the times are 12th and 13th behind it.
+    // The name, in brackets, may contain anything; the times are the 12th and 13th field after it.
     let (_, rest) = stat.rsplit_once(')').ok_or("the kernel names no process")?;
     let times = rest.split_ascii_whitespace().skip(11).take(2).map(str::parse::<u64>);
     Ok(times.sum::<Result<u64, _>>()? as f64 * TICK_US)

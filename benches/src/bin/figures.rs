@@ -1,9 +1,9 @@
 //! The basic figures: a point read, an update transaction, and a commit on three nodes.
 //!
-//! One thread, the 28 298 airports of the sample data, everything in memory. The peers are what a
-//! program would use if it needed no transactions across records, no other nodes and no schema: a
+//! One thread, the 28 298 airports of the sample data, everything in memory. The peers are the
+//! choices of a program that needs no transactions across records, no other nodes and no schema: a
 //! persistent map behind an atomic pointer, and the standard library's map behind a lock. They do
-//! less; they show what the rest costs. The three nodes are three databases in this process,
+//! less, so they show the cost of the rest. The three nodes are three databases in this process,
 //! connected over loopback TCP; each node has its listener thread, as separate processes would.
 //!
 //! `figures [--quick]`: fewer and shorter rounds, to see that it works.
@@ -261,7 +261,7 @@ fn change(connection: &mut Connection, isolation: Isolation, icao: &str, elevati
             }
             Ok(())
         })
-        .expect("nobody else writes");
+        .expect("no other client writes");
 }
 
 fn load(database: &Database, airports: &[Airport]) -> Result<(), AnyError> {
@@ -293,7 +293,7 @@ fn airports() -> Result<Vec<Airport>, AnyError> {
     records.collect()
 }
 
-/// The keys in an order that no cache foresees, the same in every run.
+/// The keys in a random order that defeats prefetching, the same in every run.
 fn shuffled(airports: &[Airport]) -> Vec<String> {
     let mut keys: Vec<String> = airports.iter().map(|airport| airport.icao.clone()).collect();
     let mut state = 0x9E37_79B9_7F4A_7C15_u64;

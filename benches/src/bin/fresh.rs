@@ -1,5 +1,5 @@
-//! What a fresh read costs: beginning a transaction that reads what is here, one that is
-//! linearizable at the leader, and one at a follower.
+//! The cost of a fresh read: beginning a local transaction, a linearizable one at the leader, and a
+//! linearizable one at a follower.
 //!
 //! Three databases in this process, connected over loopback TCP, each with its listener thread. One
 //! reader at a time; rounds of the three kinds alternate, and medians over all are printed.

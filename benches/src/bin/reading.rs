@@ -1,4 +1,4 @@
-//! What a program pays for each way to find a record and to read its fields.
+//! The cost of each way to find a record and to read its fields.
 //!
 //! One thread reads a database that is alone and in memory. Each row is the median of some rounds.
 //! The default number of records fits the processor's cache, so that the figures show code and not

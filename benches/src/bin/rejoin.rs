@@ -1,19 +1,19 @@
-//! Coming back: how long a node takes that missed much, and what its coming back costs the others.
+//! Rejoining: how long a node takes that missed many commits, and how much it slows the others.
 //!
-//! Three databases in this process, connected over loopback TCP. One node is lost and opened
-//! again, so that it needs the whole state, or cut off behind a wire and connected again, so that
-//! it needs the log, or the state if that is shorter.
-//! While a node many records behind catches up, one client of the leader commits
-//! at about half of what it could; for half of the time the joining node's wire stands still, and
-//! the latencies of both times are compared.
+//! Three databases in this process, connected over loopback TCP. One node is either lost and opened
+//! again, so that it needs the whole state, or cut off at a proxy (a `Wire`) and connected again,
+//! so that it needs the log, or the state if that is shorter. While a node that is many records
+//! behind catches up, one client of the leader commits at about half its full rate. The joining
+//! node's proxy is paused half of the time, and the latencies of both halves are compared.
 //!
-//! All nodes, the client and the wire share the machine's processors, which real nodes do not: on
-//! a machine with few of them the cost to the client is mostly that of the joining node's work.
+//! All nodes, the client and the proxies share the machine's processors, which real nodes do not.
+//! With few processors, the cost to the client is mostly that of the joining node's work.
 //!
-//! Then a node comes back beside a client that commits without a pause, once with pieces of state
-//! as they are by default, and once with small ones.
+//! Then a node rejoins beside a client that commits without a pause, once with pieces of state of
+//! the default size, and once with small ones.
 //!
-//! `rejoin [--quick] [--beside]`: fewer records, to see that it works; the last part only.
+//! `rejoin [--quick] [--beside]`: `--quick` uses fewer records, to see that it works; `--beside`
+//! runs the last part only.
 #![allow(clippy::print_stdout, reason = "a command talks to its user")]
 
 use std::error::Error;
@@ -44,7 +44,7 @@ struct Effort {
     missed: u64,
     /// Records a node is behind while a client commits.
     behind: u64,
-    /// Records that a node comes back for beside a client that commits without a pause.
+    /// Records that a node must fetch beside a client that commits without a pause.
     beside: u64,
     rounds: usize,
 }
@@ -80,14 +80,14 @@ fn main() -> ExitCode {
 /// How a node was away.
 #[derive(Clone, Copy, PartialEq)]
 enum Away {
-    /// It is another process now, and has nothing.
+    /// The node was restarted and has no data.
     Lost,
-    /// It ran on, and has what was written before.
+    /// The node kept running, and has the data from before the cut.
     CutOff,
 }
 
-/// How long a node takes from the first attempt to reach it until it has its rank again and all
-/// that was written meanwhile.
+/// How long a node takes from the first attempt to reach it until it has its rank again and all the
+/// records that it missed.
 fn come_back(effort: Effort, away: Away) -> Result<(), AnyError> {
     let mut times = Vec::new();
     let (mut bytes, mut images) = (0, 0);
@@ -132,11 +132,11 @@ fn come_back(effort: Effort, away: Away) -> Result<(), AnyError> {
     Ok(())
 }
 
-/// Latencies of a client at half load, while a node catches up and while its wire stands still, by
-/// turns: the machine's own changes of pace are slower than that.
+/// Latencies of a client at half load while a node catches up, and while that node's proxy is
+/// paused. The two alternate faster than the machine's speed drifts.
 fn cost_to_others(effort: Effort) -> Result<(), AnyError> {
     const TURN: Duration = Duration::from_millis(700);
-    /// The leader goes on until enough is under way, and the joiner has that to take in later.
+    /// After a switch the leader still fills its send window, or the joiner works off a backlog.
     const SETTLING: Duration = Duration::from_millis(350);
     let mut nodes = Nodes::open()?;
     let leader = nodes.leader()?;
@@ -184,8 +184,8 @@ fn cost_to_others(effort: Effort) -> Result<(), AnyError> {
     nodes.close()
 }
 
-/// How long a node that was lost takes while a client of another one commits without a pause, with
-/// pieces of state of several sizes, by turns.
+/// How long a lost node takes to rejoin while a client of another node commits without a pause.
+/// Several sizes of pieces of state take turns.
 fn beside_commits(effort: Effort) -> Result<(), AnyError> {
     const OBJECTS: [u32; 2] = [1_024, 100];
     let mut taken = [Vec::new(), Vec::new()];
@@ -254,7 +254,7 @@ fn latencies(con: &mut Connection, pause: Duration, time: Duration) -> Vec<Durat
     taken
 }
 
-/// Inserts records, so many in a transaction, by several clients.
+/// Inserts records from several clients, `batch` in each transaction.
 fn write(db: &Database, numbers: std::ops::Range<u64>, batch: u64) -> Result<(), AnyError> {
     const CLIENTS: u64 = 8;
     thread::scope(|scope| {
@@ -281,7 +281,7 @@ fn write(db: &Database, numbers: std::ops::Range<u64>, batch: u64) -> Result<(),
     })
 }
 
-/// Three nodes; node 2 reaches the others through wires.
+/// Three nodes; node 2 reaches the others through proxies.
 struct Nodes {
     lists: [Vec<String>; 2],
     /// The most objects in a piece of state.
@@ -323,7 +323,7 @@ impl Nodes {
         Ok(node.0.clone())
     }
 
-    /// Who leads, of the two that stay.
+    /// The leader if it is node 0 or 1, which stay; otherwise node 0.
     fn leader(&self) -> Result<usize, AnyError> {
         let leader = self.db(0)?.cluster_status().and_then(|status| status.leader);
         Ok(leader.map_or(0, |leader| leader.0 as usize % 2))
@@ -332,7 +332,7 @@ impl Nodes {
     fn lose(&mut self, id: usize) -> Result<(), AnyError> {
         let (db, listener) = self.running[id].take().ok_or("the node is lost already")?;
         drop(db);
-        let _ = listener.join(); // it says that its database is gone
+        let _ = listener.join(); // the error only says that the database is gone
         Ok(())
     }
 
@@ -365,10 +365,10 @@ fn open(
     Ok((database, listener))
 }
 
-/// A wire that can be cut.
+/// A TCP proxy that can be cut or paused.
 struct Wire {
     addr: String,
-    /// Nothing comes through meanwhile, and nothing is lost.
+    /// While this is set, the proxy holds all bytes back and loses none.
     stands_still: Arc<AtomicBool>,
     state: Arc<Mutex<(bool, Vec<TcpStream>)>>,
 }
@@ -384,7 +384,7 @@ impl Wire {
         thread::spawn(move || {
             for from in listener.incoming().map_while(Result::ok) {
                 let Ok(to) = TcpStream::connect(&target) else { continue };
-                // As nodes do: else it is the wire's waiting for more to carry that is measured.
+                // Disable Nagle's algorithm as nodes do, or its delay would be measured.
                 let _ = from.set_nodelay(true).and(to.set_nodelay(true));
                 let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
                 if !state.0 {

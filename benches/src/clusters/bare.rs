@@ -1,13 +1,13 @@
 //! The control: replication and nothing else. No elections, no transactions, no log that could be
 //! read again.
 //!
-//! Clients are threads of the leader's process. One hands over what it writes and sleeps until a
-//! follower has said that it has it. Whoever finds nobody sending sends for all that wait, so no
-//! thread stands between a client and the sockets; one for each follower stands between those and
-//! the clients. Each process keeps the values in a table. What a database needs beyond that is what
-//! it costs more.
+//! Clients are threads of the leader's process. A client queues its write and sleeps until a
+//! follower has acknowledged it. If no client is sending, it sends all queued writes itself, so no
+//! thread stands between a client and the sockets. One thread per follower reads the
+//! acknowledgements and wakes the clients. Each process keeps the values in a table. The difference
+//! to this control is the cost of being a database.
 //!
-//! Numbers count writes, from 1, in the order in which all three have them.
+//! Writes are numbered from 1, in the order in which all three processes apply them.
 
 use std::collections::VecDeque;
 use std::io::{Read, Write as _};
@@ -23,16 +23,16 @@ use super::place::{free_ports, nodes_at};
 use super::records::VALUE_BYTES;
 use super::{AnyError, Cluster, Job, NODES, Workload};
 
-/// The argument that makes a program one of its processes.
+/// The argument that makes a program a process of the control.
 pub const COMMAND: &str = "internal-bare";
 
 /// One write on its way: a record's number and its value.
 const FRAME_BYTES: usize = 8 + VALUE_BYTES;
 
-/// How much a follower takes in at once.
+/// The most bytes that a follower reads at once.
 const READ_BYTES: usize = 1 << 16;
 
-/// How long the leader looks for a follower that is not there yet.
+/// How often the leader tries to connect to a follower that is not listening yet.
 const ATTEMPTS: u32 = 500;
 
 /// The three processes, as their conductor knows them: the leader first.
@@ -75,7 +75,7 @@ impl Cluster for Bare {
     }
 }
 
-/// `PORT` for a follower that listens there, `PORT PORT` for the leader of those.
+/// Runs a follower that listens on `PORT`, or with `PORT PORT` the leader of two followers.
 pub fn run(args: &[String]) -> Result<(), AnyError> {
     let ports = args.iter().map(|port| port.parse()).collect::<Result<Vec<u16>, _>>()?;
     if let [port] = ports[..] {
@@ -120,7 +120,7 @@ fn table() -> Vec<[u8; VALUE_BYTES]> {
     vec![[0; VALUE_BYTES]; RECORDS as usize]
 }
 
-/// Takes in what the leader sends, and says after each read how many writes it has.
+/// Stores the leader's writes, and acknowledges after each read with the number of writes so far.
 fn follow(port: u16) -> Result<(), AnyError> {
     let (mut leader, _) = TcpListener::bind((nodes_at(), port))?.accept()?;
     leader.set_nodelay(true)?;
@@ -162,10 +162,10 @@ struct State {
     table: Vec<[u8; VALUE_BYTES]>,
     /// How many writes there were.
     count: u64,
-    /// Those that were not sent yet.
+    /// The writes that were not sent yet.
     unsent: Vec<u8>,
     is_sending: bool,
-    /// Who waits for which write, in that order.
+    /// The waiting clients with the numbers of their writes, in ascending order.
     waiting: VecDeque<(u64, Thread)>,
 }
 
@@ -190,7 +190,7 @@ impl Leader {
                 self.followers.iter().try_for_each(|mut to| to.write_all(&unsent))?;
                 state = self.state();
                 state.is_sending = false;
-                // What came meanwhile is sent by one who waits for it: this one may be done.
+                // This client may be done, so a waiting client sends the writes queued meanwhile.
                 if let (false, Some((_, last))) = (state.unsent.is_empty(), state.waiting.back()) {
                     last.unpark();
                 }
@@ -213,7 +213,7 @@ impl Leader {
         while follower.read_exact(&mut count).is_ok() {
             let count = u64::from_le_bytes(count);
             if self.acknowledged.fetch_max(count, Ordering::AcqRel) >= count {
-                continue; // the other one was quicker
+                continue; // the other follower was quicker
             }
             let mut state = self.state();
             let done = state.waiting.partition_point(|(own, _)| *own <= count);

@@ -1,5 +1,5 @@
-//! Three etcd servers, and a client that speaks as much of their protocol as it takes: gRPC, which
-//! is HTTP/2 with a length before each message.
+//! Three etcd servers, and a minimal client for their protocol: gRPC, which is HTTP/2 with a length
+//! before each message.
 
 use std::io::{BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
@@ -16,7 +16,7 @@ const RANGE: &str = "/etcdserverpb.KV/Range";
 const TXN: &str = "/etcdserverpb.KV/Txn";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
-/// How many records one transaction loads; the server takes 128.
+/// How many records one transaction loads; the server allows 128.
 const LOAD_BATCH: u64 = 100;
 
 /// See the module.
@@ -106,8 +106,8 @@ const END_OF_STREAM: u8 = 1;
 const END_OF_HEADERS: u8 = 4;
 const IS_ANSWER: u8 = 1;
 
-/// One connection with one call at a time, so no flow control of HTTP/2 is ever in the way: the
-/// server's window is opened again before it is used up, and ours is opened for good.
+/// One connection with one call at a time, so HTTP/2's flow control never blocks: the server
+/// reopens its window before it is used up, and ours is opened once to the maximum.
 struct Connection {
     input: BufReader<TcpStream>,
     output: TcpStream,
@@ -151,7 +151,7 @@ impl Connection {
             self.input.read_exact(&mut body)?;
             match kind {
                 DATA => answer.extend_from_slice(&body),
-                // Who refuses a call answers with headers alone.
+                // The server refuses a call by answering with headers alone.
                 HEADERS if flags & END_OF_STREAM != 0 => {
                     let message = answer.get(5..).ok_or("etcd refused a call")?;
                     return Ok(message.to_vec());
@@ -175,7 +175,7 @@ impl Connection {
         self.expect_newer(&answer)
     }
 
-    /// Writes all records or none. With a revision, only if that is the first one's still.
+    /// Writes all records or none. With a revision, only if the first record is still at it.
     fn write_all(
         &mut self,
         records: &[u64],
@@ -184,7 +184,7 @@ impl Connection {
     ) -> Result<(), AnyError> {
         let mut message = Vec::new();
         if let Some(revision) = revision {
-            // Equal (0, which is left out) is the revision of the last change (2).
+            // The result is EQUAL (0, so it is left out); the target is the last change (2).
             let mut compare = vec![2 << 3, 2];
             put_field(&mut compare, 3, &key(records[0]).to_be_bytes());
             compare.push(6 << 3);
@@ -198,7 +198,7 @@ impl Connection {
         }
         let answer = self.call(TXN, &message)?;
         if field(&answer, 2)?.number != 1 {
-            return Err("somebody else changed the record".into());
+            return Err("another client changed the record".into());
         }
         self.expect_newer(&answer)
     }
@@ -259,7 +259,7 @@ fn put_field(to: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     to.extend_from_slice(bytes);
 }
 
-/// Seven bits a byte, the lowest first.
+/// Adds a varint: seven bits a byte, the lowest first.
 fn put_number(to: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         to.push(number as u8 | 0x80);
@@ -315,7 +315,7 @@ fn field(mut message: &[u8], wanted: u64) -> Result<Field<'_>, AnyError> {
     Ok(Field::default())
 }
 
-/// Takes a number off the front, seven bits a byte.
+/// Takes a varint off the front.
 fn number(message: &mut &[u8]) -> Result<u64, AnyError> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {

@@ -1,8 +1,8 @@
-//! Three MariaDB servers that replicate by Galera, and a client that speaks as much of their
-//! protocol as it takes: statements as text, answers in packets.
+//! Three MariaDB servers that replicate by Galera, and a minimal client for their protocol:
+//! statements as text, answers in packets.
 //!
-//! Debian's scripts that copy a server's state to a new one are not needed: all begin with the same
-//! tables, and with a note that they were together before.
+//! Debian's scripts for state transfer are not needed: all servers begin with the same tables, and
+//! with state files that say they were one cluster before.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -81,13 +81,13 @@ impl Galera {
     }
 }
 
-/// The files of a server that never ran, but was in a cluster with the others.
+/// Writes the files of a new server, as if it had been in a cluster with the others.
 fn make_data(data: &Path, node: usize) -> Result<(), AnyError> {
     fs::create_dir_all(data)?;
     let folder = format!("--datadir={}", data.display());
     let mut command = Command::new(PROGRAM);
     command.args(["--no-defaults", "--user=root", "--bootstrap", &folder]);
-    let said = data.with_extension("log"); // it says much before anything is wrong
+    let said = data.with_extension("log"); // the server is noisy even without errors
     let command = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(File::create(&said)?);
     let mut server = command.spawn()?;
     let tables = format!(
@@ -114,7 +114,7 @@ impl Cluster for Galera {
         "galera"
     }
 
-    /// Nobody leads: all are alike.
+    /// Galera has no leader, so the first node stands in.
     fn leader(&mut self) -> Result<usize, AnyError> {
         Ok(0)
     }
@@ -134,8 +134,8 @@ impl Cluster for Galera {
     }
 }
 
-/// What the client says it can: the protocol since 4.1, transactions, its password as is usual, and
-/// a database.
+/// The client's capabilities: protocol 4.1, transactions, the usual password exchange, and an
+/// initial database.
 const ABILITIES: u32 = 0x200 | 0x2000 | 0x8000 | 0x8;
 
 const QUERY: u8 = 3;
@@ -150,10 +150,10 @@ impl Connection {
         let output = connect(port)?;
         let input = BufReader::new(output.try_clone()?);
         let mut connection = Connection { input, output };
-        connection.receive()?; // who it is; nothing in it matters to somebody without a password
+        connection.receive()?; // the greeting, which a client without a password can ignore
         let mut hello = ABILITIES.to_le_bytes().to_vec();
         hello.extend_from_slice(&(1_u32 << 24).to_le_bytes()); // the longest packet
-        hello.push(63); // bytes as they are
+        hello.push(63); // the binary character set
         hello.extend_from_slice(&[0; 23]);
         hello.extend_from_slice(b"root\0\0bench\0");
         connection.send(1, &hello)?;
@@ -238,7 +238,7 @@ impl Client for Connection {
     }
 }
 
-/// Bytes as a statement has them.
+/// Bytes as an SQL literal.
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold("0x".to_owned(), |mut text, byte| {
         write!(text, "{byte:02x}").expect("writes to a string");

@@ -1,4 +1,4 @@
-//! Clients that do the next thing as soon as they are answered.
+//! Closed-loop clients: each begins its next operation as soon as it is answered.
 
 use std::sync::{Barrier, OnceLock};
 use std::thread;
@@ -12,10 +12,11 @@ use super::{AnyError, Job, Workload};
 /// The most clients there are at a time.
 pub const CLIENTS_MAX: u64 = 256;
 
-/// Each client has records of its own: what is measured is agreeing and storing, not conflicts.
+/// Each client has its own records, because the bench measures replication and storage, not
+/// conflicts.
 pub const RECORDS_EACH: u64 = 400;
 
-/// From one record that a client uses to the next: a prime, so that all have their turn.
+/// The step between the records that a client uses: a prime, so that it visits all of them.
 const STRIDE: u64 = 7919;
 
 /// How many records all clients have.
@@ -23,8 +24,8 @@ pub const RECORDS: u64 = CLIENTS_MAX * RECORDS_EACH;
 
 /// One client of a database.
 pub trait Client: Send {
-    /// Does the workload's operation once, with so many records as it wants, which are there; a
-    /// write gives them the value. Returns when that is done as promised.
+    /// Performs the workload's operation once on these existing records; a write gives them the
+    /// value. Returns when the operation is done as the workload promises.
     fn perform(
         &mut self,
         workload: Workload,
@@ -32,19 +33,20 @@ pub trait Client: Send {
         value: &[u8; VALUE_BYTES],
     ) -> Result<(), AnyError>;
 
-    /// For a client that has more than one operation under way: waits for all of them, and gives
-    /// how long each since the last call took, ns.
+    /// For a client with several operations under way: waits for all of them, and returns the
+    /// latencies since the last call, ns.
     fn settle(&mut self) -> Result<Option<Histogram<u64>>, AnyError> {
         Ok(None)
     }
 }
 
-/// What is counted while clients work, beside what they did.
+/// Counts the resources that are used while clients work.
 pub trait Meter {
-    /// All clients are connected, have done something once, and wait for the return of this.
+    /// Called when all clients are connected and have done one operation; they wait until it
+    /// returns.
     fn begin(&mut self) -> Result<(), AnyError>;
 
-    /// All are done, and still connected.
+    /// Called when all clients are done and still connected.
     fn end(&mut self) -> Result<(), AnyError>;
 }
 
@@ -59,7 +61,7 @@ impl Meter for () {
     }
 }
 
-/// What clients did in one turn.
+/// The work of the clients in one turn.
 #[derive(Clone, Debug)]
 pub struct Load {
     /// Operations a second, of all clients.
@@ -69,7 +71,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Of clients at the same time.
+    /// Merges the loads of clients that ran at the same time.
     pub fn join(loads: impl IntoIterator<Item = Load>) -> Load {
         loads.into_iter().fold(Load { per_s: 0.0, latencies_ns: latencies() }, |mut all, load| {
             all.per_s += load.per_s;
@@ -78,22 +80,22 @@ impl Load {
         })
     }
 
-    /// So many percent of the operations took no longer, us.
+    /// The latency at this percentile, us.
     pub fn percentile_us(&self, percent: f64) -> f64 {
         self.latencies_ns.value_at_quantile(percent / 100.0) as f64 / 1e3
     }
 }
 
-/// The longest latency that is told from longer ones, ns.
+/// The longest latency that is recorded, ns; longer ones are clamped to it.
 const LATENCY_MAX_NS: u64 = 60_000_000_000;
 
-/// An empty count of latencies, to the percent.
+/// An empty histogram of latencies, accurate to one percent.
 pub fn latencies() -> Histogram<u64> {
     Histogram::new_with_max(LATENCY_MAX_NS, 2).expect("two digits are allowed")
 }
 
-/// Lets clients work, each with so many records of its own; `connect` gives the one with a number.
-/// All of them have done it once before the time begins.
+/// Lets clients work, each on `records_each` records of its own; `connect` returns the client with
+/// a given number. Each client does one operation before the clock starts.
 pub fn drive<'w>(
     (workload, time): (Workload, Duration),
     clients: &[u64],
@@ -102,7 +104,7 @@ pub fn drive<'w>(
     connect: impl Fn(u64) -> Result<Box<dyn Client + 'w>, AnyError> + Sync,
 ) -> Result<Load, AnyError> {
     let (ready, go) = (Barrier::new(clients.len() + 1), Barrier::new(clients.len() + 1));
-    // Each turn writes other values than the one before: who finds nothing changed does nothing.
+    // Each turn writes new values, because a server may skip a write that changes nothing.
     let now_ns = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos() as u64;
     let start = OnceLock::<Instant>::new();
     let run = |number: u64| {
@@ -120,7 +122,7 @@ pub fn drive<'w>(
             client.settle()?;
             Ok(client)
         });
-        ready.wait(); // whoever could not begin, too: the others wait for it
+        ready.wait(); // even after an error, because the others wait for this client
         go.wait();
         let mut client = begun?;
         let start = start.get().expect("set before the word to go");
@@ -141,15 +143,15 @@ pub fn drive<'w>(
         let threads: Vec<_> = clients.iter().map(|client| scope.spawn(|| run(*client))).collect();
         ready.wait();
         let begun = meter.begin();
-        start.set(Instant::now()).expect("nobody else does");
+        start.set(Instant::now()).expect("only set here");
         go.wait();
         let done = threads.into_iter().map(|thread| thread.join().expect("it gives its errors"));
         let done = done.collect::<Result<Vec<_>, AnyError>>();
         begun?;
         let done = done?;
         meter.end()?;
-        // Where threads have to share processors, some begin late and others end early: only the
-        // time of all together says how fast they were.
+        // When threads share processors, some begin late and others end early, so the rate is taken
+        // over the time of all together.
         let time = done.iter().map(|(_, _, last)| *last).max().unwrap_or_default();
         let mut latencies_ns = latencies();
         done.iter().for_each(|(_, taken, _)| latencies_ns += taken);
@@ -157,7 +159,7 @@ pub fn drive<'w>(
     })
 }
 
-/// [`drive`] with the clients of each node; `connect` gives one of the node with that number.
+/// [`drive`] with the clients of each node; `connect` returns a client of the given node.
 pub fn drive_nodes<'w>(
     job: &Job,
     meter: &mut dyn Meter,

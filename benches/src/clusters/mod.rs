@@ -1,7 +1,7 @@
-//! Clusters side by side: three nodes of ours and of others, and the same clients for all.
+//! Clusters side by side: three nodes of Quorate and of other systems, with the same clients.
 //!
-//! What lives here: how each is started and ended, what its clients do, and how what they did is
-//! counted. Which of them are compared, and at what, belongs to the programs in `src/bin`.
+//! This module starts and ends each cluster, runs its clients, and counts their work. The choice of
+//! clusters and workloads belongs to the programs in `src/bin`.
 
 pub mod bare;
 mod certificates;
@@ -31,7 +31,7 @@ pub type AnyError = Box<dyn Error + Send + Sync>;
 /// How many nodes a cluster has where it is compared with others.
 pub const NODES: usize = 3;
 
-/// What a client does over and over.
+/// The operation that a client repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
@@ -39,16 +39,16 @@ pub enum Workload {
     Write,
     /// Gives ten records other values, all or none.
     Txn10,
-    /// Reads a record and writes what follows from that, unless somebody else was quicker.
+    /// Reads a record and writes its successor, unless another client changed it first.
     Rmw,
-    /// Reads what was acknowledged anywhere before.
+    /// Reads a record, and sees every write that was acknowledged anywhere before.
     ReadLinearizable,
-    /// Reads what the client's node has.
+    /// Reads a record from the local state of the client's node.
     ReadLocal,
 }
 
 impl Workload {
-    /// All there are, in the order of the tables.
+    /// All workloads, in the order of the tables.
     pub const ALL: [Workload; 5] = [
         Workload::Write,
         Workload::Txn10,
@@ -68,7 +68,7 @@ impl Workload {
         }
     }
 
-    /// How many records one operation has to do with.
+    /// How many records one operation touches.
     pub fn records(self) -> usize {
         if self == Workload::Txn10 { 10 } else { 1 }
     }
@@ -83,10 +83,10 @@ impl FromStr for Workload {
     }
 }
 
-/// What all clients of a cluster do for a while.
+/// The work of all clients of a cluster in one turn.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// The same for all of them.
+    /// The workload of all clients.
     pub workload: Workload,
     /// The numbers of the clients at each node.
     pub clients: Vec<Vec<u64>>,
@@ -94,7 +94,7 @@ pub struct Job {
     pub time: Duration,
 }
 
-/// So many clients, spread over so many nodes; the first one is at the leader's.
+/// Spreads the clients evenly over the nodes, starting with the leader.
 pub fn spread(clients: u64, nodes: usize, leader: usize) -> Vec<Vec<u64>> {
     let mut places = vec![Vec::new(); nodes];
     for client in 0..clients {
@@ -108,13 +108,13 @@ pub trait Cluster {
     /// Its name, in tables.
     fn name(&self) -> &'static str;
 
-    /// The place of the node that leads.
+    /// The number of the node that leads.
     fn leader(&mut self) -> Result<usize, AnyError>;
 
     /// The ids of its processes, a node each.
     fn processes(&self) -> Vec<u32>;
 
-    /// True if it can do that.
+    /// True if the cluster supports the workload.
     fn can(&self, _workload: Workload) -> bool {
         true
     }

@@ -1,5 +1,5 @@
-//! One node of a cluster of ours: a program with threads that commit, as whoever embeds a database
-//! writes it.
+//! One node of a Quorate cluster: a program with threads that commit, like any program that embeds
+//! the database.
 
 use std::collections::VecDeque;
 use std::hint::black_box;
@@ -29,7 +29,7 @@ pub const PIPELINED: &str = "pipelined";
 /// How long a cluster may take to form, ms.
 const FORM_MS: u64 = 60_000;
 
-/// How many commits a pipelined client has under way, if it has records for so many.
+/// How many commits a pipelined client has under way, if it has enough records.
 const UNDER_WAY: usize = 64;
 
 /// A thread that waits for each commit.
@@ -39,7 +39,7 @@ pub struct Blocking {
 }
 
 impl Blocking {
-    /// A new one of a database with the bench's records.
+    /// Connects to a database with the bench's records.
     pub fn connect(database: &Database) -> Result<Blocking, AnyError> {
         let by_key = database.lookup("Record", "by_key")?;
         Ok(Blocking { connection: database.connect()?, by_key })
@@ -53,7 +53,7 @@ impl Blocking {
     }
 }
 
-/// Does what a workload that writes does, in a transaction.
+/// Performs one operation of a writing workload in a transaction.
 fn write(
     tx: &Transaction<'_>,
     by_key: &Lookup,
@@ -132,8 +132,8 @@ impl Client for Pipelined {
     }
 }
 
-/// Opens a database, in a folder with so much log between checkpoints or in memory, alone or as a
-/// node of a cluster.
+/// Opens a database, alone or as a node of a cluster. `disk` is its folder and the bytes of log
+/// between checkpoints, or `None` for a database in memory.
 pub fn open(
     disk: Option<(&Path, u64)>,
     cluster: Option<(u32, &[String])>,
@@ -147,7 +147,7 @@ fn open_with(
     cluster: Option<(u32, &[String])>,
     sealed: Option<&Path>,
 ) -> Result<Database, AnyError> {
-    // What is under way is counted in connections.
+    // Each commit under way counts as a connection.
     let commits = CLIENTS_MAX as u32 * UNDER_WAY as u32;
     let params = DatabaseParams::default()
         .with_max_connections(commits + 8)

@@ -1,4 +1,4 @@
-//! A cluster of ours as its conductor knows it: processes that are told what to do.
+//! A Quorate cluster as the bench's main process sees it: child processes that take commands.
 
 use std::ops::Range;
 use std::path::Path;
@@ -9,7 +9,7 @@ use super::orders::{Told, drive_told};
 use super::place::{free_ports, nodes_at};
 use super::{AnyError, Cluster, Job, Workload, certificates};
 
-/// Clients as [`BLOCKING`] ones, of nodes that speak TLS.
+/// Like [`BLOCKING`] clients, at nodes that speak TLS.
 const SEALED: &str = "sealed";
 
 /// See the module.
@@ -19,16 +19,16 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Starts a cluster of so many nodes, with its data in a folder and a checkpoint whenever the
-    /// log grew by so much, or in memory only. Blocks until it has the records of all clients.
+    /// Starts a cluster of `count` nodes. `disk` is the folder and the bytes of log between
+    /// checkpoints, or `None` for memory only. Blocks until the records of all clients are loaded.
     pub fn start(count: usize, disk: Option<(&Path, u64)>) -> Result<Nodes, AnyError> {
         let (mut nodes, _) = Nodes::begin(count, disk, 0..count)?;
         nodes.ask(0, &format!("load {RECORDS}"))?;
         Ok(nodes)
     }
 
-    /// Starts some of a cluster's nodes; gives the addresses of all. The cluster forms when the
-    /// others are there.
+    /// Starts some of a cluster's nodes, and returns the addresses of all. The cluster forms when
+    /// the others have started.
     pub fn begin(
         all: usize,
         disk: Option<(&Path, u64)>,
@@ -47,12 +47,12 @@ impl Nodes {
         Ok((Nodes { nodes, kind: BLOCKING }, addresses))
     }
 
-    /// Tells one node something and waits for the answer.
+    /// Sends a command to one node and waits for the answer.
     pub fn ask(&mut self, node: usize, command: &str) -> Result<String, AnyError> {
         self.nodes[node].ask(command)
     }
 
-    /// As [`Nodes::start`] in memory, of nodes that speak TLS with certificates in this folder.
+    /// As [`Nodes::start`] in memory, with nodes that speak TLS with certificates in this folder.
     pub fn start_sealed(count: usize, folder: &Path) -> Result<Nodes, AnyError> {
         certificates::make(folder, count)?;
         let addresses = addresses(count)?;

@@ -1,5 +1,5 @@
-//! How a conductor tells processes what to do, and what they answer: lines on standard input and
-//! output. A process ends when its standard input does.
+//! The commands to child processes and their answers: lines on standard input and output. A process
+//! ends when its standard input does.
 
 use std::io::{self, BufRead, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
@@ -9,10 +9,10 @@ use super::load::{Load, Meter, latencies};
 use super::place::bound;
 use super::{AnyError, Job, Workload};
 
-/// What a process says when its clients wait for the word to begin.
+/// The answer of a process once its clients wait for the start signal.
 const READY: &str = "ready";
 
-/// A process that is told what to do.
+/// A child process that takes commands.
 pub struct Told {
     child: Child,
     input: ChildStdin,
@@ -35,7 +35,7 @@ impl Told {
         self.child.id()
     }
 
-    /// Tells it something and waits for the answer.
+    /// Sends a command and waits for the answer.
     pub fn ask(&mut self, command: &str) -> Result<String, AnyError> {
         self.tell(command)?;
         self.answer()
@@ -49,7 +49,7 @@ impl Told {
     fn answer(&mut self) -> Result<String, AnyError> {
         let mut line = String::new();
         if self.output.read_line(&mut line)? == 0 {
-            return Err("a node ended; what it said stands above".into());
+            return Err("a node ended; its error is printed above".into());
         }
         Ok(line.trim_end().to_owned())
     }
@@ -57,7 +57,7 @@ impl Told {
 
 impl Drop for Told {
     fn drop(&mut self) {
-        // Its data is not wanted any more, and what it would say about the others' end neither.
+        // Neither its data nor its complaints about the other nodes' end are wanted.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -93,11 +93,11 @@ pub fn drive_told(
     Ok(Load::join(loads))
 }
 
-/// The order to let clients work, as the process with them reads it.
+/// The command to let clients work, as parsed by their process.
 pub struct Order {
-    /// What kind of clients.
+    /// The kind of clients.
     pub kind: String,
-    /// What they do.
+    /// Their workload.
     pub workload: Workload,
     /// For how long.
     pub time: Duration,
@@ -105,8 +105,8 @@ pub struct Order {
     pub clients: Vec<u64>,
 }
 
-/// Does what standard input says, until that ends. `drive` lets clients work; any other order is
-/// for `answer`.
+/// Runs the commands from standard input until it ends. `drive` lets clients work; `answer` handles
+/// every other command.
 pub fn obey(
     drive: impl Fn(&Order, &mut dyn Meter) -> Result<Load, AnyError>,
     answer: impl Fn(&[&str]) -> Result<String, AnyError>,
@@ -133,7 +133,7 @@ pub fn obey(
     Ok(())
 }
 
-/// Waits for the word to begin, so that the clients of all processes do at once.
+/// Waits for the start signal, so that the clients of all processes begin at once.
 struct Word;
 
 impl Meter for Word {
@@ -154,7 +154,7 @@ fn describe(load: &Load) -> String {
     format!("{}{}", load.per_s, counts.collect::<String>())
 }
 
-/// What [`describe`] wrote.
+/// Parses the output of [`describe`].
 fn load_of(line: &str) -> Result<Load, AnyError> {
     let mut words = line.split_ascii_whitespace();
     let per_s = words.next().ok_or("a node gave no figures")?.parse()?;

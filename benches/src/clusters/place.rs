@@ -38,23 +38,23 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0); // nobody takes it for anything but a bench's
+        let _ = fs::remove_dir_all(&self.0); // a leftover is recognisable by its name
     }
 }
 
-/// Ports of loopback that nobody listens on.
+/// Free ports on loopback.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     let bind = |_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-    // All are held at once, else one could come twice.
+    // All are held at once, or a port could come twice.
     let held = (0..count).map(bind).collect::<io::Result<Vec<_>>>()?;
     held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }
 
-/// Names the address at which nodes find each other, if that is not the one of their clients.
+/// The variable with the address at which nodes reach each other, if it differs from the clients'.
 pub const NODES_AT: &str = "QUORATE_BENCH_NODES_AT";
 
-/// Where nodes find each other: on loopback, or where [`NODES_AT`] says. Clients are always on
-/// loopback, so that nodes can be far from each other and their clients as near as ever.
+/// The address at which nodes reach each other: loopback, or the value of [`NODES_AT`]. Clients
+/// always use loopback, so that a delay between nodes does not affect them.
 pub fn nodes_at() -> Ipv4Addr {
     let address = std::env::var(NODES_AT).ok();
     address.and_then(|address| address.parse().ok()).unwrap_or(Ipv4Addr::LOCALHOST)
@@ -71,7 +71,7 @@ pub fn connect(port: u16) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// A program, looked for as a shell does, that the system kills when this process is gone.
+/// A command for a program on the `PATH`, which the system kills when this process is gone.
 pub fn bound(program: &str) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", program]);
@@ -82,7 +82,7 @@ pub fn bound(program: &str) -> Command {
 pub struct Server(Child);
 
 impl Server {
-    /// Starts a program; what it says goes to `log`.
+    /// Starts a program with its output in `log`.
     pub fn start(program: &str, args: &[String], log: &Path) -> io::Result<Server> {
         let log = fs::File::create(log)?;
         let mut command = bound(program);

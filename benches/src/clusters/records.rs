@@ -16,7 +16,7 @@ pub fn dictionary() -> Dictionary {
     Dictionary::parse(schema).expect("a constant")
 }
 
-/// The key of a record: all are different, and their order is none of the numbers'.
+/// The key of a record. Keys are distinct, and their order is unrelated to that of the numbers.
 pub fn key(record: u64) -> u64 {
     let mixed = (record ^ (record >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
@@ -30,7 +30,7 @@ pub fn value(stamp: u64) -> [u8; VALUE_BYTES] {
     value
 }
 
-/// Inserts the first so many records, many in a transaction.
+/// Inserts the first `records` records, many in a transaction.
 pub fn load(database: &Database, records: u64) -> Result<(), Error> {
     for first in (0..records).step_by(LOAD_BATCH as usize) {
         let rows = (first..records.min(first + LOAD_BATCH))
@@ -66,7 +66,7 @@ pub fn read(
     Ok(bytes.try_into().expect("the schema says how many"))
 }
 
-/// What a read-modify-write makes of a value.
+/// The value that a read-modify-write writes after reading `found`.
 pub fn successor(found: &[u8; VALUE_BYTES]) -> [u8; VALUE_BYTES] {
     let stamp = found.first_chunk().expect("it is longer");
     value(u64::from_le_bytes(*stamp).wrapping_add(1))

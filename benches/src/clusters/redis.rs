@@ -1,9 +1,9 @@
-//! A Redis primary with two replicas that keep nothing on disk, and a client that speaks as much of
-//! their protocol as it takes.
+//! A Redis primary with two replicas that keep nothing on disk, and a minimal client for their
+//! protocol.
 //!
-//! A write is answered when one replica has it too (`WAIT 1`). That is no consensus: a primary that
-//! was replaced can lose what it acknowledged, and nobody replaces one here. It is the least that
-//! can be compared at all.
+//! A write is answered when one replica has it too (`WAIT 1`). That is not consensus: a primary
+//! that is replaced can lose acknowledged writes, and no primary is replaced here. It is the
+//! weakest setup that can be compared at all.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
@@ -16,7 +16,7 @@ use super::records::{VALUE_BYTES, successor, value};
 use super::servers::{Forming, Servers, batches};
 use super::{AnyError, Cluster, Job, NODES, Workload};
 
-/// Debian has one program for several jobs, which it tells by the name it is called by.
+/// Debian has one program for several jobs, which picks the job by the name it is called with.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
 /// How many records one request loads.
@@ -33,7 +33,7 @@ impl Redis {
         std::fs::create_dir_all(folder)?;
         let Some(program) = program(folder)? else { return Ok(None) };
         let ports = free_ports(NODES)?;
-        // It binds no address twice.
+        // Redis refuses to bind an address twice.
         let elsewhere = Some(nodes_at()).filter(|address| *address != Ipv4Addr::LOCALHOST);
         let elsewhere = elsewhere.map(|address| format!(" {address}")).unwrap_or_default();
         let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
@@ -62,7 +62,7 @@ impl Redis {
         Ok(Some(redis))
     }
 
-    /// Replicas that come back from the first copy have all that was written before.
+    /// Loads the records and waits for the replicas; their initial copy has all earlier writes.
     fn load(&self) -> Result<(), AnyError> {
         let forming = Forming::begin();
         let open = || Connection::open(self.servers.port(0));
@@ -85,7 +85,7 @@ impl Redis {
     }
 }
 
-/// A name by which the program serves.
+/// A path under which the program acts as the server.
 fn program(folder: &Path) -> Result<Option<PathBuf>, AnyError> {
     if is_there("redis-server", "--version") {
         return Ok(Some("redis-server".into()));
@@ -204,7 +204,7 @@ impl Connection {
         if count < wanted { Err("no replica has the write".into()) } else { Ok(()) }
     }
 
-    /// Reads a record; with `WATCH`, a later transaction fails if somebody changes it meanwhile.
+    /// Reads a record. With `WATCH`, a later transaction fails if the record changes meanwhile.
     fn read(&mut self, record: u64, is_watched: bool) -> Result<[u8; VALUE_BYTES], AnyError> {
         let key = record.to_be_bytes();
         if is_watched {
@@ -221,7 +221,7 @@ impl Connection {
         Ok(*value.first_chunk().expect("it is longer"))
     }
 
-    /// Writes what follows from a watched record's value.
+    /// Writes the successor of a watched record's value.
     fn replace(&mut self, record: u64, found: &[u8; VALUE_BYTES]) -> Result<(), AnyError> {
         self.put(&[b"MULTI"]);
         self.put_set(record, &successor(found));

@@ -1,5 +1,5 @@
-//! Three ZooKeeper servers, and a client that speaks as much of their protocol as it takes: frames
-//! with their length first, numbers in network order.
+//! Three ZooKeeper servers, and a minimal client for their protocol: frames with their length
+//! first, numbers in network order.
 
 use std::io::{BufReader, Read, Write as _};
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use super::{AnyError, Cluster, Job, NODES, Workload};
 
 const SESSION_MS: i32 = 30_000;
 
-/// Where Debian has it; the file names all others it needs.
+/// Debian's path of the jar, which names all other jars that it needs.
 const JAR: &str = "/usr/share/java/zookeeper.jar";
 
 /// See the module.
@@ -249,7 +249,7 @@ impl Client for Session {
 }
 
 impl Drop for Session {
-    /// Else the session would end at some other's turn.
+    /// Otherwise the session would expire during another contender's turn.
     fn drop(&mut self) {
         let _ = self.change(CLOSE, &[]);
     }
@@ -273,7 +273,7 @@ fn create_message(record: u64) -> Vec<u8> {
     body.extend_from_slice(&31_i32.to_be_bytes());
     put_bytes(&mut body, b"world");
     put_bytes(&mut body, b"anyone");
-    body.extend_from_slice(&0_i32.to_be_bytes()); // it stays
+    body.extend_from_slice(&0_i32.to_be_bytes()); // a persistent znode
     body
 }
 

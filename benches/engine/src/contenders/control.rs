@@ -1,5 +1,5 @@
-//! What the machine itself allows: every thread has a map of its own and shares nothing, so that
-//! what two threads do more than one is what two processors do more than one.
+//! The control, which shows how the machine itself scales. Every thread has its own map and shares
+//! nothing, so the gain from a second thread is the gain from a second processor.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,7 @@ pub(crate) struct Control([Mutex<Map>; 2]);
 
 struct Own<'c> {
     map: MutexGuard<'c, Map>,
-    /// The other thread's, which is loaded with this one.
+    /// The other thread's map, which is loaded together with this one.
     other: &'c Mutex<Map>,
 }
 

@@ -26,8 +26,8 @@ impl Lmdb {
     pub(crate) fn open(folder: &Path) -> Lmdb {
         let mut options = EnvOpenOptions::new();
         options.map_size(MAP_BYTES);
-        // SAFETY: the folder is this process's own, so nobody else changes the mapped file, and
-        // what a crash would leave unsynced is never opened again.
+        // SAFETY: the folder is this process's own, so no other process changes the mapped file,
+        // and a file that a crash leaves unsynced is never opened again.
         #[allow(unsafe_code, reason = "heed has no other way to open a map")]
         let env = unsafe {
             options.flags(EnvFlags::NO_SYNC | EnvFlags::WRITE_MAP | EnvFlags::NO_MEM_INIT);

@@ -113,11 +113,11 @@ pub(crate) fn is_ours(name: &str) -> bool {
 /// One contender.
 pub(crate) struct Entry {
     pub(crate) name: &'static str,
-    /// What it is, with its settings and how durable it is, for those who read the results.
+    /// A description for the results, with the contender's settings and durability.
     pub(crate) about: &'static str,
-    /// Its folder on tmpfs is memory that it uses.
+    /// Whether its folder on tmpfs counts as memory that it uses.
     pub(crate) uses_files: bool,
-    /// For so many records, in an empty folder.
+    /// Opens the contender for a number of records, in an empty folder.
     pub(crate) open: fn(u64, &Path) -> Box<dyn Contender>,
 }
 
@@ -126,8 +126,8 @@ impl Entry {
         ALL.iter().find(|entry| entry.name == name)
     }
 
-    /// Whether it takes part: not all have hash indexes or snapshots, and the control has part
-    /// only where threads are compared.
+    /// Whether the contender runs the workload. Not all have hash indexes or snapshots, and the
+    /// control runs only the workloads that compare numbers of threads.
     pub(crate) fn does(&self, workload: Workload) -> bool {
         match workload {
             Workload::W1Hash => self.name == QUORATE,

@@ -28,7 +28,7 @@ const SCAN: &str = "SELECT key, value FROM records WHERE key >= ?1 ORDER BY key 
 const INSERT: &str = "INSERT INTO records (key, value) VALUES (?1, ?2)";
 const UPDATE: &str = "UPDATE records SET value = ?2 WHERE key = ?1";
 
-/// What is copied when two threads come first.
+/// Copies the records to the shared database before the first job with two threads.
 const COPY: &str = "
     ATTACH 'file:/bench?vfs=memdb' AS shared;
     INSERT INTO shared.records SELECT * FROM records;
@@ -139,7 +139,7 @@ impl Session for MutexGuard<'_, Connection> {
 
 const SIGN: u64 = 1 << 63;
 
-/// SQLite's numbers are signed: this one has the order of the key.
+/// Maps a key to SQLite's signed numbers, keeping the order.
 fn rowid(key: u64) -> i64 {
     (key ^ SIGN) as i64
 }

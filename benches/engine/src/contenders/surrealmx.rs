@@ -16,7 +16,7 @@ impl Surreal {
         Surreal(Database::new_with_options(options))
     }
 
-    /// Runs it until nobody came between.
+    /// Retries `body` until it commits without a conflict.
     fn write(&self, body: impl Fn(&mut Transaction)) {
         loop {
             let mut transaction = self.0.transaction(true);

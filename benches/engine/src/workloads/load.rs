@@ -1,4 +1,4 @@
-//! W6: loading an empty contender, and what memory the records take.
+//! W6: loading an empty contender, and the memory that the records take.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::data::{BALANCE, Data, Value, key, value};
 /// How many records one transaction inserts.
 const TRANSACTION: usize = 1_000;
 
-/// In which order of their keys the records come.
+/// The key order in which the records are loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
     Random,
     Sorted,
 }
 
-/// Opens a contender and loads all records into it. `files` is where its memory is besides the
-/// process's own.
+/// Opens a contender and loads all records into it. The files in `files` count as its memory,
+/// besides the process's own.
 pub(crate) fn load(
     open: impl FnOnce() -> Box<dyn Contender>,
     data: &Data,

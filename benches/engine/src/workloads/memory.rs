@@ -4,10 +4,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// Resident memory of the process. With `files`, what is mapped from there is counted as the files
-/// are, so that it counts once and also where it is not mapped.
+/// Resident memory of the process. With `files`, the size of those files replaces the shared
+/// mappings, so that each page counts once, mapped or not.
 pub(super) fn bytes(files: Option<&Path>) -> u64 {
-    let status = fs::read_to_string("/proc/self/status").expect("Linux tells what memory is used");
+    let status = fs::read_to_string("/proc/self/status").expect("Linux reports the memory in use");
     let field = |name: &str| -> u64 {
         let line = status.lines().find_map(|line| line.strip_prefix(name));
         let kib = line.and_then(|line| line.split_whitespace().next()).map(str::parse::<u64>);

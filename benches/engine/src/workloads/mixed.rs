@@ -6,7 +6,7 @@ use super::pace::rate;
 use super::writes::change;
 use super::{Bench, Job, Measure, OPERATIONS};
 
-/// One operation of so many is an update.
+/// On average, one in this many operations is an update.
 const UPDATE_EVERY: u64 = 20;
 
 pub(super) fn reads_and_updates(bench: &Bench<'_>, job: &Job) -> Vec<Measure> {

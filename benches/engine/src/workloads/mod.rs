@@ -1,8 +1,7 @@
-//! The workloads, as jobs for one contender: what is measured, and what must be true of the
-//! answers.
+//! The workloads, as jobs for one contender, with checks of the contender's answers.
 //!
-//! A job is one slice of one workload. Who runs which slice when, and what becomes of the figures,
-//! is not known here.
+//! A job is one slice of one workload. Scheduling the slices and reporting the figures belong to
+//! other modules.
 
 mod load;
 mod memory;
@@ -39,7 +38,7 @@ pub(crate) const HELD: &str = "with/without snapshot";
 pub(crate) const GROWTH: &str = "bytes/update under snapshot";
 pub(crate) const REUSE: &str = "growth, second/first snapshot";
 
-/// What is measured. The numbers are those of the project's list of goals.
+/// A workload. The numbers are the names on the command line and in the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Workload {
     /// Point reads by an ordered index, a transaction each.
@@ -91,7 +90,7 @@ pub(crate) struct Job {
     pub(crate) slice: Duration,
     /// Chooses the keys.
     pub(crate) seed: u64,
-    /// Nothing more comes of this workload: check what is too slow to check each time.
+    /// The last slice of this workload: run the checks that are too slow for every slice.
     pub(crate) is_last: bool,
 }
 
@@ -108,7 +107,7 @@ impl Measure {
     }
 }
 
-/// A loaded contender and what is known of its state.
+/// A loaded contender and the known facts about its state.
 pub(crate) struct Bench<'c> {
     contender: &'c dyn Contender,
     data: Data,

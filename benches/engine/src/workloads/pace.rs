@@ -1,4 +1,4 @@
-//! Doing something for about so long, on one thread or two, and how often it was done.
+//! Repeats an operation for a given time, on one thread or two, and measures its rate.
 
 use std::sync::Barrier;
 use std::thread;
@@ -9,13 +9,14 @@ use super::{Bench, Job};
 use crate::contender::Session;
 use crate::data::Chance;
 
-/// The part of a slice that only warms up: what ran before left other data in the caches.
+/// The warm-up takes a slice divided by this, because the previous job left other data in the
+/// caches.
 const WARM_UP: u32 = 10;
 
 /// How often the clock is read in a slice, about.
 const LOOKS: u32 = 20;
 
-/// How often a second `once` was done by all threads together.
+/// Calls of `once` per second, by all threads together.
 pub(super) fn rate(
     bench: &Bench<'_>,
     job: &Job,
@@ -40,7 +41,7 @@ pub(super) fn rate(
     })
 }
 
-/// Does it for at least so long. Gives how often a second.
+/// Repeats `once` for at least `slice`. Returns the calls per second.
 pub(super) fn repeat(slice: Duration, mut once: impl FnMut()) -> f64 {
     let start = Stopwatch::start();
     let (mut done, mut next) = (0_u64, 1_u64);

@@ -1,4 +1,5 @@
-//! W8: what a long-held snapshot costs the writer, in time and memory, and that it stays as it was.
+//! W8: the time and memory that a long-held snapshot costs the writer, and a check that the
+//! snapshot does not change.
 
 use std::time::Duration;
 
@@ -12,19 +13,19 @@ use crate::data::{Chance, value};
 /// How many records are compared before and after.
 const SAMPLE: u64 = 1_000;
 
-/// What records are changed to under the snapshot, to see that it does not change.
+/// The balance that is written under the snapshot, to check that the snapshot does not change.
 const OTHER_BALANCE: u64 = 7;
 
-/// An update may cost some hundred KB under a snapshot: an episode ends early here.
+/// An update may cost some hundred KB under a snapshot, so an episode ends early at this growth.
 const GROWTH_MAX_BYTES: u64 = 512 << 20;
 
-/// So many slices are enough for any episode.
+/// The longest episode, in slices.
 const SLICES_MAX: u32 = 20;
 
 /// How often memory is looked at in a slice.
 const LOOKS: u32 = 20;
 
-/// What was done under a snapshot.
+/// The result of the updates under one snapshot.
 struct Episode {
     updates: u64,
     time: Duration,
@@ -32,9 +33,9 @@ struct Episode {
     memory_bytes: u64,
 }
 
-/// The snapshot is held for as many updates as there are records: an allocator has some memory left
-/// over, and some engines some free pages, which would hide what a snapshot costs. A second one
-/// shows whether it can have the memory of the first.
+/// The snapshot is held for as many updates as there are records, because spare memory of the
+/// allocator and free pages of some engines would hide the cost of fewer. A second snapshot shows
+/// whether the memory of the first is reused.
 pub(super) fn updates(bench: &Bench<'_>, job: &Job) -> Vec<Measure> {
     let data = bench.data;
     let without = rate(bench, job, |session, chance| session.update(&[change(&data, chance)]));

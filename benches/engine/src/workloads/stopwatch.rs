@@ -1,8 +1,8 @@
 //! Time as a thread would have needed it on a machine of its own.
 //!
-//! What else runs on the machine makes a thread wait for a processor. The kernel counts that wait,
-//! and it is left out here; waits for locks, other threads and files are the contender's and stay.
-//! What cannot be left out is that others share caches and memory.
+//! Other programs on the machine make a thread wait for a processor. The kernel counts that wait,
+//! and it is left out here; waits for locks, other threads and files are the contender's and stay
+//! in. The effect of sharing caches and memory with other programs cannot be left out.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -21,13 +21,13 @@ impl Stopwatch {
 
     pub(super) fn elapsed(&self) -> Duration {
         let elapsed = self.start.elapsed();
-        // The two clocks are read one after the other, so that a wait can seem longer than it all.
+        // The two clocks are read one after the other, so the wait can exceed the elapsed time.
         elapsed.saturating_sub(waited() - self.waited).max(Duration::from_nanos(1))
     }
 }
 
-/// How long this thread has been ready to run and was not running: the second number of
-/// `schedstat`. A kernel that does not count has none.
+/// How long this thread has been runnable but not running: the second number of `schedstat`. Zero
+/// if the kernel does not count it.
 fn waited() -> Duration {
     let counts = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let wait_ns = counts.split_whitespace().nth(1).and_then(|ns| ns.parse().ok());

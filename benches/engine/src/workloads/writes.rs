@@ -10,7 +10,7 @@ use crate::data::{BALANCE, Chance, Data, Value, value};
 /// The most that one transfer moves: accounts run dry now and then.
 const TRANSFER_MAX: u64 = BALANCE / 4;
 
-/// Rate first; then, as reading the clock costs time, latencies apart.
+/// Measures the rate first and the latencies separately, because reading the clock costs time.
 pub(super) fn single(bench: &Bench<'_>, job: &Job) -> Vec<Measure> {
     let data = bench.data;
     let updates = rate(bench, job, |session, chance| {
@@ -67,7 +67,7 @@ fn total(session: &mut dyn Session, data: &Data) -> u64 {
     total
 }
 
-/// A new value for any record.
+/// A new value for a random record.
 pub(super) fn change(data: &Data, chance: &mut Chance) -> (u64, Value) {
     let key = data.key(chance);
     (key, value(key, BALANCE, chance.next()))

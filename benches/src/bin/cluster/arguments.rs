@@ -1,4 +1,4 @@
-//! What is measured, and for how long.
+//! The plan of a run: contenders, workloads and durations.
 
 use std::time::Duration;
 
@@ -26,11 +26,11 @@ pub(crate) struct Plan {
     pub(crate) rounds: usize,
     /// How long a contender has its turn in each round.
     pub(crate) turn: Duration,
-    /// True if it is not about others, but about more nodes.
+    /// True if the run compares cluster sizes instead of contenders.
     pub(crate) is_scale: bool,
-    /// How long a message takes from node to node and back, ms, where that is not nothing.
+    /// The round trip that is added between nodes, ms, if any.
     pub(crate) apart_ms: Option<u32>,
-    /// True if the figures are those of everything, measured as long as it takes.
+    /// True if the run measures everything at full length.
     pub(crate) is_whole: bool,
 }
 

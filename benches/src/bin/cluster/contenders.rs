@@ -1,5 +1,5 @@
-//! Who takes part: a name for each, and how it is started. What it does then is a module's of the
-//! library, and no other place here knows one contender from another but by its name.
+//! The names of the contenders, and how each is started. Their code is in the library's modules;
+//! the rest of this program knows them only by name.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use quorate_benches::clusters::redis::Redis;
 use quorate_benches::clusters::zookeeper::ZooKeeper;
 use quorate_benches::clusters::{AnyError, Cluster, NODES};
 
-/// All there are, in the order of the tables.
+/// All contenders, in the order of the tables.
 pub(crate) const NAMES: [&str; 8] = [
     "quorate",
     "quorate-async",
@@ -23,7 +23,7 @@ pub(crate) const NAMES: [&str; 8] = [
     "galera",
 ];
 
-/// Starts one of them, with what it keeps in a folder; says so if it is not to be had here.
+/// Starts a contender with its files in `folder`. Prints a note if it is not installed.
 pub(crate) fn start(name: &str, folder: &Path) -> Result<Option<Box<dyn Cluster>>, AnyError> {
     let started: Option<Box<dyn Cluster>> = match name {
         "quorate" => Some(Box::new(Nodes::start(NODES, None)?)),

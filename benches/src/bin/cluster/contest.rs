@@ -1,5 +1,5 @@
-//! The contenders take turns: all are there the whole time, and who has no turn does nothing but
-//! its heartbeats.
+//! The contenders take turns. All run the whole time, and outside its turn a contender only sends
+//! heartbeats.
 
 use quorate_benches::clusters::load::Load;
 use quorate_benches::clusters::place::Place;
@@ -29,7 +29,8 @@ pub(crate) fn run(plan: &Plan) -> Result<Vec<Row>, AnyError> {
     Ok(rows)
 }
 
-/// Memory of a node of each cluster, MB. What our own clients take is in it: they are in there.
+/// Memory per node of each cluster, MB. For Quorate it includes the clients, which run in the
+/// nodes' processes.
 fn mb_a_node(clusters: &[Box<dyn Cluster>]) -> Result<Vec<f64>, AnyError> {
     let all_processes = clusters.iter().map(|cluster| cluster.processes());
     let mean = |processes: Vec<u32>| {
@@ -39,7 +40,7 @@ fn mb_a_node(clusters: &[Box<dyn Cluster>]) -> Result<Vec<f64>, AnyError> {
     all_processes.map(mean).collect()
 }
 
-/// Everything that the plan wants of these. Who fails at something has no row for it.
+/// Measures the whole plan on these clusters. A contender that fails a case has no row for it.
 pub(crate) fn measure(
     plan: &Plan,
     clusters: &mut [Box<dyn Cluster>],
@@ -63,7 +64,7 @@ pub(crate) fn measure(
     Ok(rows)
 }
 
-/// Java compiles what runs often only.
+/// Java compiles only code that has run often.
 fn warm_up(plan: &Plan, cluster: &mut dyn Cluster) -> Result<(), AnyError> {
     let clients = spread(WARM_UP_CLIENTS, cluster.processes().len(), cluster.leader()?);
     let job = Job { workload: Workload::Write, clients, time: plan.warm_up };

@@ -1,18 +1,18 @@
-//! Nodes that are far from each other: this program once more, on a network of its own, which takes
-//! what nodes say to each other, but not what they say to their clients, past a relay that waits.
+//! Simulates distant nodes. This program runs again in a network namespace, where a relay delays
+//! the traffic between nodes but not the traffic with clients.
 //!
-//! `netem` would do that, but not each kernel has it. The relay is that of the fault tests.
+//! `netem` could do that, but not every kernel has it. The relay is the one of the fault tests.
 
 use std::process::Command;
 
 use quorate_benches::clusters::AnyError;
 use quorate_benches::clusters::place::{NODES_AT, bound};
 
-/// Where what nodes say to each other comes in.
+/// The interface on which the traffic between nodes arrives.
 pub(crate) const INTERFACE: &str = "near";
 
-/// All nodes are at this address. The kernel would keep what goes there to itself, so rules send it
-/// out of one end of a pair of interfaces; from the other end the relay sends it back.
+/// All nodes have one address. The kernel would deliver packets for it locally, so routing rules
+/// send them out through a pair of interfaces, and the relay sends them back from the other end.
 const NETWORK: &str = "
     ip link set lo up
     ip link add name near address 02:00:00:00:00:0a type veth peer name far
@@ -47,9 +47,9 @@ pub(crate) fn again(ms: u32, args: &[String]) -> Result<(), AnyError> {
     let this = std::env::current_exe()?;
     let mut command: Command = bound("unshare");
     command.args(["--net", "sh", "-ec", NETWORK, "sh"]);
-    // Half of it on each way.
+    // Half the round trip in each direction, in microseconds.
     command.arg(this.with_file_name("quorate-faults")).arg((ms * 500).to_string());
     let status = command.arg(this).args(args).env(NODES_AT, "10.83.1.1").status()?;
-    // It has said itself what went wrong.
+    // The child has printed its own error.
     if status.success() { Ok(()) } else { Err(format!("with nodes apart: {status}").into()) }
 }

@@ -3,12 +3,12 @@
 //! ```text
 //!   cluster [--quick] [--only NAME,...] [--workload NAME,...] [--clients N,...]
 //!   cluster scale      writes with 1, 3, 5 and 7 nodes of Quorate
-//!   cluster apart MS   nodes that far from each other, there and back
+//!   cluster apart MS   nodes with that round trip between them
 //! ```
 //!
-//! All that is measured prints a table and writes `benches/results/cluster.json` and `cluster.svg`,
-//! or `cluster-scale.json` and the like.
-//! `--quick` takes one short round, and what is chosen by name is a part only: these write nothing.
+//! A full run prints a table and writes `benches/results/cluster.json` and `cluster.svg`, or
+//! `cluster-scale.json` and the like. A run with `--quick` (one short round) or with a selection
+//! writes nothing.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod arguments;
@@ -29,7 +29,7 @@ use arguments::Plan;
 use quorate_benches::clusters::{AnyError, bare, node};
 use quorate_benches::keep;
 
-/// Whatever hangs: then this process ends, and with it all it started.
+/// If anything hangs, this process ends after this time, and with it all its children.
 const LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 fn main() -> ExitCode {

@@ -1,9 +1,9 @@
-//! What a contender takes from the machine while its clients work: processor time of its processes
-//! and of this one, which has the clients of others, of the busiest thread of its own, and packets
-//! and bytes on loopback.
+//! The resources that a contender uses while its clients work: the processor time of its processes
+//! and of this one (which runs the clients of the other systems), the time of its busiest thread,
+//! and the packets and bytes on loopback.
 //!
-//! The kernel counts packets for all processes together. What all contenders send while nobody has
-//! a turn is measured first and taken off; other programs that use loopback meanwhile count.
+//! The kernel counts packets for all processes together. The idle traffic of all contenders is
+//! measured first and subtracted; other programs that use loopback during a turn are counted.
 
 use std::collections::HashMap;
 use std::fs;
@@ -18,16 +18,16 @@ use crate::distance;
 /// The kernel's unit of processor time, the same on all machines.
 const TICK_US: f64 = 10_000.0;
 
-/// How long it is watched what is sent while nobody has a turn, and how often. The least counts:
-/// what other programs send would be taken off for good.
+/// The length and the number of the samples of idle traffic. The lowest sample counts, because a
+/// burst from another program would otherwise be subtracted from every turn.
 const IDLE: Duration = Duration::from_millis(200);
 const IDLE_TIMES: usize = 10;
 
-/// What was used in one turn or several.
+/// The resources used in one turn or several.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Used {
     pub(crate) cpu_us: f64,
-    /// Of the thread that used most in its turn: more processors do not help that one.
+    /// The time of the busiest thread of each turn: more processors do not help that thread.
     pub(crate) busiest_us: f64,
     pub(crate) packets: f64,
     /// With the headers of IP and TCP.
@@ -45,7 +45,7 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// Of these processes and this one.
+    /// Counts for these processes and this one.
     pub(crate) fn of(mut processes: Vec<u32>, idle_packets_per_s: f64) -> Usage {
         processes.push(std::process::id());
         Usage {
@@ -106,7 +106,7 @@ impl Meter for Usage {
     }
 }
 
-/// How many packets go over loopback in a second if nobody has a turn.
+/// Packets per second on loopback while no contender has a turn.
 pub(crate) fn idle_packets_per_s() -> Result<f64, AnyError> {
     let mut least = u64::MAX;
     for _ in 0..IDLE_TIMES {
@@ -120,7 +120,7 @@ pub(crate) fn idle_packets_per_s() -> Result<f64, AnyError> {
 /// Processor time of a process so far, its own and the kernel's for it.
 fn ticks(process: u32) -> Result<u64, AnyError> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // Its name, in brackets, may contain anything; the times are 12th and 13th behind it.
+    // The name, in brackets, may contain anything; the times are the 12th and 13th field after it.
     let (_, rest) = stat.rsplit_once(')').ok_or("the kernel names no process")?;
     let times = rest.split_ascii_whitespace().skip(11).take(2).map(str::parse::<u64>);
     Ok(times.sum::<Result<u64, _>>()?)

@@ -12,7 +12,7 @@ const PANEL_WIDTH: f64 = 400.0;
 const PANEL_HEIGHT: f64 = 320.0;
 const MARGIN: f64 = 24.0;
 
-/// What is drawn in, within a panel.
+/// The drawing area within a panel.
 const LEFT: f64 = 44.0;
 const TOP: f64 = 30.0;
 const WIDTH: f64 = 320.0;

@@ -11,17 +11,17 @@ use crate::meter::Used;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum From {
-    /// As many at each node. Redis and the bare loop take writes at the first one only.
+    /// Evenly over the nodes. Redis and the bare loop take writes at the first node only.
     Spread,
     Leader,
     Follower,
 }
 
-/// One figure: operations a second, the median of all rounds with the worst and the best; what one
-/// took, of all rounds together.
+/// One row: operations a second (median, worst and best round), and the latency and cost of one
+/// operation over all rounds.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Row {
-    /// The same wherever contenders are compared, so it stands in a file only if it is not.
+    /// The same in every comparison of contenders, so only the results of `scale` store it.
     #[serde(skip)]
     pub(crate) nodes: usize,
     pub(crate) workload: Workload,
@@ -72,7 +72,7 @@ impl Row {
         }
     }
 
-    /// In one line, as soon as it is there.
+    /// The row as one line, for the progress output.
     pub(crate) fn describe(&self) -> String {
         self.cells().join("  ")
     }
@@ -101,7 +101,7 @@ fn tenths(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }
 
-/// All of them.
+/// All rows as a table.
 pub(crate) fn table(rows: &[Row]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header([

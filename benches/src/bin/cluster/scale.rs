@@ -1,7 +1,7 @@
-//! What more nodes cost: clusters of several sizes take turns, as contenders do.
+//! The cost of more nodes: clusters of several sizes take turns, as contenders do.
 //!
-//! All nodes share the processors of this machine. So this is about the work that each of them
-//! adds, not about the time that more machines would take.
+//! All nodes share the processors of this machine. So this measures the work that each node adds,
+//! not the time that more machines would take.
 
 use quorate_benches::clusters::nodes::Nodes;
 use quorate_benches::clusters::{AnyError, Cluster};

@@ -1,12 +1,11 @@
-//! What a checkpoint costs those who commit while it is written, in a database alone and in a
-//! cluster.
+//! How much a checkpoint slows down concurrent commits, in a database alone and in a cluster.
 //!
-//! Clients commit without a pause, to records all over the database, and checkpoints come and go:
-//! so often that there is about as much time with one as without. Commits a second while one is
-//! written are compared with those right before and after it; the median of all checkpoints counts.
-//! In the cluster this process is one of the nodes, which has all clients, and a checkpoint of any
-//! node counts: the nodes' logs grow alike, so they write theirs at about the same time, on the
-//! same processors and the same disk.
+//! Clients commit without a pause, to records all over the database. Checkpoints are so frequent
+//! that one is being written about half of the time. The commit rate during a checkpoint is
+//! compared with the rate right before and after it; the median of all checkpoints counts. In the
+//! cluster this process is the node with all clients, and a checkpoint of any node counts: the
+//! nodes' logs grow alike, so they write their checkpoints at about the same time, on the same
+//! processors and the same disk.
 
 use std::fs;
 use std::thread;
@@ -23,7 +22,7 @@ use serde::Serialize;
 
 use crate::median;
 
-/// What a checkpoint costs: the medians of all.
+/// The cost of a checkpoint: medians over all checkpoints.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     database: &'static str,
@@ -33,12 +32,12 @@ pub(crate) struct Row {
     /// Commits a second while one is written, and while none is.
     beside: u64,
     without: u64,
-    /// The one by the other.
+    /// `beside` divided by `without`.
     share: f64,
 }
 
-/// Clients, and how far the log grows from one checkpoint to the next, alone and in a cluster. Only
-/// so often must they come that there is time without one as well.
+/// The number of clients, and the bytes of log between two checkpoints, alone and in a cluster. The
+/// intervals are long enough to leave time without a checkpoint.
 const CASES: [(u64, u64, u64); 2] = [(8, 4 << 20, 1 << 20), (64, 12 << 20, 6 << 20)];
 
 pub(crate) fn run(is_quick: bool) -> Result<Vec<Row>, AnyError> {
@@ -127,7 +126,7 @@ impl Row {
         (clients, records): (u64, u64),
         phases: &[Phase],
     ) -> Result<Row, AnyError> {
-        // The first and the last one are cut off.
+        // The first and the last phase are incomplete.
         let whole = &phases[1..phases.len().max(2) - 1];
         let around = whole.windows(3).filter(|phases| phases[1].is_beside);
         let paces: Vec<(f64, f64)> = around
@@ -153,7 +152,7 @@ impl Row {
     }
 }
 
-/// A thread of its own does that, and has a name.
+/// A checkpoint is written by a thread of its own, which is found by its name.
 fn is_checkpoint_written(processes: &[u32]) -> Result<bool, AnyError> {
     for process in processes {
         for thread in fs::read_dir(format!("/proc/{process}/task"))? {

@@ -1,10 +1,10 @@
 //! Commits of three nodes that are on stable storage of a quorum, beside etcd and ZooKeeper.
 //!
-//! All run at the same time, each with three processes on this machine and its data on this disk,
-//! and take turns: who has none does nothing but its heartbeats. Clients wait for each answer.
-//! They are spread over the nodes, the first one at the leader's. Those of etcd and ZooKeeper speak
-//! their protocols, each over a connection of its own; ours are threads of the nodes' processes,
-//! for that is how it is used.
+//! All clusters run at the same time, each with three processes on this machine and its data on
+//! this disk. They take turns, and outside its turn a cluster only sends heartbeats. Clients wait
+//! for each answer and are spread over the nodes, starting with the leader. The clients of etcd and
+//! ZooKeeper speak their protocols, each over its own connection; Quorate's are threads of the
+//! nodes' processes, as in real use.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use serde::Serialize;
 
 const CLIENTS: [u64; 4] = [1, 8, 64, CLIENTS_MAX];
 
-/// One figure: the median of all rounds, with the worst and the best, and how long all took.
+/// One row: the median, worst and best rate of the rounds, and the latencies over all rounds.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     cluster: &'static str,

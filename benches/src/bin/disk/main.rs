@@ -1,4 +1,4 @@
-//! What it costs to keep data on disk, beside others who do, and what it takes to be back.
+//! The cost of keeping data on disk, beside other systems, and the time to recover.
 //!
 //! ```text
 //!   disk cluster       commits of three nodes, beside etcd and ZooKeeper
@@ -59,7 +59,7 @@ fn run(args: &[String]) -> Result<(), AnyError> {
     Ok(())
 }
 
-/// Short rounds are no results.
+/// Keeps the rows unless they come from a quick run.
 fn keep_unless<Row: Serialize>(part: &str, is_quick: bool, rows: &[Row]) -> Result<(), AnyError> {
     if is_quick { Ok(()) } else { keep(part, rows) }
 }

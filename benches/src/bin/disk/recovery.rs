@@ -1,10 +1,9 @@
-//! How fast a database alone is back: opened with nothing but its log, and with a checkpoint of
-//! everything. Beside that stands what reading the same files takes, which nobody who reads them
-//! can beat.
+//! How fast a database alone recovers: from its log only, and from a checkpoint of everything. The
+//! time to just read the same files is shown as the lower bound.
 //!
-//! The files are in the system's memory, so that it is the database's own pace that shows, not the
-//! disk's. Opening uses one thread; time in which it is ready and waits for a processor is left
-//! out, so that other programs do not count.
+//! The files are in the page cache, so the figures show the speed of the database, not of the disk.
+//! Opening uses one thread; its waits for a processor are left out, so that other programs do not
+//! count.
 
 use std::fs;
 use std::io::Read as _;
@@ -20,7 +19,7 @@ use serde::Serialize;
 
 use crate::median;
 
-/// What opening from one source takes: the median of all rounds.
+/// The time to open from one source: the median of all rounds.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     from: &'static str,
@@ -28,7 +27,7 @@ pub(crate) struct Row {
     bytes: u64,
     seconds: f64,
     records_per_s: u64,
-    /// For reading the files without a look at what is in them.
+    /// The time to read the files without parsing them.
     reading_seconds: f64,
 }
 
@@ -39,7 +38,7 @@ pub(crate) fn run(is_quick: bool) -> Result<Vec<Row>, AnyError> {
     load(&database, records)?;
     drop(database);
     let log = measure("log", records, rounds, place.path())?;
-    // Each life of the database writes one checkpoint; what two have, the log can forget.
+    // Each open writes one checkpoint; the log drops entries once two checkpoints cover them.
     for stamp in 0..2 {
         let database = node::open(Some((place.path(), 1)), None)?;
         let by_key = database.lookup("Record", "by_key")?;
@@ -73,8 +72,8 @@ fn measure(
     Ok(Row { from, records, bytes, seconds, records_per_s, reading_seconds })
 }
 
-/// Runs something in this thread; gives how many seconds it took, but for those in which the thread
-/// waited for a processor.
+/// Runs a function in this thread. Returns its result and its seconds, without the time in which
+/// the thread waited for a processor.
 fn timed<T>(run: impl FnOnce() -> Result<T, AnyError>) -> Result<(T, f64), AnyError> {
     let (waited, start) = (waited()?, Instant::now());
     let done = run()?;
@@ -88,7 +87,7 @@ fn waited() -> Result<f64, AnyError> {
     Ok(waited.parse::<f64>()? / 1e9)
 }
 
-/// Reads every file once, as who only wants its bytes would.
+/// Reads every file once, and returns the number of bytes.
 fn read_all(folder: &Path) -> Result<u64, AnyError> {
     let (mut buffer, mut all) = (vec![0; 1 << 20], 0);
     for entry in fs::read_dir(folder)? {
