@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/operations.md says what to do about each of them.
+# Alert rules for Prometheus. docs/operations.md describes the response to each of them.
 # They expect one job for each cluster, with a name that begins with `quorate`.
 groups:
   - name: quorate

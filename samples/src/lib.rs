@@ -1,7 +1,7 @@
 //! Nothing but the airports that several samples show.
 //!
 //! The samples themselves are in `src/bin`: small, numbered, each to be read from top to bottom by
-//! itself. What a reader would have to look up here to understand one of them must not be here.
+//! itself. So no code that a reader needs for understanding a sample may be here.
 
 /// The first lines of the sample data: ICAO code, name and country of some airports.
 pub const AIRPORTS: [(&str, &str, &str); 6] = [

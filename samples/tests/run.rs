@@ -1,4 +1,4 @@
-//! Runs every sample as its reader would, and checks what it shows.
+//! Runs every sample as its reader would, and checks its output.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Command, Output, Stdio};
@@ -22,7 +22,7 @@ impl Running {
         Self { name: format!("{program} {arguments:?}"), child: Some(child) }
     }
 
-    /// What it printed, once it ended well.
+    /// The sample's output, once it has ended with success.
     fn finish(mut self) -> String {
         let output = self.end();
         let stdout = String::from_utf8(output.stdout).expect("text");
@@ -54,7 +54,7 @@ impl Drop for Running {
     }
 }
 
-/// The sample's output, checked to hold these lines (or parts of them) in this order.
+/// Checks that the output has these lines (or parts of them) in this order.
 fn expect(output: &str, parts: &[&str]) {
     let mut rest = output;
     for part in parts {

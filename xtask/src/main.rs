@@ -1,9 +1,9 @@
 //! `cargo xtask`: the commands that developers and CI run, so that both run the same ones.
 //!
-//! What lives here: the list of checks ([`parts`]), the tools they need and how those are
-//! installed ([`tools`]), and the running of child processes ([`process`]). What must never live
-//! here: a check itself. A rule about sources belongs to the tidy test, behaviour to a test of its
-//! crate; this program only calls them, so that each can also be run without it.
+//! This program has the list of checks ([`parts`]), the tools they need and their installation
+//! ([`tools`]), and the running of child processes ([`process`]). It must never contain a check
+//! itself. A rule about sources belongs to the tidy test, behaviour to a test of its crate; this
+//! program only calls them, so that each can also be run without it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod engine;
@@ -21,10 +21,10 @@ use parts::Selection;
 const HELP: &str = "\
 cargo xtask <COMMAND> [ARGS]
 
-What developers and CI run. Every command exits with 0 only if all it ran passed.
+The commands that developers and CI run. Each exits with 0 only if all it ran passed.
 
 COMMANDS
-  test [PART...]        install what is missing, run every part (or those named), sum up;
+  test [PART...]        install missing tools, run every part (or those named), sum up;
                         a failing part does not keep the others from running
   test --list           name the parts, with their time budgets
   check                 the quick ones: formatting, lints, tidy
@@ -36,8 +36,8 @@ COMMANDS
   fuzz [CASES] [FILTER] property tests with CASES cases each (default 20000), optimised
   store [TOOL...]       the store, which holds all unsafe code, under loom, AddressSanitizer and
                         valgrind; by name also miri, tsan (both need nightly) and stress
-  mpi [NAME]            a cluster over MPI: three processes under mpirun play what its nodes do, or
-                        what is called so; installs OpenMPI
+  mpi [NAME]            a cluster over MPI: three processes under mpirun run its scenarios, or only
+                        the one that is named; installs OpenMPI
   python [shipped | newest | bench [NAME] [--quick] | ARGS]
                         the Python package: its tests, types and style; with ARGS only pytest with
                         these; `shipped` tests it as users have it, which takes minutes to build;
@@ -61,8 +61,8 @@ COMMANDS
   bench engine instructions
                         instructions of single operations, by callgrind: figures for CI
   bench disk [cluster|checkpoints|recovery]... [--quick]
-                        commits of three nodes on disk beside etcd and ZooKeeper, what a checkpoint
-                        costs, how fast a database is back: into benches/results
+                        commits of three nodes on disk beside etcd and ZooKeeper, the cost of a
+                        checkpoint, the time to recover: into benches/results
   bench zookeeper [ARGS]
                         `quorate zookeeper` beside ZooKeeper; --help names the parts
   bench cluster [scale | apart MS] [--quick]
@@ -111,7 +111,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The simulator; what plants bugs in the code under test is compiled in only if asked for.
+/// The simulator. The planted bugs are compiled in only if the arguments ask for them.
 fn sim(args: &[String]) -> Result<(), String> {
     let plants = args.iter().any(|arg| arg == "--planted" || arg == "--bug");
     let mut command = vec!["run", "--release", "--package", "quorate-simulation"];
@@ -133,7 +133,7 @@ fn faults(args: &[String]) -> Result<(), String> {
     forward(&command, args)
 }
 
-/// Lints what is compiled with MPI only, and lets mpirun start its test three times.
+/// Lints the code that is compiled only with MPI, and has mpirun start three copies of its test.
 fn mpi(args: &[String]) -> Result<(), String> {
     if !tools::openmpi() {
         println!("skipped: OpenMPI or clang is missing, and apt-get could not install them");
@@ -143,7 +143,7 @@ fn mpi(args: &[String]) -> Result<(), String> {
     let what = ["--workspace", "--features", "quorate-cluster/mpi", "--test", "mpi", "--locked"];
     let lints = ["--", "--deny", "warnings"];
     process::run(&mut process::cargo(&[&["clippy"], &what[..], &lints].concat()))?;
-    // And with what the part before, the tests, has compiled.
+    // With planted bugs, as the earlier part `tests`, so that its build is reused.
     forward(&[&["test", parts::PLANTED], &what[..], &[MPIRUN, "--"]].concat(), args)
 }
 
@@ -203,7 +203,7 @@ fn bench(args: &[String]) -> Result<(), String> {
     }
 }
 
-/// Who is missing is left out by the program, which says so.
+/// The bench leaves out a contender that is not installed, and says so.
 fn cluster(args: &[String]) -> Result<(), String> {
     let package = ["--package", "quorate-benches", "--bin", "cluster", "--"];
     let run = ["run", "--profile", "shipped"];
@@ -216,7 +216,7 @@ fn cluster(args: &[String]) -> Result<(), String> {
     }
     if args.first().is_some_and(|first| first == "apart") {
         tools::iproute2()?;
-        // Its relay is what keeps the nodes apart.
+        // The relay of the fault tests adds the delay between the nodes.
         let build = ["build", "--profile", "shipped", "--package", "quorate-faults"];
         process::run(&mut process::cargo(&build))?;
     }

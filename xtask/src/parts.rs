@@ -30,7 +30,7 @@ struct Part {
     variables: &'static [(&'static str, &'static str)],
 }
 
-/// Compiles in what plants bugs: it does nothing unless a test asks for it.
+/// Compiles in the planted bugs, which do nothing unless a test asks for one.
 pub(crate) const PLANTED: &str = "--features=quorate-consensus/planted-bugs,\
     quorate-engine/planted-bugs,quorate-cluster/planted-bugs,quorate-store/planted-bugs,\
     quorate-log/planted-bugs,quorate-durable/planted-bugs,quorate-kills/planted-bugs,\
@@ -362,7 +362,7 @@ mod tests {
             let path = entry.unwrap().path();
             let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
             let name = path.file_name().and_then(OsStr::to_str).unwrap();
-            // The model's take minutes unless it is optimised: its own part runs them.
+            // The model's planted bugs take minutes unless optimised, so its own part runs them.
             if manifest.contains("\nplanted-bugs = ") && name != "model" {
                 let feature = format!("quorate-{name}/planted-bugs");
                 assert!(PLANTED.contains(&feature), "{feature} is not compiled");

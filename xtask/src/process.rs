@@ -16,8 +16,8 @@ pub(crate) fn cargo(args: &[&str]) -> Command {
     command
 }
 
-/// Takes from the environment what the cargo that runs us has set: children that compile must not
-/// inherit it, or they would rebuild what depends on it, and so would who compiles after them.
+/// Removes the variables that cargo has set for this program. If a child that compiles inherited
+/// them, it would rebuild the crates that depend on them, and so would the next build.
 pub(crate) fn forget_xtask(command: &mut Command) {
     let about_us =
         |name: &str| name.starts_with("CARGO_MANIFEST") || name.starts_with("CARGO_PKG_");
@@ -28,15 +28,15 @@ pub(crate) fn forget_xtask(command: &mut Command) {
     }
 }
 
-/// As [`cargo`], of a nightly toolchain if rustup has one.
+/// As [`cargo`], with the nightly toolchain if rustup has one.
 pub(crate) fn nightly(args: &[&str]) -> Command {
     let mut command = Command::new("rustup");
     command.args(["run", "nightly", "cargo"]).args(args).current_dir(root());
     command
 }
 
-/// The root of the workspace: where the cargo that runs this program found it. Where it was
-/// compiled is second choice, for a checkout can have been moved since.
+/// The root of the workspace, as found by the cargo that runs this program. The path from compile
+/// time is only a fallback, because the checkout may have been moved since.
 pub(crate) fn root() -> PathBuf {
     let here = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
     let mut folder = here.unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());

@@ -10,15 +10,15 @@ use crate::{process, tools};
 const NEWEST: [(&str, &str); 2] =
     [("python=3.14", "python3.14"), ("python-freethreading=3.14", "python3.14t")];
 
-/// Has no build for a Python without a global lock.
+/// The one test dependency that has no build for a Python without a global lock.
 const ONLY_WITH_LOCK: &str = "polars";
 
 /// The programs of `benches/` that `bench NAME` runs.
 const OWN_BENCHES: [&str; 3] = ["objects", "recipes", "sql"];
 
-/// The tests; with `shipped` of the package as users have it, with `newest` by other Pythons; or
-/// with `bench` the comparison with what Python programs would use instead. Other arguments are
-/// pytest's.
+/// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
+/// Pythons. `bench` runs the comparison with the alternatives in Python. Other arguments go to
+/// pytest.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let python = std::env::var("QUORATE_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let tools = Environment::make(&python)?;
@@ -57,7 +57,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     }
     tools.run("pytest", &["--quiet"])?;
     if !tools.has_lock {
-        return Ok(()); // the rest is the same for all, and wants what is not built for this one
+        return Ok(()); // the other checks need packages that this Python lacks
     }
     tools.run("pytest", &["--quiet", "--doctest-modules", "python/quorate"])?;
     tools.run("mypy", &[])?;
@@ -68,8 +68,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     tools.run("ruff", &["format", "--check", "--quiet"])
 }
 
-/// The tests once more, where the newest Pythons can be had. With its global lock that takes the
-/// package as it was built for the oldest one, as its users' would.
+/// Runs the tests under the newest Pythons, if they can be installed. The Python with a global lock
+/// uses the package that was built for the oldest one, as its users would.
 fn newest(oldest: &Environment) -> Result<(), String> {
     for (package, program) in NEWEST {
         let Some(python) = tools::from_conda(package, program) else {
@@ -92,7 +92,7 @@ const COPY_METADATA: &str = "import pathlib, shutil, sys, sysconfig
 [info] = pathlib.Path(sys.argv[1]).glob('lib/*/site-packages/quorate-*.dist-info')
 shutil.copytree(info, pathlib.Path(sysconfig.get_path('purelib'), info.name), dirs_exist_ok=True)";
 
-/// Builds the package where it stands.
+/// Arguments of maturin that build the package in place.
 fn develop(profile: &str) -> [&str; 5] {
     ["develop", "--profile", profile, "--locked", "--quiet"]
 }
@@ -104,7 +104,7 @@ pub(crate) fn make_environment(python: &str, folder: &Path) -> Result<(), String
             let mut command = Command::new(python);
             process::succeeds(command.args(["-m", "venv", "--clear"]).arg(folder))
         };
-        // Debian has that in a package of its own.
+        // Debian has `venv` in a package of its own.
         let is_made = make() || tools::from_system(&["python3-venv"]) && make();
         if !is_made {
             return Err(format!("{python} makes no virtual environment: install Python 3.11"));

@@ -12,7 +12,7 @@ use crate::{process, tools};
 struct Check {
     name: &'static str,
     what: &'static str,
-    /// Run without being named, thus by CI.
+    /// Whether the check runs without being named, and so in CI.
     is_usual: bool,
     /// True if the tool is there, or could be installed.
     install: fn() -> bool,
@@ -22,10 +22,10 @@ struct Check {
     variables: &'static [(&'static str, &'static str)],
 }
 
-/// Variables that only say how much is tested: who sets them knows better.
+/// Variables that only set the size of a test; a value from the user takes precedence.
 const SIZES: &[&str] = &["PROPTEST_CASES", "STRESS_SECONDS"];
 
-/// Sanitizers want to be told for what they compile.
+/// Sanitizers need an explicit target.
 const TARGET: &str = "--target=x86_64-unknown-linux-gnu";
 
 const VALGRIND: &str = "--config=target.'cfg(unix)'.runner = \
@@ -34,7 +34,7 @@ const VALGRIND: &str = "--config=target.'cfg(unix)'.runner = \
 const CHECKS: &[Check] = &[
     Check {
         name: "loom",
-        what: "pins in every order of what threads do; without its fence the writer must fail",
+        what: "pins in every interleaving of threads; without its fence the writer must fail",
         is_usual: true,
         install: || true,
         cargo: process::cargo,
@@ -43,7 +43,7 @@ const CHECKS: &[Check] = &[
     },
     Check {
         name: "asan",
-        what: "AddressSanitizer, which is told what is free inside of a segment",
+        what: "AddressSanitizer, which is told the free ranges inside of a segment",
         is_usual: true,
         install: is_linux_on_x86,
         cargo: process::cargo,
@@ -58,7 +58,7 @@ const CHECKS: &[Check] = &[
     },
     Check {
         name: "valgrind",
-        what: "memcheck: nothing depends on what was never written, or touches what is not there",
+        what: "memcheck: no use of uninitialised memory, and no invalid access",
         is_usual: true,
         install: tools::valgrind,
         cargo: process::cargo,

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use crate::process;
 
-/// What cargo-deny can check without a network. Known vulnerabilities come from GitHub, which not
+/// The checks of cargo-deny that need no network. Known vulnerabilities come from GitHub, which not
 /// every CI reaches; `cargo xtask deny --advisories` adds them.
 pub(crate) const DENY_CHECKS: &[&str] =
     &["deny", "--workspace", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"];
@@ -80,8 +80,8 @@ pub(crate) fn zookeeper() {
     }
 }
 
-/// etcd; gives the `PATH` on which it is, if it could be had. Debian's package would start a server
-/// of its own when it is installed, so it is only unpacked.
+/// Gets etcd if possible, and returns a `PATH` that includes it. Debian's package would start a
+/// server when it is installed, so it is only unpacked.
 pub(crate) fn etcd() -> Result<OsString, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     if process::succeeds(Command::new("etcd").arg("--version")) {
@@ -101,7 +101,7 @@ pub(crate) fn etcd() -> Result<OsString, String> {
     std::env::join_paths(folders).map_err(|e| format!("the PATH: {e}"))
 }
 
-/// Redis. The package with the server would start one; that with its tools holds the program too.
+/// Redis. The server's package would start a server, and the tools' package has the program too.
 pub(crate) fn redis() {
     if !Path::new("/usr/bin/redis-check-rdb").exists() && !from_system(&["redis-tools"]) {
         println!("Redis is missing, and apt-get could not install it");
@@ -131,8 +131,8 @@ pub(crate) fn valgrind() -> bool {
     is_there || from_system(&["valgrind"])
 }
 
-/// Where a program is that a package of conda-forge has, if the system does not; none if it could
-/// not be installed. Nobody need have micromamba: it is used if it is there.
+/// The path of a program, which is installed from a conda-forge package unless the system has it;
+/// `None` if that fails. micromamba is optional: it is used if it is there.
 pub(crate) fn from_conda(package: &str, program: &str) -> Option<String> {
     if process::succeeds(Command::new(program).arg("--version")) {
         return Some(program.to_owned());
@@ -163,7 +163,7 @@ fn installed(subcommand: &str, package: &str) -> Result<(), String> {
     }
     println!("installing {package} (once; some minutes)");
     let mut install = process::cargo(&["install", "--locked", package]);
-    // It runs for seconds. As its authors release it, it compiles for minutes, most of it one link.
+    // The tool runs for seconds, but its own release profile compiles for minutes, mostly linking.
     install.env("CARGO_PROFILE_RELEASE_LTO", "off");
     install.env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16");
     install.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1");

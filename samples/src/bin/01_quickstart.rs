@@ -35,7 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         )?;
     }
     let committed = transaction.commit()?;
-    println!("{} airports are committed at index {}", AIRPORTS.len(), committed.index);
+    println!("{} airports are committed at log index {}", AIRPORTS.len(), committed.index);
 
     // `transact` begins, runs, commits, and tries again after a conflict.
     connection.transact(Isolation::Snapshot, |transaction| {
@@ -46,7 +46,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         Ok(())
     })?;
 
-    // Readers see the state as it was when they began, whatever is committed meanwhile.
+    // A reader sees the state at its start, even if other transactions commit meanwhile.
     let transaction = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
     for (_, airport) in transaction.cursor("Airport", "by_country")?.rows() {
         println!("{:?} {:?}", airport.value("country")?, airport.value("name")?);

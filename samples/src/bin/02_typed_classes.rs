@@ -26,7 +26,7 @@ struct Airport {
 #[derive(Clone, Debug, PartialEq, Class)]
 #[class(index(tree(airport, length_m desc), name = "by_airport"))]
 struct Runway {
-    /// Given out at commit, never again.
+    /// Assigned at commit, and never reused.
     #[class(autoid)]
     number: u64,
     airport: Ref<Airport>,
@@ -43,7 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     database.transact(Isolation::Snapshot, |transaction| {
         let airport =
             Airport { icao: "EDDM".into(), iata: Some("MUC".into()), elevation_ft: 1487.0 };
-        // A reference to a record of the same transaction is good at once.
+        // A record that was inserted in this transaction can be referenced at once.
         let munich = transaction.insert(&airport)?;
         for (length_m, surface) in [(800, Surface::Grass), (4000, Surface::Asphalt)] {
             transaction.insert(&Runway {

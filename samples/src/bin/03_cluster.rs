@@ -38,7 +38,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("03_cluster: {error}"); // says what happened and what to do
+            eprintln!("03_cluster: {error}"); // the message has the cause and the remedy
             ExitCode::FAILURE
         }
     }
@@ -51,7 +51,7 @@ fn run(nodes: u32, node: u32, first_port: u32) -> Result<(), Box<dyn Error>> {
         .with_connect(30_000, 100)
         .with_secret(user_secret()); // else every user of the machine could take part
 
-    // Open waits: a cluster forms when all its nodes are there, and takes back who was away later.
+    // Open waits: a new cluster forms when all its nodes are there. Later, a node can rejoin.
     println!("node {node} of {nodes} waits for the others, for at most 30 seconds");
     let database = Database::open(
         "greetings",
@@ -69,7 +69,7 @@ fn run(nodes: u32, node: u32, first_port: u32) -> Result<(), Box<dyn Error>> {
         Ok(())
     })?;
 
-    // What the others commit arrives by itself.
+    // The commits of the other nodes arrive in the background.
     let greetings = loop {
         let transaction = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
         let texts = transaction.cursor("Greeting", "by_node")?.rows();
@@ -85,7 +85,7 @@ fn run(nodes: u32, node: u32, first_port: u32) -> Result<(), Box<dyn Error>> {
         println!("node {node} reads {greeting:?}");
     }
 
-    // Returns when every node that lives has called it, so nobody is left without a quorum.
+    // Returns when every live node has called it, so no node is left without a quorum.
     connection.stop()?;
     listener.join()?;
     println!("node {node} stopped");

@@ -1,9 +1,9 @@
-//! What a node tells its program about the cluster, and how the program has a say in it.
+//! The callbacks by which a program follows the cluster's events and restricts its quorum.
 //!
-//! Shows: a notify callback that hears of every event, and a quorum callback that vetoes. Quorate
-//! itself asks for more than half of the ranks. This program wants more: it writes only while all
-//! three nodes are there. Three nodes in one process, so that one terminal is enough; in earnest
-//! each is a process on a machine of its own.
+//! Shows: a notify callback that receives every event, and a quorum callback that vetoes. Quorate
+//! itself requires more than half of the ranks. This program wants more: it writes only while all
+//! three nodes are there. The three nodes run in one process, so that one terminal is enough; in
+//! production each is a process on its own machine.
 #![allow(clippy::print_stdout, reason = "a sample talks to its reader")]
 
 use std::error::Error;
@@ -56,7 +56,7 @@ fn main() -> Result<(), AnyError> {
     })
 }
 
-/// Opens a node that prints what it hears and wants both others to be there.
+/// Opens a node that prints its events and requires both other nodes for a quorum.
 fn open(node: u32, addresses: [u16; NODES as usize]) -> Result<Database, AnyError> {
     let nodes = addresses.map(|port| ClusterNodeParams::new(format!("127.0.0.1:{port}"))).to_vec();
     let params = ClusterParams::new(node, nodes)
@@ -81,7 +81,7 @@ enum Wanted {
     Refusal,
 }
 
-/// Tries to write until it ends as wanted: news of a node's coming and going takes a moment.
+/// Retries a write until it ends as wanted: nodes take a moment to notice a change of the cluster.
 fn write_until(database: &Database, text: &str, wanted: Wanted) -> Result<(), AnyError> {
     for _ in 0..500 {
         let result = database.transact(Isolation::Snapshot, |transaction| {
@@ -102,8 +102,8 @@ fn write_until(database: &Database, text: &str, wanted: Wanted) -> Result<(), An
             Ok(()) | Err(quorate::Error::Commit(CommitError::NoQuorum { .. })) => {
                 thread::sleep(Duration::from_millis(20));
             }
-            // The veto came while this one was on its way: it may be committed later, or not. A
-            // program to which that matters asks for the outcome of this id.
+            // The veto came while this commit was under way: it may be committed later, or not. A
+            // program that needs to know asks for the outcome of this id.
             Err(quorate::Error::Commit(CommitError::InDoubt(id))) => {
                 println!("in doubt: {text}: {id}");
             }
@@ -113,7 +113,7 @@ fn write_until(database: &Database, text: &str, wanted: Wanted) -> Result<(), An
     Err(format!("`{text}` did not end as it should").into())
 }
 
-/// Three ports that nobody has now.
+/// Three free ports.
 fn free_addresses() -> Result<[u16; NODES as usize], AnyError> {
     let bind = |_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let held = [0; NODES as usize].map(bind);

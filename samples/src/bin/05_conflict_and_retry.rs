@@ -1,5 +1,5 @@
-//! Two transactions want the same record. The first to commit wins; the other is told at once,
-//! and runs again.
+//! Two transactions change the same record. The first to commit wins; the other gets a conflict at
+//! once, and runs again.
 //!
 //! Shows: a conflict by hand, `transact` which retries, write skew that snapshot isolation allows
 //! and serializable transactions refuse.
@@ -52,7 +52,7 @@ fn conflict(database: &Database) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Many threads, one record: `transact` runs each deposit until it is in.
+/// Many threads, one record: `transact` runs each deposit until it commits.
 fn retries(database: &Database) -> Result<(), Box<dyn Error>> {
     let before = read(database, "bob")?;
     thread::scope(|scope| {
@@ -95,7 +95,7 @@ fn write_skew(database: &Database, isolation: Isolation) -> Result<(), Box<dyn E
     }
     first.commit()?;
     match second.commit() {
-        Ok(_) => println!("{isolation:?}: both committed, each on what it had seen"),
+        Ok(_) => println!("{isolation:?}: both committed, each on its own snapshot"),
         Err(error) => println!("{isolation:?}: the second was refused: {error}"),
     }
     Ok(())
