@@ -1,18 +1,15 @@
 //! One simulated process: a replica, its engine, and a client's connection to it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use quorate_cluster::Procedures;
 use quorate_cluster::replica::{Provenance, Replica, ReplicaSettings, origin_of};
 use quorate_cluster::storage::Past;
 use quorate_cluster::wire::Stamp;
 use quorate_consensus::Identity;
-use quorate_engine::{
-    Access, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Connection, Database,
-    DatabaseParams, Index, Submission, TransactionId,
-};
+use quorate_doubles::Capture;
+use quorate_engine::{Connection, Database, DatabaseParams, Index};
 use quorate_schema::Dictionary;
 
 use crate::bugs::Planted;
@@ -43,6 +40,8 @@ pub(crate) struct Process {
     pub(crate) replica: Replica,
     pub(crate) connection: Connection,
     pub(crate) database: Database,
+    /// Takes each submission without waiting: the simulator has one thread, and gets the outcome
+    /// from the replica.
     pub(crate) path: Arc<Capture>,
     pub(crate) procedures: Arc<Procedures>,
     pub(crate) submitted: Submitted,
@@ -79,59 +78,6 @@ pub(crate) struct Process {
     pub(crate) was_joint: bool,
 }
 
-/// A commit path that takes the submission and does not wait: the simulator is one thread, and
-/// hears of the outcome from the replica.
-#[derive(Default)]
-pub(crate) struct Capture {
-    origin: Mutex<u128>,
-    sequence: AtomicU64,
-    low_water: AtomicU64,
-    taken: Mutex<Vec<Submission>>,
-}
-
-impl Capture {
-    pub(crate) fn take(&self) -> Option<Submission> {
-        self.taken.lock().expect("one thread, no poison").pop()
-    }
-
-    /// Sequences below this are settled.
-    pub(crate) fn set_low_water(&self, low_water: u64) {
-        self.low_water.store(low_water, Ordering::Relaxed);
-    }
-
-    /// Later submissions come from another incarnation.
-    pub(crate) fn set_origin(&self, origin: u128) {
-        *self.origin.lock().expect("one thread, no poison") = origin;
-    }
-
-    pub(crate) fn newest_sequence(&self) -> u64 {
-        self.sequence.load(Ordering::Relaxed)
-    }
-}
-
-impl CommitPath for Capture {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        submission: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let id = submission.id;
-        self.taken.lock().expect("one thread, no poison").push(submission);
-        Err(CommitError::InDoubt(id))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
-        let low_water = self.low_water.load(Ordering::Relaxed).clamp(1, sequence);
-        let origin = *self.origin.lock().expect("one thread, no poison");
-        (TransactionId { origin, sequence }, low_water)
-    }
-}
-
 impl Process {
     pub(crate) fn start(
         identity: Identity,
@@ -145,8 +91,8 @@ impl Process {
     ) -> Result<Self, String> {
         let past = keeping.as_ref().map(Keeping::past);
         let run = if matches!(past, Some(Past::Same { .. })) { seed as u32 } else { 0 };
-        let origin = Mutex::new(origin_of(identity, run));
-        let path = Arc::new(Capture { origin, ..Capture::default() });
+        let path = Arc::new(Capture::default());
+        path.set_origin(origin_of(identity, run));
         let params = database_params(bug);
         let database = Database::open_with("simulation", dictionary.clone(), params, path.clone())
             .expect("the simulation's own parameters are good");
