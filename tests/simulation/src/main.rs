@@ -80,11 +80,11 @@ fn many(arguments: &Arguments) -> bool {
     let seeds = arguments.first..arguments.first.saturating_add(arguments.seeds);
     let outcome = search(seeds, &arguments.options);
     println!("{}", outcome.report);
+    let disks = if arguments.options.disks { " --disks" } else { "" };
+    let bug = arguments.options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
-        println!(
-            "FAILED {failure}\n       again with its trace: --replay {} --trace",
-            failure.seed
-        );
+        let again = format!("--replay {} --trace{disks}{bug}", failure.seed);
+        println!("FAILED {failure}\n       again with its trace: {again}");
     }
     let shortfalls = outcome.report.shortfalls();
     for shortfall in &shortfalls {
