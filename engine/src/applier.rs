@@ -1,24 +1,19 @@
 //! The applier: makes the write sets that a commit path has ordered visible in this database.
 
+mod certifying;
 mod decoded;
+mod images;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_schema::Dictionary;
-use quorate_schema::bytes::{Malformed, Reader};
+use quorate_schema::bytes::Malformed;
 
-use crate::certify::Request;
 use crate::digest::told_digest;
-use crate::image;
-use crate::outcome::FENCES_MAX;
 use crate::write_set::WriteSet;
 use crate::writer::Writer;
-use crate::{
-    Batch, CommitError, Database, EvolveError, Footprint, Image, ImageBuilder, ImageError,
-    ImageStream, Index, Isolation, Outcome, ReadSet, Refusal, Reservations, SchemaChangeError,
-    Settled, Submission, Tail, Tap, TransactionId, dictionary_digest,
-};
+use crate::{Batch, Database, Footprint, Index, Outcome, Settled, TransactionId};
 
 pub use decoded::{Certified, DecodedWriteSet};
 
@@ -37,115 +32,10 @@ impl Applier {
         Applier { database }
     }
 
-    /// Decides whether `submission` may get the next log index of `tail`, from the applied state,
-    /// the tail and the budget; changes nothing. On success, pass the footprint to
-    /// [`Tail::observe`] with the log index that the transaction gets.
-    ///
-    /// A repeat of a transaction that is applied or in the tail is [`Refusal::Known`]. The write
-    /// set must have been decoded by [`Submission::decode`] or made by this process; a malformed
-    /// write set is refused as a conflict.
-    pub fn certify(&self, tail: &Tail, submission: &Submission) -> Result<Footprint, Refusal> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let Ok(write_set) = WriteSet::decode(&submission.write_set, dictionary) else {
-            return Err(Refusal::Conflict);
-        };
-        let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        let mut writer = shared.writer.lock();
-        writer.certify(tail, submission, &footprint)?;
-        writer.make_room(&write_set)?;
-        Ok(footprint)
-    }
-
-    /// As [`Applier::certify`], but fair to transactions that have lost often: a write to data that
-    /// is reserved for another transaction is refused as a conflict, and a transaction that loses
-    /// again may get a reservation. `now` is the time in the ticks of `reservations`.
-    ///
-    /// Never admits a transaction that [`Applier::certify`] refuses. Repeats are detected first.
-    pub fn certify_fairly(
-        &self,
-        tail: &Tail,
-        submission: &Submission,
-        reservations: &mut Reservations,
-        now: u64,
-    ) -> Result<Footprint, Refusal> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let Ok(write_set) = WriteSet::decode(&submission.write_set, dictionary) else {
-            return Err(Refusal::Conflict);
-        };
-        let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        self.admit(tail, submission, (&write_set, &footprint), reservations, now)?;
-        Ok(footprint)
-    }
-
-    fn admit(
-        &self,
-        tail: &Tail,
-        submission: &Submission,
-        (write_set, footprint): (&WriteSet<'_>, &Footprint),
-        reservations: &mut Reservations,
-        now: u64,
-    ) -> Result<(), Refusal> {
-        let mut writer = self.database.shared.writer.lock();
-        let certified = writer.certify(tail, submission, footprint);
-        let certified = certified.and_then(|()| writer.make_room(write_set));
-        drop(writer);
-        match certified {
-            Ok(()) if reservations.admit(submission, footprint, now) => {
-                reservations.admitted(submission);
-                Ok(())
-            }
-            Ok(()) | Err(Refusal::Conflict | Refusal::SnapshotTooOld { .. }) => {
-                reservations.lost(submission, footprint, now);
-                Err(certified.err().unwrap_or(Refusal::Conflict))
-            }
-            Err(refusal) => Err(refusal),
-        }
-    }
-
-    /// The log index that a transaction lost against, after [`Applier::certify_fairly`] refused it
-    /// as a conflict. A retry on a snapshot with this log index cannot lose against the same
-    /// commit. None if it lost only against a reservation, as the holder has yet to commit.
-    pub fn rival(&self, tail: &Tail, submission: &Submission) -> Option<Index> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let write_set = WriteSet::decode(&submission.write_set, dictionary).ok()?;
-        self.rival_of(tail, submission, &write_set.footprint_in(dictionary, shared.key_points))
-    }
-
-    fn rival_of(
-        &self,
-        tail: &Tail,
-        submission: &Submission,
-        footprint: &Footprint,
-    ) -> Option<Index> {
-        let Submission { snapshot, isolation, reads, .. } = submission;
-        let request = Request { snapshot: *snapshot, isolation: *isolation, footprint, reads };
-        self.database.shared.writer.lock().rival(tail, request)
-    }
-
     /// Begins a batch, which runs the bodies of several requests one after another on the newest
     /// visible state. The batch may run in another thread than the applier.
     pub fn batch(&self) -> Batch<'_> {
         Batch::new(&self.database.shared)
-    }
-
-    /// [`Applier::certify_fairly`] for a submission from [`Batch::into_submission`]. The footprint
-    /// is None if the batch wrote nothing: then only its reads were certified, and the tail has
-    /// nothing to observe.
-    pub fn certify_batch(
-        &self,
-        tail: &Tail,
-        submission: &Submission,
-        reservations: &mut Reservations,
-        now: u64,
-    ) -> Result<Option<Footprint>, Refusal> {
-        if !submission.write_set.is_empty() {
-            return self.certify_fairly(tail, submission, reservations, now).map(Some);
-        }
-        let footprint = Footprint::nothing(submission.id, submission.low_water);
-        let Submission { snapshot, isolation, reads, .. } = submission;
-        let mut writer = self.database.shared.writer.lock();
-        writer.decide(tail, *snapshot, *isolation, &footprint, reads)?;
-        Ok(None)
     }
 
     /// Applies an optional write set at `index` and records the outcomes of the `settled` requests:
@@ -203,7 +93,7 @@ impl Applier {
         self.apply_decoded(index, write_set, (&decoded, &footprint))
     }
 
-    /// As [`Applier::apply`], for a write set from a [`Tap`] with chosen classes.
+    /// As [`Applier::apply`], for a write set from a [`Tap`](crate::Tap) with chosen classes.
     pub fn apply_part(&self, index: Index, part: &[u8]) -> Result<(), Malformed> {
         let mut write_set = WriteSet::decode(part, self.dictionary())?;
         write_set.byte_delta =
@@ -268,7 +158,8 @@ impl Applier {
 
     /// Skips `index`, a log item that changes no records but has an id like a transaction's. From
     /// now on [`Applier::known`] reports that `id` committed at `index`, unless `id` has an outcome
-    /// already. `low_water` is the low water mark of its origin, as in a [`Submission`].
+    /// already. `low_water` is the low water mark of its origin, as in a
+    /// [`Submission`](crate::Submission).
     ///
     /// # Panics
     ///
@@ -285,22 +176,6 @@ impl Applier {
     /// If `index` is not the one after [`Applier::applied`].
     pub fn fence(&self, index: Index, id: TransactionId) {
         self.database.shared.writer.lock().fence(index, id);
-    }
-
-    /// The outcome of a transaction according to the applied state and, after that, `tail`. The
-    /// leader may log an item only if its id is [`Outcome::Unknown`]. A fence is the exception, as
-    /// it is harmless.
-    pub fn known(&self, tail: &Tail, id: TransactionId) -> Outcome {
-        self.database.shared.writer.lock().known(tail, id)
-    }
-
-    /// False if too many fences for the origin of `id` are applied or in the tail. The leader must
-    /// check this before it logs a fence, so that fences take bounded memory. The origin's next
-    /// commits make room.
-    pub fn may_fence(&self, tail: &Tail, id: TransactionId) -> bool {
-        let writer = self.database.shared.writer.lock();
-        let applied = writer.exactly_once().fences(id.origin);
-        applied + tail.fences(id.origin) < FENCES_MAX
     }
 
     /// Moves the log index forward to `least` or a little later, publishes the unchanged data
@@ -388,28 +263,6 @@ impl Applier {
         told_digest(state, root.index.0, root.used_bytes, beside)
     }
 
-    /// An image of the working state, to be read piece by piece. The state is pinned, and commits
-    /// continue meanwhile. The cost does not depend on the size of the data. Any thread may call
-    /// this.
-    pub fn image_stream(&self) -> ImageStream {
-        let shared = &self.database.shared;
-        let held = shared.writer.lock().hold();
-        let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
-        ImageStream::new(Arc::clone(dictionary), held)
-    }
-
-    /// An image of the working state, followed by every write set that this applier applies. Any
-    /// thread may call this. The tap ends if more than `limit_bytes` are queued in it. `wake` is
-    /// called while commits wait, so it must not block; see [`Tap::await_more`].
-    pub fn tap(&self, limit_bytes: usize, wake: impl Fn() + Send + Sync + 'static) -> Tap {
-        let shared = &self.database.shared;
-        let mut writer = shared.writer.lock();
-        let held = writer.hold();
-        let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
-        let image = ImageStream::new(Arc::clone(dictionary), held).without_history();
-        writer.taps.open((Arc::clone(dictionary), image), limit_bytes, Box::new(wake))
-    }
-
     /// Declares this database a guest that holds only these replicated classes. Transactions refuse
     /// other classes with [`Error::NotChosen`](crate::Error::NotChosen).
     ///
@@ -418,49 +271,6 @@ impl Applier {
     /// If classes were chosen before.
     pub fn choose(&self, classes: Vec<String>) {
         self.database.shared.chosen.choose(classes);
-    }
-
-    /// Decodes a guest's submission, and checks that every node can apply it if the leader admits
-    /// it. Certification does not look at records, and a logged write set that contradicts them
-    /// would stop all nodes. Any thread may call this; commits wait for as long as applying the
-    /// write set takes.
-    ///
-    /// # Errors
-    ///
-    /// The error with which the guest's commit ends.
-    pub fn try_out(&self, submission: &[u8]) -> Result<Submission, CommitError> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let rejected = |malformed: Malformed| {
-            let (floor, snapshot) =
-                (self.floor(), Submission::peek_snapshot(&mut Reader::new(submission)));
-            if snapshot.is_ok_and(|snapshot| snapshot < floor) {
-                return CommitError::SnapshotTooOld { floor }; // made under an older dictionary
-            }
-            CommitError::Rejected { reason: format!("the guest sent {}", malformed.what) }
-        };
-        let submission =
-            Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
-        let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
-        let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        let mut writer = shared.writer.lock();
-        if !Arc::ptr_eq(dictionary, self.dictionary()) {
-            return Err(CommitError::SnapshotTooOld { floor: writer.floor() });
-        }
-        let (snapshot, no_reads) = (submission.snapshot, ReadSet::default());
-        let decided = writer.decide_at_once(snapshot, Isolation::Snapshot, &footprint, &no_reads);
-        let tried = match decided.and_then(|()| writer.make_room(&write_set)) {
-            Ok(()) => writer.try_out(dictionary, &write_set),
-            // The leader finds the same conflict, and has to count it for its reservations.
-            Err(Refusal::Conflict) => Ok(()),
-            Err(refusal) => return Err(refusal.into_commit_error()),
-        };
-        drop((writer, write_set));
-        tried.map(|()| submission).map_err(rejected)
-    }
-
-    /// [`Applier::image_stream`] read to its end. Takes time and memory linear in the data.
-    pub fn image(&self) -> Image {
-        image::collect(self.image_stream())
     }
 
     /// The maximum size of this database's segment, in bytes. The cluster's leader needs it; see
@@ -485,167 +295,9 @@ impl Applier {
         &self.database.shared.dictionaries.applied().dictionary
     }
 
-    /// [`dictionary_digest`] of [`Applier::dictionary`], at no cost.
+    /// [`dictionary_digest`](crate::dictionary_digest) of [`Applier::dictionary`], at no cost.
     pub fn dictionary_digest(&self) -> u128 {
         self.database.shared.dictionaries.applied().digest
-    }
-
-    /// A builder that takes the pieces of an image with this database's dictionary. It does not
-    /// change the database, and any thread may feed it.
-    pub fn image_builder(&self) -> ImageBuilder {
-        self.image_builder_of(Arc::clone(self.dictionary()))
-    }
-
-    /// As [`Applier::image_builder`], for an image with this dictionary. Pass the result to
-    /// [`Applier::adopt_built`].
-    pub fn image_builder_of(&self, dictionary: Arc<Dictionary>) -> ImageBuilder {
-        ImageBuilder::new(dictionary, &self.database.shared)
-    }
-
-    /// Converts `old`, the state of a database with an older schema, to this database's schema.
-    /// `index` is the log index of the schema change. The database is unchanged until
-    /// [`Applier::install_built`] switches to the result.
-    ///
-    /// Records keep their ids, creation indexes and autoids; counters and outcomes are kept too.
-    /// New fields get their default or null. The certifier's history before `index` is dropped, so
-    /// transactions that began before end with `SnapshotTooOld` if they write.
-    ///
-    /// The same state, dictionary and log index give the same state hash on every node, or the same
-    /// error, except [`EvolveError::Memory`]. Takes time linear in the data (times its logarithm
-    /// for indexes), and memory for a second copy of the data. It may run in any thread.
-    ///
-    /// # Panics
-    ///
-    /// If `index` is not greater than the log index of `old`.
-    pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
-        let shared = &self.database.shared;
-        image::evolve(shared, old, self.dictionary(), shared.reserved_bytes, index)
-    }
-
-    /// Applies a schema change at `index`: the working state is converted as by
-    /// [`Applier::evolve`], and later log items use `dictionary`. The dictionary is published with
-    /// the state: a transaction uses the dictionary of its snapshot.
-    ///
-    /// The records of a local class are converted if they fit; otherwise the class starts empty.
-    /// Subscribers are notified of a gap, as every record may have changed.
-    ///
-    /// Classes and fields should keep their numbers, since running programs remember them: see
-    /// [`Dictionary::numbered_like`].
-    ///
-    /// # Errors
-    ///
-    /// As [`Applier::evolve`]. Nothing has changed then, not even the log index: to continue, call
-    /// [`Applier::skip`] or [`Applier::note`] for it.
-    ///
-    /// # Panics
-    ///
-    /// If `index` is not the one after [`Applier::applied`].
-    pub fn renew(&self, index: Index, dictionary: &Arc<Dictionary>) -> Result<(), EvolveError> {
-        let old = self.image_stream();
-        assert_eq!(index, old.index().next(), "applied out of order");
-        let shared = &self.database.shared;
-        let built = image::evolve(shared, &old, dictionary, shared.reserved_bytes, index)?;
-        drop(old);
-        self.switch(built).map(drop).map_err(|_| EvolveError::Memory)
-    }
-
-    /// [`Applier::renew`] and [`Applier::publish`] for a database that orders its own commits.
-    /// Commits wait meanwhile. `from` is the digest of the dictionary to be replaced.
-    pub fn renew_alone(
-        &self,
-        from: u128,
-        dictionary: &Arc<Dictionary>,
-    ) -> Result<Index, SchemaChangeError> {
-        let shared = &self.database.shared;
-        if shared.commit_path.is_some() {
-            let reason = "only a node of the cluster can change it, not a guest".to_owned();
-            return Err(SchemaChangeError::Unsupported { reason });
-        }
-        if shared.is_closed() {
-            return Err(SchemaChangeError::Unavailable { reason: "the database is closed".into() });
-        }
-        let mut writer = shared.writer.lock();
-        if self.dictionary_digest() != from {
-            return Err(SchemaChangeError::Stale);
-        }
-        let old = ImageStream::new(Arc::clone(self.dictionary()), writer.hold());
-        let built =
-            image::evolve(shared, &old, dictionary, shared.reserved_bytes, old.index().next())?;
-        drop(old);
-        let index = self.switch_in(&mut writer, built).map_err(|_| EvolveError::Memory)?;
-        shared.publish(&mut writer);
-        Ok(index)
-    }
-
-    /// Whether [`Applier::renew`] would find enough memory and leave some for inserts. Call it
-    /// before the schema change is logged, since the nodes that apply the change cannot refuse it.
-    /// Takes as long as the change itself.
-    pub fn has_room_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
-        let old = self.image_stream();
-        let shared = &self.database.shared;
-        let (reserved_bytes, index) = (shared.reserved_bytes, old.index().next());
-        let allowed_bytes = shared.writer.lock().allowed_bytes();
-        match image::evolve(shared, &old, dictionary, reserved_bytes - reserved_bytes / 16, index) {
-            Ok(built) => built.used_bytes() <= allowed_bytes - allowed_bytes / 16,
-            Err(error) => !matches!(error, EvolveError::Memory),
-        }
-    }
-
-    /// [`Applier::install_built`] for a whole image. Takes time linear in the data.
-    pub fn install(&self, bytes: &[u8]) -> Result<Index, ImageError> {
-        let mut builder = self.image_builder();
-        image::push_all(&mut builder, bytes)?;
-        self.install_built(builder)
-    }
-
-    /// Replaces all replicated data by the built image in one step, publishes it, and returns its
-    /// log index. Local classes stay. Transactions that began before end with `SnapshotTooOld` if
-    /// they write.
-    ///
-    /// The cost does not depend on the size of the data: the image was checked while it was built,
-    /// and the old data is freed as a whole after its last reader ends. An error changes nothing.
-    pub fn install_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
-        if !self.is_of_mine(&built) {
-            return Err(ImageError::OtherDictionary);
-        }
-        self.adopt_built(built)
-    }
-
-    /// As [`Applier::install_built`], but also switches to the image's dictionary if it differs.
-    /// Local classes are then converted as by [`Applier::renew`], in time linear in their size.
-    pub fn adopt_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
-        let index = self.switch(built)?;
-        self.publish();
-        Ok(index)
-    }
-
-    fn is_of_mine(&self, built: &ImageBuilder) -> bool {
-        let mine = self.dictionary();
-        Arc::ptr_eq(built.dictionary(), mine)
-            || dictionary_digest(built.dictionary()) == self.dictionary_digest()
-    }
-
-    /// Makes the built image the working state.
-    fn switch(&self, built: ImageBuilder) -> Result<Index, ImageError> {
-        self.switch_in(&mut self.database.shared.writer.lock(), built)
-    }
-
-    fn switch_in(&self, writer: &mut Writer, built: ImageBuilder) -> Result<Index, ImageError> {
-        let shared = &self.database.shared;
-        let dictionary = Arc::clone(built.dictionary());
-        let is_same = self.is_of_mine(&built);
-        let built = built.finish()?;
-        let index = built.root.index;
-        if is_same {
-            writer.install(built)?;
-        } else {
-            let id = shared.dictionaries.keep(&dictionary);
-            let named = &shared.dictionaries.of(id).dictionary;
-            writer.renew(built, self.dictionary(), (id, named))?;
-            shared.dictionaries.apply(id);
-        }
-        shared.installed.store(index.0, Ordering::Release);
-        Ok(index)
     }
 }
 

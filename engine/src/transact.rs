@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::transaction::Persistence;
+use crate::transaction::RetryHistory;
 use crate::{Access, CommitError, Committed, Connection, Error, Isolation, Transaction};
 
 /// The first attempts only yield to other threads, without a pause.
@@ -20,10 +20,10 @@ pub(crate) fn transact<R>(
 ) -> Result<(R, Committed), Error> {
     let limit = connection.database().params().transact_attempts;
     let mut attempts = 0;
-    let mut persistence = Persistence::default();
+    let mut retries = RetryHistory::default();
     loop {
         let mut transaction = connection.begin(Access::ReadWrite, isolation)?;
-        transaction.persist(persistence);
+        transaction.set_retries(retries);
         let result = body(&transaction)?;
         attempts += 1;
         match transaction.commit() {
@@ -31,11 +31,10 @@ pub(crate) fn transact<R>(
             Err(last) if last.is_retryable() => give_up_or_wait(attempts, limit, last)?,
             Err(error) => return Err(error.into()),
         }
-        if persistence.series == 0 {
-            persistence.series =
-                connection.database().shared.series.fetch_add(1, Ordering::Relaxed);
+        if retries.series == 0 {
+            retries.series = connection.database().shared.series.fetch_add(1, Ordering::Relaxed);
         }
-        persistence.attempts = persistence.attempts.saturating_add(1);
+        retries.attempts = retries.attempts.saturating_add(1);
     }
 }
 

@@ -182,7 +182,7 @@ impl Transaction<'_> {
         let reads = state.reads.clone();
         self.check_local_reads(state)?;
         // A frequent loser must reach the leader, which makes the reservations.
-        if self.persistence.attempts < RESERVE_ATTEMPTS {
+        if self.retries.attempts < RESERVE_ATTEMPTS {
             self.abort_early(draft, &reads)?;
         }
         let (id, low_water) = path.next_id();
@@ -194,8 +194,8 @@ impl Transaction<'_> {
             isolation: self.isolation,
             write_set: write_set.into(),
             reads,
-            attempts: self.persistence.attempts,
-            series: self.persistence.series,
+            attempts: self.retries.attempts,
+            series: self.retries.series,
         };
         shared.pending.expect(id);
         match path.submit(submission, options) {

@@ -362,7 +362,7 @@ impl<'t> Cursor<'t> {
     }
 
     fn sees_snapshot(&self) -> bool {
-        self.transaction.state.borrow().overlay.leaves(self.index.id)
+        self.transaction.state.borrow().overlay.is_index_unchanged(self.index.id)
     }
 
     /// True if the transaction has written to the index, and the index has an order in which that

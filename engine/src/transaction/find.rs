@@ -161,7 +161,7 @@ impl<'c> Transaction<'c> {
         if !only_looks {
             let place = self.place_of(lookup);
             self.note_key(class, place.index, key, false);
-            if !self.state.borrow().overlay.leaves(lookup.index) {
+            if !self.state.borrow().overlay.is_index_unchanged(lookup.index) {
                 return self.find_in_view(place, key);
             }
         }
@@ -182,7 +182,7 @@ impl<'c> Transaction<'c> {
                 let has_null = (0..index.parts.len()).any(|at| values.key_part_at(at).is_null());
                 self.note_key(class, index, key, has_null);
             }
-            if lookup.is_single && self.state.borrow().overlay.leaves(index.id) {
+            if lookup.is_single && self.state.borrow().overlay.is_index_unchanged(index.id) {
                 let found = self.table(class).find(self.dictionary(), index, position, key);
                 return Ok(found.map(|(id, stored)| self.at_stored(class, id, stored)));
             }
@@ -220,7 +220,7 @@ impl<'c> Transaction<'c> {
     ) -> Result<Vec<Found<'_>>, Error> {
         let lookup = &self.current(lookup)?;
         let mut found = Vec::with_capacity(keys.len());
-        if !lookup.is_single || !self.state.borrow().overlay.leaves(lookup.index) {
+        if !lookup.is_single || !self.state.borrow().overlay.is_index_unchanged(lookup.index) {
             for key in keys {
                 found.push(self.look_up_by(lookup, values_of(key))?);
             }

@@ -88,7 +88,7 @@ pub struct Transaction<'c> {
     open_writer: Option<OpenWriter<'c>>,
     access: Access,
     isolation: Isolation,
-    persistence: Persistence,
+    retries: RetryHistory,
     /// None if it has no time limit.
     age: Option<Age>,
     state: RefCell<State>,
@@ -116,7 +116,7 @@ impl Deref for Pinned<'_> {
 
 /// The earlier losses of one run of `transact`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Persistence {
+pub(crate) struct RetryHistory {
     /// How often it lost.
     pub(crate) attempts: u16,
     /// The run's number in this process; 0 if it never lost.
@@ -150,7 +150,7 @@ impl<'c> Transaction<'c> {
             }
         };
         let snapshot = pin(); // only now: see `open_writers`
-        let (persistence, state) = (Persistence::default(), RefCell::default());
+        let (retries, state) = (RetryHistory::default(), RefCell::default());
         let known = shared.dictionaries.of(snapshot.meta.dictionary);
         let dictionary = &*known.dictionary;
         Transaction {
@@ -161,15 +161,15 @@ impl<'c> Transaction<'c> {
             open_writer,
             access,
             isolation,
-            persistence,
+            retries,
             age,
             state,
         }
     }
 
     /// Sets the retry history that the commit reports to the certifier.
-    pub(crate) fn persist(&mut self, persistence: Persistence) {
-        self.persistence = persistence;
+    pub(crate) fn set_retries(&mut self, retries: RetryHistory) {
+        self.retries = retries;
     }
 
     /// The log index of its snapshot.

@@ -168,7 +168,7 @@ thread_local! {
 impl Writes {
     /// True if nothing was ever written; then the transaction sees its snapshot.
     #[inline]
-    pub(super) fn are_none(&self) -> bool {
+    pub(super) fn is_untouched(&self) -> bool {
         self.0.is_none()
     }
 
@@ -349,7 +349,7 @@ impl Overlay {
 
     /// True if the transaction sees an index as its snapshot has it.
     #[inline]
-    pub(super) fn leaves(&self, index: IndexId) -> bool {
+    pub(super) fn is_index_unchanged(&self, index: IndexId) -> bool {
         !self.load.touches(index) && self.has_only_loaded(index)
     }
 

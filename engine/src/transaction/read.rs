@@ -57,7 +57,7 @@ impl<'c> Transaction<'c> {
     /// True if it has written nothing: it sees its snapshot.
     #[inline]
     pub(super) fn is_untouched(&self) -> bool {
-        self.state.borrow().overlay.are_none()
+        self.state.borrow().overlay.is_untouched()
     }
 
     /// All records of a class: committed records in order of their places, then the transaction's

@@ -51,7 +51,7 @@ impl<'c> Transaction<'c> {
         });
         let mut state = self.state.borrow_mut();
         let overlay = &mut state.overlay;
-        if overlay.leaves(index.id) {
+        if overlay.is_index_unchanged(index.id) {
             return committed.map(RecordKey::Committed);
         }
         let own = overlay.own_with(index.id, key, from);

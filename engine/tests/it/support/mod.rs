@@ -4,6 +4,7 @@ pub(crate) mod captured;
 pub(crate) mod dumb;
 pub(crate) mod invented;
 pub(crate) mod mirror;
+mod open;
 mod random;
 pub(crate) mod serial;
 pub(crate) mod sums;

@@ -1,0 +1,177 @@
+//! The applier's work before the log: decides whether a submission may enter it. Nothing here
+//! changes a record.
+
+use std::sync::Arc;
+
+use quorate_schema::bytes::{Malformed, Reader};
+
+use super::Applier;
+use crate::certify::Request;
+use crate::outcome::FENCES_MAX;
+use crate::write_set::WriteSet;
+use crate::{
+    CommitError, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Reservations, Submission,
+    Tail, TransactionId,
+};
+
+impl Applier {
+    /// Decides whether `submission` may get the next log index of `tail`, from the applied state,
+    /// the tail and the budget; changes nothing. On success, pass the footprint to
+    /// [`Tail::observe`] with the log index that the transaction gets.
+    ///
+    /// A repeat of a transaction that is applied or in the tail is [`Refusal::Known`]. The write
+    /// set must have been decoded by [`Submission::decode`] or made by this process; a malformed
+    /// write set is refused as a conflict.
+    pub fn certify(&self, tail: &Tail, submission: &Submission) -> Result<Footprint, Refusal> {
+        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let Ok(write_set) = WriteSet::decode(&submission.write_set, dictionary) else {
+            return Err(Refusal::Conflict);
+        };
+        let footprint = write_set.footprint_in(dictionary, shared.key_points);
+        let mut writer = shared.writer.lock();
+        writer.certify(tail, submission, &footprint)?;
+        writer.make_room(&write_set)?;
+        Ok(footprint)
+    }
+
+    /// As [`Applier::certify`], but fair to transactions that have lost often: a write to data that
+    /// is reserved for another transaction is refused as a conflict, and a transaction that loses
+    /// again may get a reservation. `now` is the time in the ticks of `reservations`.
+    ///
+    /// Never admits a transaction that [`Applier::certify`] refuses. Repeats are detected first.
+    pub fn certify_fairly(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        reservations: &mut Reservations,
+        now: u64,
+    ) -> Result<Footprint, Refusal> {
+        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let Ok(write_set) = WriteSet::decode(&submission.write_set, dictionary) else {
+            return Err(Refusal::Conflict);
+        };
+        let footprint = write_set.footprint_in(dictionary, shared.key_points);
+        self.admit(tail, submission, (&write_set, &footprint), reservations, now)?;
+        Ok(footprint)
+    }
+
+    pub(super) fn admit(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        (write_set, footprint): (&WriteSet<'_>, &Footprint),
+        reservations: &mut Reservations,
+        now: u64,
+    ) -> Result<(), Refusal> {
+        let mut writer = self.database.shared.writer.lock();
+        let certified = writer.certify(tail, submission, footprint);
+        let certified = certified.and_then(|()| writer.make_room(write_set));
+        drop(writer);
+        match certified {
+            Ok(()) if reservations.admit(submission, footprint, now) => {
+                reservations.admitted(submission);
+                Ok(())
+            }
+            Ok(()) | Err(Refusal::Conflict | Refusal::SnapshotTooOld { .. }) => {
+                reservations.lost(submission, footprint, now);
+                Err(certified.err().unwrap_or(Refusal::Conflict))
+            }
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// The log index that a transaction lost against, after [`Applier::certify_fairly`] refused it
+    /// as a conflict. A retry on a snapshot with this log index cannot lose against the same
+    /// commit. None if it lost only against a reservation, as the holder has yet to commit.
+    pub fn rival(&self, tail: &Tail, submission: &Submission) -> Option<Index> {
+        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let write_set = WriteSet::decode(&submission.write_set, dictionary).ok()?;
+        self.rival_of(tail, submission, &write_set.footprint_in(dictionary, shared.key_points))
+    }
+
+    pub(super) fn rival_of(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        footprint: &Footprint,
+    ) -> Option<Index> {
+        let Submission { snapshot, isolation, reads, .. } = submission;
+        let request = Request { snapshot: *snapshot, isolation: *isolation, footprint, reads };
+        self.database.shared.writer.lock().rival(tail, request)
+    }
+
+    /// [`Applier::certify_fairly`] for a submission from
+    /// [`Batch::into_submission`](crate::Batch::into_submission). The footprint is None if the
+    /// batch wrote nothing: then only its reads were certified, and the tail has nothing to
+    /// observe.
+    pub fn certify_batch(
+        &self,
+        tail: &Tail,
+        submission: &Submission,
+        reservations: &mut Reservations,
+        now: u64,
+    ) -> Result<Option<Footprint>, Refusal> {
+        if !submission.write_set.is_empty() {
+            return self.certify_fairly(tail, submission, reservations, now).map(Some);
+        }
+        let footprint = Footprint::nothing(submission.id, submission.low_water);
+        let Submission { snapshot, isolation, reads, .. } = submission;
+        let mut writer = self.database.shared.writer.lock();
+        writer.decide(tail, *snapshot, *isolation, &footprint, reads)?;
+        Ok(None)
+    }
+
+    /// The outcome of a transaction according to the applied state and, after that, `tail`. The
+    /// leader may log an item only if its id is [`Outcome::Unknown`]. A fence is the exception, as
+    /// it is harmless.
+    pub fn known(&self, tail: &Tail, id: TransactionId) -> Outcome {
+        self.database.shared.writer.lock().known(tail, id)
+    }
+
+    /// False if too many fences for the origin of `id` are applied or in the tail. The leader must
+    /// check this before it logs a fence, so that fences take bounded memory. The origin's next
+    /// commits make room.
+    pub fn may_fence(&self, tail: &Tail, id: TransactionId) -> bool {
+        let writer = self.database.shared.writer.lock();
+        let applied = writer.exactly_once().fences(id.origin);
+        applied + tail.fences(id.origin) < FENCES_MAX
+    }
+
+    /// Decodes a guest's submission, and checks that every node can apply it if the leader admits
+    /// it. Certification does not look at records, and a logged write set that contradicts them
+    /// would stop all nodes. Any thread may call this; commits wait for as long as applying the
+    /// write set takes.
+    ///
+    /// # Errors
+    ///
+    /// The error with which the guest's commit ends.
+    pub fn try_out(&self, submission: &[u8]) -> Result<Submission, CommitError> {
+        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let rejected = |malformed: Malformed| {
+            let (floor, snapshot) =
+                (self.floor(), Submission::peek_snapshot(&mut Reader::new(submission)));
+            if snapshot.is_ok_and(|snapshot| snapshot < floor) {
+                return CommitError::SnapshotTooOld { floor }; // made under an older dictionary
+            }
+            CommitError::Rejected { reason: format!("the guest sent {}", malformed.what) }
+        };
+        let submission =
+            Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
+        let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
+        let footprint = write_set.footprint_in(dictionary, shared.key_points);
+        let mut writer = shared.writer.lock();
+        if !Arc::ptr_eq(dictionary, self.dictionary()) {
+            return Err(CommitError::SnapshotTooOld { floor: writer.floor() });
+        }
+        let (snapshot, no_reads) = (submission.snapshot, ReadSet::default());
+        let decided = writer.decide_at_once(snapshot, Isolation::Snapshot, &footprint, &no_reads);
+        let tried = match decided.and_then(|()| writer.make_room(&write_set)) {
+            Ok(()) => writer.try_out(dictionary, &write_set),
+            // The leader finds the same conflict, and has to count it for its reservations.
+            Err(Refusal::Conflict) => Ok(()),
+            Err(refusal) => return Err(refusal.into_commit_error()),
+        };
+        drop((writer, write_set));
+        tried.map(|()| submission).map_err(rejected)
+    }
+}

@@ -1,0 +1,201 @@
+//! The applier's work on whole states: making and installing images, and schema changes.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use quorate_schema::Dictionary;
+
+use super::Applier;
+use crate::image;
+use crate::writer::Writer;
+use crate::{
+    EvolveError, Image, ImageBuilder, ImageError, ImageStream, Index, SchemaChangeError, Tap,
+    dictionary_digest,
+};
+
+impl Applier {
+    /// An image of the working state, to be read piece by piece. The state is pinned, and commits
+    /// continue meanwhile. The cost does not depend on the size of the data. Any thread may call
+    /// this.
+    pub fn image_stream(&self) -> ImageStream {
+        let shared = &self.database.shared;
+        let held = shared.writer.lock().hold();
+        let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
+        ImageStream::new(Arc::clone(dictionary), held)
+    }
+
+    /// An image of the working state, followed by every write set that this applier applies. Any
+    /// thread may call this. The tap ends if more than `limit_bytes` are queued in it. `wake` is
+    /// called while commits wait, so it must not block; see [`Tap::await_more`].
+    pub fn tap(&self, limit_bytes: usize, wake: impl Fn() + Send + Sync + 'static) -> Tap {
+        let shared = &self.database.shared;
+        let mut writer = shared.writer.lock();
+        let held = writer.hold();
+        let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
+        let image = ImageStream::new(Arc::clone(dictionary), held).without_history();
+        writer.taps.open((Arc::clone(dictionary), image), limit_bytes, Box::new(wake))
+    }
+
+    /// [`Applier::image_stream`] read to its end. Takes time and memory linear in the data.
+    pub fn image(&self) -> Image {
+        image::collect(self.image_stream())
+    }
+
+    /// A builder that takes the pieces of an image with this database's dictionary. It does not
+    /// change the database, and any thread may feed it.
+    pub fn image_builder(&self) -> ImageBuilder {
+        self.image_builder_of(Arc::clone(self.dictionary()))
+    }
+
+    /// As [`Applier::image_builder`], for an image with this dictionary. Pass the result to
+    /// [`Applier::adopt_built`].
+    pub fn image_builder_of(&self, dictionary: Arc<Dictionary>) -> ImageBuilder {
+        ImageBuilder::new(dictionary, &self.database.shared)
+    }
+
+    /// Converts `old`, the state of a database with an older schema, to this database's schema.
+    /// `index` is the log index of the schema change. The database is unchanged until
+    /// [`Applier::install_built`] switches to the result.
+    ///
+    /// Records keep their ids, creation indexes and autoids; counters and outcomes are kept too.
+    /// New fields get their default or null. The certifier's history before `index` is dropped, so
+    /// transactions that began before end with `SnapshotTooOld` if they write.
+    ///
+    /// The same state, dictionary and log index give the same state hash on every node, or the same
+    /// error, except [`EvolveError::Memory`]. Takes time linear in the data (times its logarithm
+    /// for indexes), and memory for a second copy of the data. It may run in any thread.
+    ///
+    /// # Panics
+    ///
+    /// If `index` is not greater than the log index of `old`.
+    pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
+        let shared = &self.database.shared;
+        image::evolve(shared, old, self.dictionary(), shared.reserved_bytes, index)
+    }
+
+    /// Applies a schema change at `index`: the working state is converted as by
+    /// [`Applier::evolve`], and later log items use `dictionary`. The dictionary is published with
+    /// the state: a transaction uses the dictionary of its snapshot.
+    ///
+    /// The records of a local class are converted if they fit; otherwise the class starts empty.
+    /// Subscribers are notified of a gap, as every record may have changed.
+    ///
+    /// Classes and fields should keep their numbers, since running programs remember them: see
+    /// [`Dictionary::numbered_like`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Applier::evolve`]. Nothing has changed then, not even the log index: to continue, call
+    /// [`Applier::skip`] or [`Applier::note`] for it.
+    ///
+    /// # Panics
+    ///
+    /// If `index` is not the one after [`Applier::applied`].
+    pub fn renew(&self, index: Index, dictionary: &Arc<Dictionary>) -> Result<(), EvolveError> {
+        let old = self.image_stream();
+        assert_eq!(index, old.index().next(), "applied out of order");
+        let shared = &self.database.shared;
+        let built = image::evolve(shared, &old, dictionary, shared.reserved_bytes, index)?;
+        drop(old);
+        self.switch(built).map(drop).map_err(|_| EvolveError::Memory)
+    }
+
+    /// [`Applier::renew`] and [`Applier::publish`] for a database that orders its own commits.
+    /// Commits wait meanwhile. `from` is the digest of the dictionary to be replaced.
+    pub fn renew_alone(
+        &self,
+        from: u128,
+        dictionary: &Arc<Dictionary>,
+    ) -> Result<Index, SchemaChangeError> {
+        let shared = &self.database.shared;
+        if shared.commit_path.is_some() {
+            let reason = "only a node of the cluster can change it, not a guest".to_owned();
+            return Err(SchemaChangeError::Unsupported { reason });
+        }
+        if shared.is_closed() {
+            return Err(SchemaChangeError::Unavailable { reason: "the database is closed".into() });
+        }
+        let mut writer = shared.writer.lock();
+        if self.dictionary_digest() != from {
+            return Err(SchemaChangeError::Stale);
+        }
+        let old = ImageStream::new(Arc::clone(self.dictionary()), writer.hold());
+        let built =
+            image::evolve(shared, &old, dictionary, shared.reserved_bytes, old.index().next())?;
+        drop(old);
+        let index = self.switch_in(&mut writer, built).map_err(|_| EvolveError::Memory)?;
+        shared.publish(&mut writer);
+        Ok(index)
+    }
+
+    /// Whether [`Applier::renew`] would find enough memory and leave some for inserts. Call it
+    /// before the schema change is logged, since the nodes that apply the change cannot refuse it.
+    /// Takes as long as the change itself.
+    pub fn has_room_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
+        let old = self.image_stream();
+        let shared = &self.database.shared;
+        let (reserved_bytes, index) = (shared.reserved_bytes, old.index().next());
+        let allowed_bytes = shared.writer.lock().allowed_bytes();
+        match image::evolve(shared, &old, dictionary, reserved_bytes - reserved_bytes / 16, index) {
+            Ok(built) => built.used_bytes() <= allowed_bytes - allowed_bytes / 16,
+            Err(error) => !matches!(error, EvolveError::Memory),
+        }
+    }
+
+    /// [`Applier::install_built`] for a whole image. Takes time linear in the data.
+    pub fn install(&self, bytes: &[u8]) -> Result<Index, ImageError> {
+        let mut builder = self.image_builder();
+        image::push_all(&mut builder, bytes)?;
+        self.install_built(builder)
+    }
+
+    /// Replaces all replicated data by the built image in one step, publishes it, and returns its
+    /// log index. Local classes stay. Transactions that began before end with `SnapshotTooOld` if
+    /// they write.
+    ///
+    /// The cost does not depend on the size of the data: the image was checked while it was built,
+    /// and the old data is freed as a whole after its last reader ends. An error changes nothing.
+    pub fn install_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
+        if !self.is_of_mine(&built) {
+            return Err(ImageError::OtherDictionary);
+        }
+        self.adopt_built(built)
+    }
+
+    /// As [`Applier::install_built`], but also switches to the image's dictionary if it differs.
+    /// Local classes are then converted as by [`Applier::renew`], in time linear in their size.
+    pub fn adopt_built(&self, built: ImageBuilder) -> Result<Index, ImageError> {
+        let index = self.switch(built)?;
+        self.publish();
+        Ok(index)
+    }
+
+    fn is_of_mine(&self, built: &ImageBuilder) -> bool {
+        let mine = self.dictionary();
+        Arc::ptr_eq(built.dictionary(), mine)
+            || dictionary_digest(built.dictionary()) == self.dictionary_digest()
+    }
+
+    /// Makes the built image the working state.
+    fn switch(&self, built: ImageBuilder) -> Result<Index, ImageError> {
+        self.switch_in(&mut self.database.shared.writer.lock(), built)
+    }
+
+    fn switch_in(&self, writer: &mut Writer, built: ImageBuilder) -> Result<Index, ImageError> {
+        let shared = &self.database.shared;
+        let dictionary = Arc::clone(built.dictionary());
+        let is_same = self.is_of_mine(&built);
+        let built = built.finish()?;
+        let index = built.root.index;
+        if is_same {
+            writer.install(built)?;
+        } else {
+            let id = shared.dictionaries.keep(&dictionary);
+            let named = &shared.dictionaries.of(id).dictionary;
+            writer.renew(built, self.dictionary(), (id, named))?;
+            shared.dictionaries.apply(id);
+        }
+        shared.installed.store(index.0, Ordering::Release);
+        Ok(index)
+    }
+}
