@@ -37,6 +37,9 @@ pub(crate) fn commit(
     (reads, local_reads): (&ReadSet, &ReadSet),
     (snapshot, open_writer): (Pinned<'_>, Option<OpenWriter<'_>>),
 ) -> Result<(Index, TransactionId, Vec<Given>), Refusal> {
+    debug_assert!(write_set.is_own, "a foreign write set would get a second id");
+    debug_assert_eq!(write_set.snapshot, snapshot.meta.index, "another snapshot is pinned");
+    debug_assert!(open_writer.is_some(), "the transaction's history may be forgotten");
     let read = &snapshot.meta;
     let footprint_of = |set: &WriteSet<'_>| set.footprint_in(dictionary, shared.key_points);
     // Computed before the lock is taken, so that other writers need not wait for it.

@@ -108,6 +108,7 @@ impl Applier {
         bytes: &[u8],
         (write_set, footprint): (&WriteSet<'_>, &Footprint),
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(bytes.len() as u64, write_set.encoded_bytes, "taps would get other bytes");
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let mut writer = shared.writer.lock();
         make_room(&mut writer, write_set)?;
@@ -144,6 +145,7 @@ impl Applier {
             writer.replay(dictionary, write_set)
         });
         writer.forget_history();
+        debug_assert_eq!(writer.floor(), writer.root().index, "history survived a replay");
         replayed.and(is_sound)
     }
 

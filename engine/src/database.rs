@@ -301,6 +301,7 @@ impl Shared {
             None => writer.publish(),
         };
         self.dictionaries.show(writer.root().dictionary);
+        debug_assert!(index.0 >= self.visible.load(Ordering::Relaxed), "back to log index {index}");
         self.visible.store(index.0, Ordering::Release);
         // Events go out last: a subscriber that then begins a transaction must see the change.
         writer.tell(index);

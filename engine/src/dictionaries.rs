@@ -41,6 +41,11 @@ impl Known {
     fn new(dictionary: Arc<Dictionary>) -> Known {
         let digest = dictionary_digest(&dictionary);
         let indexes = Indexed::all(&dictionary);
+        let ids = dictionary.classes().iter().flat_map(|class| &class.indexes).map(|one| one.id.0);
+        debug_assert!(
+            ids.eq(0..indexes.len() as u32),
+            "the ids of indexes are not their positions"
+        );
         Known { dictionary, digest, indexes, next: OnceLock::new() }
     }
 }
@@ -98,10 +103,16 @@ impl Dictionaries {
     }
 
     pub(crate) fn apply(&self, id: DictionaryId) {
+        debug_assert!(self.all().count() > id.0 as usize, "{id:?} was not given out");
         self.applied.store(id.0, Ordering::Release);
     }
 
     pub(crate) fn show(&self, id: DictionaryId) {
+        debug_assert_eq!(
+            id.0,
+            self.applied.load(Ordering::Relaxed),
+            "a schema that is not applied"
+        );
         self.visible.store(id.0, Ordering::Release);
     }
 }

@@ -46,6 +46,12 @@ impl Lookup {
     #[inline]
     pub(crate) fn new(known: &Known, index: &IndexDef) -> Lookup {
         let Indexed { position, is_single, .. } = known.indexes[index.id.0 as usize];
+        debug_assert_eq!(
+            position,
+            crate::keys::position(&known.dictionary, index),
+            "{}",
+            index.name
+        );
         Lookup {
             dictionary: known.digest,
             class: index.class,

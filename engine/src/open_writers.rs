@@ -42,6 +42,7 @@ impl Drop for OpenWriter<'_> {
     #[inline]
     fn drop(&mut self) {
         // Released, so that a writer that sees this also sees the submission made before.
-        self.0.0.fetch_sub(1, Ordering::Release);
+        let before = self.0.0.fetch_sub(1, Ordering::Release);
+        debug_assert!(before > 0, "a writer left that was not counted");
     }
 }

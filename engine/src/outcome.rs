@@ -107,6 +107,21 @@ impl Origin {
         Origin { low_water, last, ..Origin::default() }
     }
 
+    /// In debug builds, panics if the oldest or the newest outcome breaks an invariant.
+    pub(crate) fn assert_invariants(&self) {
+        let Origin { low_water, last, fates, fences } = self;
+        debug_assert!(*fences <= fates.len(), "{fences} fences in {} outcomes", fates.len());
+        if let Some((oldest, _)) = fates.first_key_value() {
+            debug_assert!(oldest >= low_water, "{oldest} is remembered below {low_water}");
+        }
+        if let Some((_, Fate::Committed(index))) = fates.last_key_value() {
+            debug_assert!(
+                index <= last,
+                "a commit at {index}, after the origin's newest item {last}"
+            );
+        }
+    }
+
     /// By sequence.
     pub(crate) fn fates(&self) -> &BTreeMap<u64, Fate> {
         &self.fates
@@ -114,6 +129,8 @@ impl Origin {
 
     /// Remembers the outcome of a sequence that has none yet.
     pub(crate) fn remember(&mut self, sequence: u64, fate: Fate) {
+        debug_assert!(sequence >= self.low_water, "{sequence} is below {}", self.low_water);
+        debug_assert!(fate != Fate::Committed(Index(0)), "{sequence} would be stored as a fence");
         let before = self.fates.insert(sequence, fate);
         debug_assert_eq!(before, None, "the outcome of {sequence} never changes");
         self.fences += usize::from(fate == Fate::Fenced);
@@ -127,6 +144,11 @@ impl ExactlyOnce {
             return Outcome::Forgotten;
         }
         origin.fates.get(&id.sequence).map_or(Outcome::Unknown, |fate| (*fate).into())
+    }
+
+    /// Panics if the table exceeds its bound. Each origin is checked when it changes.
+    pub(crate) fn assert_invariants(&self) {
+        assert!(self.origins.len() <= ORIGINS_MAX, "{} origins are remembered", self.origins.len());
     }
 
     /// Whether `id` committed at `index`, which is applied; none if that is forgotten.
@@ -172,6 +194,7 @@ impl ExactlyOnce {
             let fate = origin.fates.remove(&sequence);
             origin.fences -= usize::from(fate == Some(Fate::Fenced));
         }
+        origin.assert_invariants();
     }
 
     /// Remembers the outcome that the item at `index` gives a request, as `observe` and `fence` do.
@@ -194,10 +217,13 @@ impl ExactlyOnce {
             self.origins.remove(&oldest);
         }
         let origin = self.origins.entry(id.origin).or_default();
+        debug_assert!(index >= origin.last, "an item at {index}, after one at {}", origin.last);
         origin.last = index;
         if id.sequence >= origin.low_water && !origin.fates.contains_key(&id.sequence) {
             origin.remember(id.sequence, fate);
         }
+        origin.assert_invariants();
+        debug_assert_ne!(self.outcome(id), Outcome::Unknown, "the item left {id} unsettled");
     }
 
     /// The number of rows in the table: origins and their outcomes.

@@ -49,6 +49,7 @@ impl Room {
         {
             segment_bytes = (segment_bytes / 2).max(LEAST_BYTES);
         }
+        debug_assert!((LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes), "{segment_bytes} bytes");
         Room { segment_bytes, shared_bytes: Some(shared_bytes), peers: Vec::new() }
     }
 
@@ -68,6 +69,7 @@ impl Room {
     /// A node that is already too small for the data does not count: refusing all writes would not
     /// help it.
     fn common_bytes(&self, used_bytes: u64) -> u64 {
+        debug_assert!(self.peers.is_sorted(), "the smallest of {:?} must come first", self.peers);
         if self.shared_bytes.is_none() {
             return self.segment_bytes;
         }
@@ -132,6 +134,7 @@ fn reserved_for_share(segment_bytes: u64) -> u64 {
 
 /// Where the process may use few addresses (`ulimit -v`), the rest of the program needs them, too.
 fn limited(usual: u64, segment_bytes: u64, address_limit_bytes: Option<u64>) -> u64 {
+    debug_assert!(usual >= segment_bytes, "{usual} addresses for {segment_bytes} bytes");
     const FEWEST_BYTES: u64 = 64 << 20;
     let limited = |limit: u64| usual.min((limit / 16).max(segment_bytes.saturating_mul(2)));
     address_limit_bytes.map_or(usual, limited).max(FEWEST_BYTES)

@@ -39,6 +39,8 @@ pub(crate) fn transact<R>(
 }
 
 fn give_up_or_wait(attempts: u32, limit: u32, last: CommitError) -> Result<(), Error> {
+    debug_assert!(last.is_retryable(), "a retry could commit twice after: {last}");
+    debug_assert!((1..=limit).contains(&attempts), "attempt {attempts} of {limit}");
     if attempts >= limit {
         return Err(Error::Exhausted { attempts, last });
     }

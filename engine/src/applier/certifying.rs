@@ -63,6 +63,7 @@ impl Applier {
         reservations: &mut Reservations,
         now: u64,
     ) -> Result<(), Refusal> {
+        debug_assert_eq!(footprint.id, write_set.id, "the footprint of another write set");
         let mut writer = self.database.shared.writer.lock();
         let certified = writer.certify(tail, submission, footprint);
         let certified = certified.and_then(|()| writer.make_room(write_set));

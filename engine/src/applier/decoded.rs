@@ -86,6 +86,7 @@ impl Certified {
             self.bytes += write_set.cost_bytes();
             self.kept.push_back((index, write_set));
         }
+        self.assert_invariants();
     }
 
     /// How many write sets are kept.
@@ -93,11 +94,23 @@ impl Certified {
         self.kept.len()
     }
 
+    /// In debug builds, panics if the ends or the size break an invariant.
+    fn assert_invariants(&self) {
+        let (count, bytes) = (self.kept.len(), self.bytes);
+        let oldest = self.kept.front().map(|(index, _)| *index);
+        let newest = self.kept.back().map(|(index, _)| *index);
+        debug_assert!(bytes <= KEPT_BYTES_MAX, "{bytes} bytes are kept");
+        debug_assert!(bytes >= count * OVERHEAD_BYTES, "{count} write sets in {bytes} bytes");
+        debug_assert!(count > 0 || bytes == 0, "{bytes} bytes without a write set");
+        debug_assert!(count < 2 || oldest < newest, "write sets from {oldest:?} to {newest:?}");
+    }
+
     /// Takes the write set for `index`, and drops older ones.
     fn take(&mut self, index: Index) -> Option<DecodedWriteSet> {
         while self.kept.front()?.0 <= index {
             let (first, write_set) = self.kept.pop_front()?;
             self.bytes -= write_set.cost_bytes();
+            self.assert_invariants();
             if first == index {
                 return Some(write_set);
             }

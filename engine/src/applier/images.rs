@@ -123,6 +123,7 @@ impl Applier {
         let built =
             image::evolve(shared, &old, dictionary, shared.reserved_bytes, old.index().next())?;
         drop(old);
+        debug_assert_eq!(built.index(), Some(writer.root().index.next()), "a commit came between");
         let index = self.switch_in(&mut writer, built).map_err(|_| EvolveError::Memory)?;
         shared.publish(&mut writer);
         Ok(index)
@@ -195,6 +196,12 @@ impl Applier {
             writer.renew(built, self.dictionary(), (id, named))?;
             shared.dictionaries.apply(id);
         }
+        debug_assert_eq!(writer.root().index, index, "the working state is not the image's");
+        debug_assert_eq!(
+            self.dictionary_digest(),
+            dictionary_digest(&dictionary),
+            "the applied schema is not the image's"
+        );
         shared.installed.store(index.0, Ordering::Release);
         Ok(index)
     }

@@ -109,6 +109,23 @@ impl Base {
         base
     }
 
+    /// Panics if an invariant of the module is broken. Takes time linear in the generations.
+    pub(crate) fn assert_invariants(&self) {
+        let (floor, last) = (self.floor(), self.last);
+        let is_placed = |start: Index| start == floor || start.0.is_multiple_of(BOUNDARY);
+        let (mut end, mut bytes) = (floor, 0);
+        for generation in &self.closed {
+            assert_eq!(generation.start, end, "a hole in the history");
+            assert!(is_placed(end), "a history generation starts at {end}, off a boundary");
+            (end, bytes) = (generation.end, bytes + generation.bytes());
+        }
+        assert_eq!(self.open.start, end, "a hole before the open history generation");
+        assert!(is_placed(end), "the open history generation starts at {end}, off a boundary");
+        assert!(floor <= end && end <= last, "{floor}, {end} and {last} are out of order");
+        assert_eq!(self.closed_bytes, bytes, "the size of the closed generations is wrong");
+        assert!(self.last_adder <= last, "an adder at {}, after {last}", self.last_adder);
+    }
+
     /// The kept history, in the form images carry. Copies the open generation, shares the rest.
     pub(crate) fn history(&self) -> History {
         let mut generations: Vec<_> = self.closed.iter().map(Arc::clone).collect();
@@ -164,6 +181,7 @@ impl Base {
         let full = full.close(self.last);
         self.closed_bytes += full.bytes();
         self.closed.push_back(Arc::new(full));
+        debug_assert!(start.0.is_multiple_of(BOUNDARY), "a history generation ends at {start}");
         while self.closed_bytes > self.limit_bytes && self.closed.len() > 1 {
             let dropped = self.closed.pop_front().expect("there is more than one");
             self.closed_bytes -= dropped.bytes();
@@ -181,6 +199,7 @@ impl Base {
                 return;
             }
             let joined = older.joined(newer);
+            debug_assert!(joined.bytes() <= bytes, "joining {bytes} bytes made them grow");
             self.closed_bytes = self.closed_bytes - bytes + joined.bytes();
             self.closed.truncate(self.closed.len() - 2);
             self.closed.push_back(Arc::new(joined));
@@ -199,6 +218,7 @@ impl Base {
     /// Drops the closed generations that no snapshot from `oldest` on needs. Only for a standalone
     /// database: in a cluster the floor must depend on the log only.
     pub(crate) fn forget_before(&mut self, oldest: Index) {
+        debug_assert!(oldest <= self.last, "a snapshot at {oldest}, after {}", self.last);
         while let Some(over) = self.closed.front().filter(|generation| generation.end <= oldest) {
             self.closed_bytes -= over.bytes();
             self.closed.pop_front();
@@ -207,6 +227,7 @@ impl Base {
 
     /// True if `point` was written after `snapshot`, which is not below the floor.
     pub(crate) fn written_after(&self, point: u64, snapshot: Index) -> bool {
+        debug_assert!(snapshot >= self.floor(), "{snapshot} is below the floor {}", self.floor());
         self.open.points.get(&point).is_some_and(|last| *last > snapshot)
             || self.after(snapshot).any(|generation| generation.written_after(point, snapshot))
     }
@@ -224,6 +245,8 @@ impl Base {
 
     /// True if a key in `range` was written after `snapshot`.
     pub(crate) fn range_written_after(&self, range: &RangeRead, snapshot: Index) -> bool {
+        debug_assert!(snapshot >= self.floor(), "{snapshot} is below the floor {}", self.floor());
+        debug_assert!(range.low <= range.high, "{range:?} ends before it starts");
         self.open.ordered.has_after(range, snapshot)
             || self.after(snapshot).any(|old| old.range_written_after(range, snapshot))
     }
@@ -244,7 +267,9 @@ impl Open {
         let mut points: Vec<(u64, Index)> = self.points.into_iter().collect();
         points.sort_unstable();
         let ordered = self.ordered.into_sorted();
-        Generation { start: self.start, end, points, ordered, noted: self.noted }
+        let closed = Generation { start: self.start, end, points, ordered, noted: self.noted };
+        closed.assert_invariants();
+        closed
     }
 }
 

@@ -124,6 +124,7 @@ impl ReadSet {
     /// Adds a range. A range that touches the previous range widens it, so that a cursor's steps
     /// become one range.
     pub(crate) fn range(&mut self, index: IndexId, low: KeyPrefix, high: KeyPrefix) {
+        debug_assert!(low <= high, "a range of {index:?} ends before it starts");
         if let Some(last) = self.ranges.last_mut()
             && last.index == index
             && low <= last.high
@@ -145,10 +146,13 @@ impl ReadSet {
         for range in ranges {
             self.range(range.index, range.low, range.high);
         }
+        let is_before = |a: &&RangeRead, b: &&RangeRead| (a.index, a.high) < (b.index, b.low);
+        debug_assert!(self.ranges.iter().is_sorted_by(is_before), "merged ranges overlap");
     }
 
     /// Appends its wire form.
     pub fn encode(&self, to: &mut Writer) {
+        let start = to.len();
         to.u32(u32::try_from(self.points.len()).expect("limited by MAX_READS_BYTES"));
         self.points.iter().for_each(|point| to.u64(*point));
         to.u32(u32::try_from(self.ranges.len()).expect("limited by MAX_READS_BYTES"));
@@ -157,6 +161,7 @@ impl ReadSet {
             to.raw(&range.low);
             to.raw(&range.high);
         }
+        debug_assert_eq!(to.len() - start, self.encoded_bytes(), "the predicted size is wrong");
     }
 
     /// Decodes the output of [`ReadSet::encode`]. Never panics. Unknown indexes are harmless here,

@@ -60,6 +60,19 @@ impl Generation {
         }
     }
 
+    /// In debug builds, panics if an invariant is broken. Takes time linear in the generation, so
+    /// call it only where a generation is built.
+    pub(crate) fn assert_invariants(&self) {
+        let Generation { start, end, points, ordered, noted } = self;
+        let is_inside = |index: &Index| start < index && index <= end;
+        debug_assert!(start <= end, "a history generation from {start} to {end}");
+        debug_assert!(ascends(points), "the points after {start} are out of order");
+        debug_assert!(ascends(ordered), "the keys after {start} are out of order");
+        debug_assert!(points.iter().all(|(_, at)| is_inside(at)), "a point outside {start}..{end}");
+        debug_assert!(ordered.iter().all(|(_, at)| is_inside(at)), "a key outside {start}..{end}");
+        debug_assert!(*noted >= ordered.len() as u64, "more keys than the {noted} writes");
+    }
+
     /// The bytes that it counts against the limit.
     pub(crate) fn bytes(&self) -> u64 {
         bytes(self.points.len() as u64, self.ordered.len() as u64)
@@ -82,6 +95,7 @@ impl Generation {
 
 /// Merges two sorted lists of distinct keys. For a key in both, the entry of `newer` wins.
 pub(super) fn merged<K: Copy + Ord>(older: &[(K, Index)], newer: &[(K, Index)]) -> Vec<(K, Index)> {
+    debug_assert!(ascends(older) && ascends(newer), "a list to be merged is out of order");
     let mut all = Vec::with_capacity(older.len() + newer.len());
     let (mut next_older, mut next_newer) = (0, 0);
     // No branch on the comparison: the processor could not predict it.
@@ -95,6 +109,11 @@ pub(super) fn merged<K: Copy + Ord>(older: &[(K, Index)], newer: &[(K, Index)]) 
     all.extend_from_slice(&newer[next_newer..]);
     all.shrink_to_fit();
     all
+}
+
+/// True if the keys are sorted and distinct.
+pub(super) fn ascends<K: Ord>(list: &[(K, Index)]) -> bool {
+    list.is_sorted_by(|a, b| a.0 < b.0)
 }
 
 /// The bytes that this many points and keys count against the limit.

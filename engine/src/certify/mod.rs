@@ -164,6 +164,7 @@ pub(crate) fn rival(tail: &Tail, request: Request<'_>) -> Option<Index> {
         let ranges = reads.ranges.iter().map(|range| tail.last_in_range(range));
         newest = newest.max(ranges.max().flatten());
     }
+    debug_assert!(newest <= Some(tail.last()), "a rival at {newest:?}, after the tail");
     newest.filter(|index| *index > snapshot)
 }
 

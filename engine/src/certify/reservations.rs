@@ -79,6 +79,16 @@ impl Reservations {
             .all(|(series, claim)| *series == own || !claim.holds(now) || !claim.hinders(footprint))
     }
 
+    /// In debug builds, panics if a bound of the module is exceeded.
+    fn assert_invariants(&self) {
+        debug_assert!(self.claims.len() <= CLAIMS_MAX, "{} losers are known", self.claims.len());
+        for (series, Claim { points, ranges, .. }) in &self.claims {
+            // A record is reserved with its adder point.
+            debug_assert!(points.len() <= 2 * USES_MAX, "{series:?} holds too many points");
+            debug_assert!(ranges.len() <= USES_MAX, "{series:?} holds too many ranges");
+        }
+    }
+
     /// The transaction was admitted: it needs no reservation any more.
     pub(crate) fn admitted(&mut self, submission: &Submission) {
         if submission.attempts >= RESERVE_ATTEMPTS {
@@ -117,6 +127,7 @@ impl Reservations {
             claim = Claim::noted(now);
         }
         self.claims.insert(series, claim);
+        self.assert_invariants();
     }
 }
 
@@ -142,6 +153,7 @@ impl Claim {
 
     /// Reserves every point and range where a write would make the transaction lose.
     fn reserve(&mut self, footprint: &Footprint, reads: &ReadSet, isolation: Isolation) {
+        debug_assert!(self.points.is_empty() && self.ranges.is_empty(), "a claim reserves once");
         let mut alone = footprint.points.clone();
         if isolation == Isolation::Serializable {
             alone.extend(&reads.points);

@@ -29,6 +29,7 @@ pub(super) struct Runs {
 impl Runs {
     /// Starts from sorted notes with distinct keys.
     pub(super) fn from_sorted(notes: Vec<Note>) -> Runs {
+        debug_assert!(super::history::ascends(&notes), "the notes are out of order");
         Runs { newest: Vec::new(), runs: vec![notes] }
     }
 
@@ -46,6 +47,18 @@ impl Runs {
             run = both(last, run);
         }
         self.runs.push(run);
+        self.assert_invariants();
+    }
+
+    /// In debug builds, panics if the lengths break an invariant of the module.
+    fn assert_invariants(&self) {
+        let lengths = || self.runs.iter().map(Vec::len);
+        debug_assert!(self.newest.len() < NEWEST_MAX, "{} unsorted notes", self.newest.len());
+        debug_assert!(
+            lengths().is_sorted_by(|a, b| *a >= 2 * b),
+            "runs of {:?} notes",
+            Vec::from_iter(lengths())
+        );
     }
 
     /// True if a key in the range was written after `snapshot`.
@@ -90,6 +103,7 @@ fn both(mut older: Vec<Note>, mut newer: Vec<Note>) -> Vec<Note> {
 
 /// Keeps only the newest note of each key in sorted `notes`.
 fn dedup(notes: &mut Vec<Note>) {
+    debug_assert!(notes.is_sorted(), "duplicates in unsorted notes would stay");
     notes.dedup_by(|next, kept| {
         let is_same = next.0 == kept.0;
         if is_same {

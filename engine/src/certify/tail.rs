@@ -97,6 +97,7 @@ impl Tail {
         self.commit(index, footprint.id, footprint.low_water);
         self.byte_delta += i128::from(footprint.byte_delta);
         self.entries.push_back((index, Entry::Transaction(footprint.clone())));
+        self.assert_invariants();
     }
 
     /// Adds the log item at `index`, which changes no records but has an id like a transaction's.
@@ -109,6 +110,7 @@ impl Tail {
         self.skip(index);
         self.commit(index, id, low_water);
         self.entries.push_back((index, Entry::Note(id)));
+        self.assert_invariants();
     }
 
     /// Adds the fence at `index`: unless `id` has an outcome already, it can never commit.
@@ -122,6 +124,8 @@ impl Tail {
             self.known.insert(id, (index, Fate::Fenced));
         }
         self.entries.push_back((index, Entry::Fence(id)));
+        debug_assert_ne!(self.outcome(id), Outcome::Unknown, "the fence left {id} unsettled");
+        self.assert_invariants();
     }
 
     /// Adds an outcome to the item at [`Tail::last`]: the request committed there, or never will.
@@ -132,6 +136,7 @@ impl Tail {
         }
         self.commit(index, settled.id, settled.low_water);
         self.entries.push_back((index, Entry::Note(settled.id)));
+        self.assert_invariants();
     }
 
     fn commit(&mut self, index: Index, id: TransactionId, low_water: u64) {
@@ -140,6 +145,7 @@ impl Tail {
         }
         let newest = self.low_waters.entry(id.origin).or_default();
         *newest = (newest.0.max(low_water), index);
+        debug_assert_ne!(self.outcome(id), Outcome::Unknown, "the item left {id} unsettled");
     }
 
     /// Skips `index`, a log item without data.
@@ -162,6 +168,24 @@ impl Tail {
             let id = entry.id();
             remove_if(&mut self.known, &id, |(settled, _)| *settled == index);
             remove_if(&mut self.low_waters, &id.origin, |(_, last)| *last == index);
+        }
+        self.assert_invariants();
+    }
+
+    /// In debug builds, panics if the ends or the sizes break an invariant of the module.
+    fn assert_invariants(&self) {
+        let (next, count) = (self.next, self.entries.len());
+        let oldest = self.entries.front().map(|(index, _)| *index);
+        let newest = self.entries.back().map(|(index, _)| *index);
+        debug_assert!(oldest <= newest, "entries from {oldest:?} to {newest:?}");
+        debug_assert!(newest < Some(next), "an entry at {newest:?}, but the next is {next}");
+        debug_assert!(self.last_adder < next, "an adder at {}, not before {next}", self.last_adder);
+        debug_assert!(self.known.len() <= count, "more outcomes than the {count} entries");
+        debug_assert!(self.low_waters.len() <= count, "more origins than the {count} entries");
+        if count == 0 {
+            debug_assert_eq!(self.points.len(), 0, "points outlive their entries");
+            debug_assert_eq!(self.ordered.len(), 0, "keys outlive their entries");
+            debug_assert_eq!(self.byte_delta, 0, "a byte delta outlives its entries");
         }
     }
 

@@ -80,6 +80,7 @@ impl Delivery {
         source: Source,
         callback: Callback,
     ) -> Result<Observer, Error> {
+        debug_assert!(source.queue.is_observed, "its events would not wake the thread");
         let (queue, panic) = (Arc::clone(&source.queue), Arc::default());
         let observer = Observer { queue, delivery: Arc::clone(self), panic: Arc::clone(&panic) };
         let recipient = Arc::new(Recipient { source, callback: Mutex::new(callback), panic });
@@ -127,6 +128,7 @@ impl Delivery {
     /// observer's queue got some; `to_wake` are the tasks that got some.
     pub(super) fn published(&self, index: Index, is_observed: bool, mut to_wake: Vec<Waker>) {
         let mut state = self.state.lock();
+        debug_assert!(index >= state.published, "{index} is published after {}", state.published);
         state.published = index;
         self.progress.notify_all();
         if is_observed || !to_wake.is_empty() {
@@ -195,6 +197,7 @@ impl Delivery {
     /// exit.
     fn next_round(&self) -> Option<(Vec<Arc<Recipient>>, Vec<Waker>)> {
         let mut state = self.state.lock();
+        debug_assert_eq!(state.thread, Some(thread::current().id()), "a second delivery thread");
         loop {
             if std::mem::take(&mut state.has_work) {
                 return Some((state.recipients.clone(), std::mem::take(&mut state.to_wake)));

@@ -51,6 +51,11 @@ impl Change {
 
     /// True for an update that changed the value of this field.
     pub(super) fn has_changed(&self, field: FieldId) -> bool {
+        debug_assert_eq!(
+            self.before.is_some() && self.after.is_some(),
+            self.kind == EventKind::Updated,
+            "only an update has two images"
+        );
         let layout = self.dictionary.layout(self.handle.class);
         let images = self.before.as_ref().zip(self.after.as_ref());
         images.is_some_and(|(before, after)| !layout.has_same(field, before, after))

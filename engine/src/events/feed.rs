@@ -90,6 +90,29 @@ impl Feed {
         self.sinks.len() as u64
     }
 
+    /// Panics if the staged events break an invariant. `applied` is the newest applied log index.
+    pub(crate) fn assert_invariants(&self, applied: Index) {
+        for Sink { queue, staged, staged_bytes, lost, .. } in &self.sinks {
+            let (count, limits) = (staged.len(), &queue.limits);
+            assert!(count <= limits.events, "{count} staged events exceed their queue");
+            assert!(
+                *staged_bytes <= limits.bytes,
+                "{staged_bytes} staged bytes exceed their queue"
+            );
+            assert!(
+                limits.bytes <= self.most_bytes,
+                "a queue of {} bytes is not counted",
+                limits.bytes
+            );
+            assert_eq!(count == 0, *staged_bytes == 0, "{count} events in {staged_bytes} bytes");
+            assert!(lost.is_none() || count == 0, "events are staged after the gap at {lost:?}");
+            if let Some(Queued { change, is_last }) = staged.last() {
+                assert!(change.index <= applied, "an event at {}, after {applied}", change.index);
+                assert!(*is_last, "the transaction at {} is staged in part", change.index);
+            }
+        }
+    }
+
     pub(crate) fn lags(&self) -> u64 {
         self.lags
     }
@@ -170,6 +193,7 @@ impl Feed {
         given: &[Given],
         reader: Reader<'_>,
     ) {
+        debug_assert_eq!(given.len(), write_set.inserts.len(), "an insert got no numbers");
         if noted.is_too_much {
             return self.pass_over(at.index, write_set);
         }
@@ -207,6 +231,13 @@ impl Feed {
     }
 
     fn offer(&mut self, change: Change) {
+        let kind = change.kind;
+        debug_assert_eq!(
+            change.before.is_none(),
+            kind == EventKind::Inserted,
+            "{kind:?}: old image"
+        );
+        debug_assert_eq!(change.after.is_none(), kind == EventKind::Deleted, "{kind:?}: new image");
         let change = Arc::new(change);
         for sink in &mut self.sinks {
             if sink.lost.is_none() && sink.wanted.has(&change) {
@@ -247,6 +278,7 @@ impl Feed {
             else {
                 continue;
             };
+            debug_assert!(sink.lost.is_some() || first <= published, "{first} is not published");
             is_observed |= sink.queue.is_observed;
             let fits = sink.lost.is_none() && sink.queue.push(&mut sink.staged, sink.staged_bytes);
             if !fits && is_lag_told {
@@ -279,6 +311,9 @@ impl Drop for Feed {
 
 impl Sink {
     fn stage(&mut self, change: &Arc<Change>) {
+        debug_assert_eq!(self.lost, None, "an event is staged after a gap");
+        let newest = self.staged.last().map(|last| last.change.index);
+        debug_assert!(newest <= Some(change.index), "{} is staged after {newest:?}", change.index);
         let (events, bytes) = (self.staged.len() + 1, self.staged_bytes + change.bytes());
         if events > self.queue.limits.events || bytes > self.queue.limits.bytes {
             return self.lose(change.index);

@@ -72,6 +72,11 @@ impl Queue {
     /// Appends all of `staged`, which take `bytes`. Returns false and does nothing if they do not
     /// fit. A closed queue discards them without a gap.
     pub(super) fn push(&self, staged: &mut Vec<Queued>, bytes: usize) -> bool {
+        debug_assert_eq!(
+            staged.iter().map(|event| event.change.bytes()).sum::<usize>(),
+            bytes,
+            "the staged size is wrong"
+        );
         let mut waiting = self.waiting.lock();
         if waiting.is_closed {
             return true;
@@ -82,6 +87,7 @@ impl Queue {
         }
         waiting.bytes += bytes;
         waiting.events.extend(staged.drain(..));
+        self.assert_invariants(&waiting);
         self.ready.notify_all();
         true
     }
@@ -98,6 +104,7 @@ impl Queue {
         let first = before.or(front).unwrap_or(last).min(first);
         waiting.clear();
         waiting.gap = Some((first, last));
+        self.assert_invariants(&waiting);
         self.ready.notify_all();
         before.is_none()
     }
@@ -146,6 +153,21 @@ impl Queue {
         waiting.waker.take_if(|_| is_ready)
     }
 
+    /// In debug builds, panics if the ends or the sizes break an invariant of the module.
+    fn assert_invariants(&self, waiting: &Waiting) {
+        let (count, bytes) = (waiting.events.len(), waiting.bytes);
+        let oldest = waiting.events.front().map(|event| event.change.index);
+        let newest = waiting.events.back().map(|event| event.change.index);
+        debug_assert!(count <= self.limits.events, "{count} events exceed the limit");
+        debug_assert!(bytes <= self.limits.bytes, "{bytes} bytes exceed the limit");
+        debug_assert_eq!(count == 0, bytes == 0, "{count} events in {bytes} bytes");
+        debug_assert!(oldest <= newest, "events from {oldest:?} to {newest:?}");
+        if let Some((first, last)) = waiting.gap {
+            debug_assert!(first <= last, "a gap from {first} to {last}");
+            debug_assert!(oldest.is_none_or(|at| last <= at), "{oldest:?} is in the gap to {last}");
+        }
+    }
+
     fn take_from(&self, waiting: &mut Waiting) -> Option<Taken> {
         if let Some((first, last)) = waiting.gap.take() {
             waiting.in_hand = self.is_observed.then_some(first);
@@ -154,11 +176,13 @@ impl Queue {
         let Queued { change, is_last } = waiting.events.pop_front()?;
         waiting.bytes -= change.bytes();
         waiting.in_hand = self.is_observed.then_some(change.index);
+        self.assert_invariants(waiting);
         Some(Taken::Event(Event { change, is_last }))
     }
 
     /// Notes that the callback has finished with the last item taken.
     pub(super) fn put_down(&self) {
+        debug_assert!(self.waiting.lock().in_hand.is_some(), "no item is being handled");
         self.waiting.lock().in_hand = None;
     }
 

@@ -26,6 +26,8 @@ pub(super) fn of(
     chosen: &[bool],
 ) -> Option<Arc<[u8]>> {
     let whole = WriteSet::decode(write_set, dictionary).expect("it was applied under it");
+    debug_assert_eq!(given.len(), whole.inserts.len(), "the numbers of another write set");
+    debug_assert_eq!(chosen.len(), dictionary.classes().len(), "a choice of another schema");
     let is_chosen = |class: ClassId| chosen[class.0 as usize];
     let mut kept = 0..;
     let number = |insert: &Insert<'_>| if is_chosen(insert.class) { kept.next() } else { None };

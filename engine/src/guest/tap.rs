@@ -132,6 +132,7 @@ impl Tap {
         };
         queue.bytes -= commit.bytes();
         drop(queue);
+        debug_assert!(commit.index > self.told, "{} comes after {}", commit.index, self.told);
         self.told = commit.index;
         let write_set = match &self.chosen {
             None => Some(Arc::clone(&commit.write_set)),
@@ -198,6 +199,8 @@ impl Taps {
                 pipe.end(TapEnd::Behind);
                 return false;
             }
+            let newest = queue.commits.back().map(|commit| commit.index);
+            debug_assert!(newest < Some(index), "{index} is queued after {newest:?}");
             queue.bytes += commit.bytes();
             queue.commits.push_back(Arc::clone(&commit));
             true
@@ -212,6 +215,11 @@ impl Taps {
         }
         self.retain(|pipe| {
             let mut queue = pipe.queue.lock();
+            debug_assert!(
+                index >= queue.published,
+                "{index} is published after {}",
+                queue.published
+            );
             queue.published = index;
             if std::mem::take(&mut queue.is_awaited) {
                 drop(queue);
@@ -246,6 +254,24 @@ impl Taps {
         has_released
     }
 
+    /// Panics if an open tap breaks an invariant. `applied` is the newest applied log index.
+    pub(crate) fn assert_invariants(&self, applied: Index) {
+        for pipe in self.0.iter().filter_map(Weak::upgrade) {
+            let queue = pipe.queue.lock();
+            let (count, bytes) = (queue.commits.len(), queue.bytes);
+            let newest = queue.commits.back().map(|commit| commit.index);
+            assert!(queue.end.is_none(), "a tap is fed after its end, {:?}", queue.end);
+            assert_eq!(count == 0, bytes == 0, "{count} commits in {bytes} bytes");
+            assert!(count <= 1 || bytes <= pipe.limit_bytes, "{bytes} bytes exceed the limit");
+            assert!(newest <= Some(applied), "a commit at {newest:?}, after {applied}");
+            assert!(
+                queue.published <= applied,
+                "{} is published before it is applied",
+                queue.published
+            );
+        }
+    }
+
     fn retain(&mut self, mut goes_on: impl FnMut(&Pipe) -> bool) {
         self.0.retain(|pipe| pipe.upgrade().is_some_and(|pipe| goes_on(&pipe)));
     }
@@ -254,6 +280,7 @@ impl Taps {
 impl Pipe {
     fn end(&self, end: TapEnd) {
         let mut queue = self.queue.lock();
+        debug_assert!(queue.end.is_none(), "a tap ends twice: {:?}, then {end:?}", queue.end);
         queue.end = Some(end);
         match end {
             TapEnd::Behind => (queue.commits, queue.bytes) = (VecDeque::new(), 0),

@@ -168,6 +168,8 @@ impl ImageBuilder {
         }
         let ImageBuilder { root, region, exactly_once, history, .. } = self;
         let region = region.ok_or(ImageError::Memory)?;
+        let end = history.generations.last().map(|newest| newest.end);
+        debug_assert_eq!(end, Some(root.index), "a complete image has its whole history");
         Ok(Built { region, root, exactly_once, history })
     }
 
@@ -261,7 +263,11 @@ impl ImageBuilder {
                 Table::Entries(position) if position < indexes => {
                     (tables.missing_entries(region, position), Table::Entries(position + 1))
                 }
-                Table::Entries(_) => return self.class_from(at + 1),
+                Table::Entries(_) => {
+                    let class = &self.dictionary.classes()[at];
+                    store::ClassView::new(region.reader(), class.id).assert_invariants(class);
+                    return self.class_from(at + 1);
+                }
             };
             if missing > 0 {
                 return Expected::Tables(at, tables, table);
@@ -305,6 +311,7 @@ impl ImageBuilder {
     }
 
     fn origin(&mut self, missing: u32, from: &mut Reader<'_>) -> Result<Expected, ImageError> {
+        debug_assert!(missing > 0, "an origin beyond the announced number");
         let number = from.u128()?;
         let (low_water, last) = (from.u64()?, Index(from.u64()?));
         let origins = &mut self.exactly_once.origins;
@@ -344,6 +351,7 @@ impl ImageBuilder {
             least = sequence + 1;
             origin.remember(sequence, Fate::from_number(number));
         }
+        origin.assert_invariants();
         Ok(match missing - count {
             0 => origin_or_history(origins),
             missing => Expected::Fates { origin: number, missing, least, origins },
@@ -351,6 +359,7 @@ impl ImageBuilder {
     }
 
     fn generation(&mut self, missing: u64, from: &mut Reader<'_>) -> Result<Expected, ImageError> {
+        debug_assert!(missing > 0, "a history generation beyond the announced number");
         let (start, end) = (Index(from.u64()?), Index(from.u64()?));
         let (points, ordered, noted) = (from.u64()?, from.u64()?, from.u64()?);
         let before = self.history.generations.last();
@@ -379,6 +388,7 @@ impl ImageBuilder {
         if points > 0 || ordered > 0 {
             return Expected::Rows { generation, points, ordered, missing };
         }
+        generation.assert_invariants();
         self.history.generations.push(Arc::new(*generation));
         if missing == 1 { Expected::End } else { Expected::Generation { missing: missing - 1 } }
     }
@@ -392,6 +402,7 @@ impl ImageBuilder {
         missing: u64,
         from: &mut Reader<'_>,
     ) -> Result<Expected, ImageError> {
+        debug_assert!(points > 0 || ordered > 0, "rows of a complete history generation");
         let (start, end) = (generation.start, generation.end);
         let index = |from: &mut Reader<'_>| {
             let index = Index(from.u64()?);
@@ -448,6 +459,7 @@ fn origin_or_history(missing: u32) -> Expected {
 
 /// Reads the length of the next run of a list that still lacks `missing` items.
 fn run(from: &mut Reader<'_>, missing: u64, objects: &mut u64) -> Result<u64, Malformed> {
+    debug_assert!(missing > 0, "a run of a complete list");
     let count = u64::from(from.u32()?);
     if count == 0 || count > missing {
         return Err(from.malformed("a run that is empty or longer than its list"));

@@ -167,6 +167,7 @@ impl ClassBuilder {
         sums: &mut Sums,
         from: &mut Reader<'_>,
     ) -> Result<(), Malformed> {
+        debug_assert!(self.missing_free(region) > 0, "a free place beyond the announced number");
         let id = from.u64()?;
         let bit = 1 << (id % 64);
         let places = self.free_places.entry(id / 64).or_default();
@@ -190,6 +191,8 @@ impl ClassBuilder {
         sums: &mut Sums,
         from: &mut Reader<'_>,
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(self.missing_free(region), 0, "a record before the last free place");
+        debug_assert!(self.missing_records(region) > 0, "a record beyond the announced number");
         let (id, creation) = (from.u64()?, from.u64()?);
         let image = from.bytes()?;
         let in_order = id >= self.least && id < self.next_id;
@@ -245,6 +248,9 @@ impl ClassBuilder {
         count: u64,
         from: &mut Reader<'_>,
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(class.indexes[position].kind, IndexKind::Tree, "a hash index has no list");
+        debug_assert_eq!(self.missing_records(region), 0, "entries before the last record");
+        debug_assert!(count <= self.missing_entries(region, position), "{count} entries too many");
         // All keys are fetched first, so that the loads overlap.
         for entry in self.take_entries(position, count, from)? {
             if let Some(before) = &self.last {
@@ -300,6 +306,7 @@ impl ClassBuilder {
                 entries.push((key, *id));
             }
         }
+        debug_assert_eq!(entries.len() as u64, count, "a run was read in part");
         Ok(entries)
     }
 }

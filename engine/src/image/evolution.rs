@@ -98,6 +98,11 @@ impl Tables<'_> {
         old: ClassView<'_>,
     ) -> Result<(), EvolveError> {
         let table = class.id.0 as usize;
+        debug_assert_eq!(
+            ClassView::new(self.region.reader(), class.id).next_id(),
+            1,
+            "filled twice"
+        );
         self.region.set_counters(table, old.next_id(), old.next_autoid());
         for (position, id) in (0..).zip(old.free_from(0)) {
             self.make_room(class, 0)?;
@@ -120,7 +125,15 @@ impl Tables<'_> {
             let digest = record_digest(class.id, id, record.creation, &image);
             self.sums.digest = self.sums.digest.wrapping_add(digest);
         }
-        class.indexes.iter().enumerate().try_for_each(|(at, index)| self.index(class, at, index))
+        class
+            .indexes
+            .iter()
+            .enumerate()
+            .try_for_each(|(at, index)| self.index(class, at, index))?;
+        let new = ClassView::new(self.region.reader(), class.id);
+        debug_assert_eq!(new.records(), old.records(), "{} lost records", class.name);
+        new.assert_invariants(class);
+        Ok(())
     }
 
     fn index(

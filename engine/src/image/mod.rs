@@ -64,5 +64,6 @@ fn ordered(class: &ClassDef) -> impl Iterator<Item = usize> + '_ {
 
 /// The number of bytes that holds every id of a class with this `next_id`.
 fn id_bytes(next_id: u64) -> usize {
+    debug_assert!(next_id > 0, "places count from 1");
     (8 - next_id.leading_zeros() as usize / 8).max(1)
 }

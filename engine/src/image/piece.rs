@@ -34,6 +34,11 @@ impl Row {
 
     /// Closes the frame.
     pub(super) fn end(&mut self, mut to: Writer) -> Vec<u8> {
+        debug_assert_eq!(
+            to.as_slice()[..4],
+            self.number.to_le_bytes(),
+            "the frame of another piece"
+        );
         self.pass(&to.as_slice()[8..]);
         let checksum = crc32c::crc32c(to.as_slice());
         to.u32(checksum);

@@ -120,6 +120,8 @@ impl Piece {
 impl ImageStream {
     pub(crate) fn new(dictionary: Arc<Dictionary>, held: Held) -> ImageStream {
         let Held { version, exactly_once, history } = held;
+        let end = history.generations.last().map(|newest| newest.end);
+        debug_assert_eq!(end, Some(version.meta.index), "the history of another version");
         let (row, section) = (Row::default(), Section::Head);
         let (objects, work, chosen, sums) = (0, 0, None, Sums::default());
         let mut stream = ImageStream {
@@ -150,6 +152,11 @@ impl ImageStream {
     /// Includes only the records of these classes, by class id. Call it before the first piece.
     pub(crate) fn choose(&mut self, chosen: Vec<bool>) {
         assert!(matches!(self.section, Section::Head), "chosen in {:?}", self.section);
+        debug_assert_eq!(
+            chosen.len(),
+            self.dictionary.classes().len(),
+            "a choice of another schema"
+        );
         self.chosen = Some(chosen);
         self.objects = self.count_objects();
     }
@@ -278,6 +285,7 @@ impl ImageStream {
     }
 
     fn head(&self, piece: &mut Piece) -> Step {
+        debug_assert!(!piece.has_objects, "the head must come first");
         piece.to.raw(MAGIC);
         piece.to.u32(VERSION);
         piece.to.u128(dictionary_digest(&self.dictionary));
@@ -292,6 +300,7 @@ impl ImageStream {
     }
 
     fn class(&self, piece: &mut Piece, class: ClassId) -> Step {
+        debug_assert!(!self.dictionary.classes()[class.0 as usize].local, "{class:?} is local");
         let table = self.table(class);
         if !piece.takes(4 * 8) {
             return Step::Full;
@@ -318,6 +327,7 @@ impl ImageStream {
     }
 
     fn free(&self, piece: &mut Piece, class: ClassId, next: u64) -> Step {
+        debug_assert!(next < self.table(class).free_places(), "{class:?} has no free place {next}");
         let items = self.table(class).free_from(next);
         let count = piece.run(items, |_| (8, 1), |to, id| to.u64(id));
         if count == 0 {
@@ -333,6 +343,7 @@ impl ImageStream {
     }
 
     fn records(&self, piece: &mut Piece, class: ClassId, next: u64) -> Step {
+        debug_assert!(self.table(class).record_from(next).is_some(), "no record from {next} on");
         let table = self.table(class);
         let mut last = 0;
         let count = piece.run(
@@ -444,6 +455,7 @@ impl ImageStream {
 
     fn fates(&self, piece: &mut Piece, origin: u128, next: u64) -> Step {
         let fates = self.exactly_once.origins[&origin].fates();
+        debug_assert!(fates.range(next..).next().is_some(), "no outcome from {next} on");
         let mut last = 0;
         let count = piece.run(
             fates.range(next..),
@@ -496,6 +508,7 @@ impl ImageStream {
 
     fn points(&self, piece: &mut Piece, generation: usize, next: usize) -> Step {
         let points = &self.history.generations[generation].points[next..];
+        debug_assert!(!points.is_empty(), "generation {generation} has no point {next}");
         let count = piece.run(
             points.iter(),
             |_| (16, 1),
@@ -520,6 +533,7 @@ impl ImageStream {
 
     fn ordered(&self, piece: &mut Piece, generation: usize, next: usize) -> Step {
         let ordered = &self.history.generations[generation].ordered[next..];
+        debug_assert!(!ordered.is_empty(), "generation {generation} has no key {next}");
         let count = piece.run(
             ordered.iter(),
             |_| (28, 1),

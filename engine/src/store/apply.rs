@@ -155,6 +155,7 @@ impl<'r, 'd> Step<'r, 'd> {
         let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
         let mut given = Vec::with_capacity(write_set.inserts.len());
         runs().for_each(|run| self.give_numbers(run[0].class, run.len(), &mut given));
+        debug_assert_eq!(given.len(), write_set.inserts.len(), "an insert got no numbers");
         for change in &write_set.changes {
             self.update(change, &given)?;
         }
@@ -172,6 +173,13 @@ impl<'r, 'd> Step<'r, 'd> {
         }
         if self.byte_delta != write_set.byte_delta {
             return Err(refused("a byte delta that is not the sum of its changes"));
+        }
+        if cfg!(debug_assertions) {
+            let changed =
+                write_set.changes.chunk_by(|a, b| a.class == b.class).map(|run| run[0].class);
+            for class in changed.chain(runs().map(|run| run[0].class)) {
+                self.view(class).assert_invariants(self.class(class));
+            }
         }
         Ok(given)
     }
@@ -197,9 +205,11 @@ impl<'r, 'd> Step<'r, 'd> {
             self.byte_delta -= entry_bytes(removed.key);
         }
         if change.image.is_none() {
+            debug_assert_eq!(change.removed.len(), class.indexes.len(), "a delete keeps a key");
             self.region.remove_record(table, change.id);
             let position = self.view(change.class).free_places();
             self.digest = self.digest.wrapping_add(free_digest(class.id, position, change.id));
+            debug_assert!(self.view(class.id).place(change.id).is_none(), "{} is live", change.id);
             self.region.push_free(table, change.id);
         }
         Ok(())
@@ -214,6 +224,7 @@ impl<'r, 'd> Step<'r, 'd> {
             let autoid = has_autoid.then(|| self.region.take_autoid(table));
             let id =
                 if done < reused { self.reuse_place(class) } else { self.region.take_place(table) };
+            debug_assert!((1..self.view(class).next_id()).contains(&id), "place {id} is outside");
             Given { class, id, creation, autoid }
         }));
     }
@@ -242,6 +253,7 @@ impl<'r, 'd> Step<'r, 'd> {
     /// Step 3 of an update.
     fn update(&mut self, change: &Change<'_>, given: &[Given]) -> Result<(), Malformed> {
         let Some(image) = change.image else { return Ok(()) };
+        debug_assert_eq!(change.added.len(), change.removed.len(), "a key has no successor");
         let image = patched(image, &change.patches, given, None);
         for (removed, key) in change.removed.iter().zip(&change.added) {
             self.put_key(change.class, removed.position, change.id, key, given, None)?;
@@ -257,6 +269,7 @@ impl<'r, 'd> Step<'r, 'd> {
         image: Cow<'_, [u8]>,
         kept: &[FieldId],
     ) -> Result<(), Malformed> {
+        debug_assert!(kept.is_sorted_by(|a, b| a < b), "the kept fields {kept:?} are out of order");
         let table = class.0 as usize;
         if kept.is_empty() {
             self.count_record(class, id, creation, &image);
@@ -288,6 +301,12 @@ impl<'r, 'd> Step<'r, 'd> {
         own: &Given,
         given: &[Given],
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(own.class, insert.class, "the numbers of another insert");
+        debug_assert_eq!(
+            insert.added.len(),
+            self.class(own.class).indexes.len(),
+            "a key is missing"
+        );
         let image = patched(&insert.image, &insert.patches, given, own.autoid);
         for (position, key) in insert.added.iter().enumerate() {
             self.put_key(insert.class, position, own.id, key, given, own.autoid)?;
@@ -304,6 +323,7 @@ impl<'r, 'd> Step<'r, 'd> {
         own: &[Given],
         given: &[Given],
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(run.len(), own.len(), "each insert needs its numbers");
         let class = run[0].class;
         for (inserts, own) in run.chunks(SIDE_BY_SIDE).zip(own.chunks(SIDE_BY_SIDE)) {
             let ahead: SmallVec<[&Insert<'_>; SIDE_BY_SIDE]> = inserts.iter().collect();
@@ -324,7 +344,10 @@ impl<'r, 'd> Step<'r, 'd> {
         own: &[Given],
         given: &[Given],
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(run.len(), own.len(), "each insert needs its numbers");
+        debug_assert!(own.iter().all(|own| own.class == run[0].class), "a run of several classes");
         let (class, table) = (self.class(run[0].class), run[0].class.0 as usize);
+        debug_assert!(!self.region.is_clustered(table), "{} is clustered", class.name);
         let rows = run.iter().zip(own);
         let mut column: Vec<(Cow<'_, [u8]>, u64)> = Vec::with_capacity(run.len());
         column.extend(rows.clone().map(|(insert, own)| {
@@ -375,6 +398,7 @@ impl<'r, 'd> Step<'r, 'd> {
 
     /// Step 4 of one record.
     fn add(&mut self, addition: &Addition) -> Result<(), Malformed> {
+        debug_assert!(!addition.operations.is_empty(), "an addition without an operation");
         let class = self.class(addition.class);
         let old = match self.view(class.id).place(addition.id) {
             Some(old) if old.creation == addition.creation => old,
@@ -402,6 +426,7 @@ impl<'r, 'd> Step<'r, 'd> {
         given: &[Given],
         autoid: Option<u64>,
     ) -> Result<(), Malformed> {
+        debug_assert!(id > 0, "places count from 1");
         let index = &self.class(class).indexes[position];
         let bytes = patched(&key.bytes, &key.patches, given, autoid);
         let (table, held) = (class.0 as usize, refused(KEY_HELD));
@@ -426,6 +451,10 @@ impl<'r, 'd> Step<'r, 'd> {
     /// Adds a record that is about to be stored to the sums.
     #[inline]
     fn count_record(&mut self, class: ClassId, id: u64, creation: u64, image: &[u8]) {
+        debug_assert!(
+            (1..=self.creation).contains(&creation),
+            "record {id} was created at {creation}"
+        );
         self.byte_delta += record_bytes(image);
         if !self.skips_digest((class, id), image.len()) {
             self.digest = self.digest.wrapping_add(record_digest(class, id, creation, image));

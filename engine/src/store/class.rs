@@ -1,6 +1,6 @@
 //! One class as a version shows it.
 
-use quorate_schema::{ClassId, Dictionary, IndexDef, IndexKind};
+use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexKind};
 use quorate_store::{Entries, Ids, Reader, Stored};
 
 use crate::{Handle, keys};
@@ -101,6 +101,20 @@ impl<'s> ClassView<'s> {
         self.reader.nodes(self.table(), position)
     }
 
+    /// In debug builds, panics if the counters of the class break an invariant of `store`.
+    #[inline]
+    pub(crate) fn assert_invariants(&self, class: &ClassDef) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        let (name, records) = (&class.name, self.records());
+        assert_eq!(self.class, class.id, "the tables are not those of {name}");
+        assert_eq!(records + self.free_places() + 1, self.next_id(), "{name} lost a place");
+        for position in 0..class.indexes.len() {
+            assert_eq!(self.entries(position), records, "entries of index {position} of {name}");
+        }
+    }
+
     /// True if an index never has one key twice.
     pub(crate) fn is_single(dictionary: &Dictionary, index: &IndexDef) -> bool {
         index.unique && index.parts.iter().all(|part| !dictionary.part_type(index, part).1)
@@ -118,6 +132,7 @@ impl<'s> ClassView<'s> {
         keys: &[&[u8]],
         found: &mut [Option<(u64, Stored<'s>)>],
     ) {
+        debug_assert_eq!(keys.len(), found.len(), "each key needs a place for its answer");
         self.reader.first_records(self.table(), position, keys, found);
     }
 
@@ -130,6 +145,7 @@ impl<'s> ClassView<'s> {
         position: usize,
         key: &[u8],
     ) -> Option<(u64, Stored<'s>)> {
+        debug_assert!(ClassView::is_single(dictionary, index), "{} is not single", index.name);
         self.find_with(position, key, |image| keys::has_key(dictionary, index, image, key))
     }
 
@@ -201,6 +217,7 @@ impl<'s> ClassView<'s> {
     where
         's: 'a,
     {
+        debug_assert_eq!(index.class, self.class, "index {} is of another class", index.name);
         let this = *self;
         let has_key = move |id: &u64| {
             let is_exact = index.kind == IndexKind::Tree;

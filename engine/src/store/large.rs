@@ -51,6 +51,18 @@ impl LargeDigests {
         self.known.get(&record).copied().or_else(unhashed)
     }
 
+    /// Panics if the sizes or the newest unhashed record break an invariant of the module.
+    pub(crate) fn assert_invariants(&self) {
+        let (count, bytes) = (self.unhashed.len(), self.unhashed_bytes);
+        assert!(count <= UNHASHED_MAX, "{count} records are unhashed");
+        assert!(bytes <= UNHASHED_MAX_BYTES, "{bytes} bytes are unhashed");
+        assert!(bytes >= count * LARGE_BYTES, "{count} large records in {bytes} bytes");
+        match self.unhashed.back() {
+            Some((record, _)) => assert!(!self.known.contains_key(record), "{record:?} is hashed"),
+            None => assert_eq!(bytes, 0, "unhashed bytes without a record"),
+        }
+    }
+
     fn position(&self, record: RecordId) -> Option<usize> {
         self.unhashed.iter().rposition(|(other, _)| *other == record)
     }
@@ -69,6 +81,10 @@ impl LargeDigests {
                 self.unhashed_bytes -= bytes;
                 left.push(record);
             }
+        }
+        for (record, bytes) in &touched.written {
+            debug_assert!(*bytes >= LARGE_BYTES, "{record:?} has only {bytes} bytes");
+            debug_assert!(!self.known.contains_key(record), "{record:?} keeps its old digest");
         }
         self.has_news |= !touched.written.iter().map(|(record, _)| record).eq(&left);
         self.unhashed_bytes += touched.written.iter().map(|(_, bytes)| bytes).sum::<usize>();

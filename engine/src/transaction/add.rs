@@ -72,6 +72,7 @@ impl Transaction<'_> {
         let overlay = &mut state.overlay;
         overlay.kind = Some(kind_of(class));
         overlay.replace(RecordKey::of(handle), new, Some(operation));
+        overlay.assert_invariants();
         Ok(())
     }
 }

@@ -34,7 +34,8 @@ impl Added {
     pub(super) fn insert(&mut self, entry: EntryKey) {
         let is_behind = |run: &[(EntryKey, ())]| run.last().is_none_or(|last| last.0 < entry);
         if self.waiting.is_empty() && self.sorted.as_run().is_some_and(is_behind) {
-            self.sorted.insert(entry, ());
+            let is_new = self.sorted.insert(entry, ());
+            debug_assert!(is_new, "a record is twice under one key");
         } else {
             self.waiting.push(entry);
         }
@@ -47,6 +48,7 @@ impl Added {
             if self.places.len() > self.waiting.len() {
                 self.places.remove(&hash(&entry.0));
             }
+            debug_assert!(self.places.len() <= self.waiting.len(), "a place outlives its entry");
             return true;
         }
         if self.waiting_with(&entry.0) == Some(entry.1) {
@@ -102,6 +104,7 @@ impl Added {
                 return None;
             }
         }
+        debug_assert_eq!(self.places.len(), self.waiting.len(), "a waiting entry is not hashed");
         let (found, record) = &self.waiting[*self.places.get(&hash(key))?];
         (**found == *key).then_some(*record)
     }

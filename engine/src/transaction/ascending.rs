@@ -62,6 +62,7 @@ impl<K: Ord, V> Ascending<K, V> {
             self.rest.extend(self.run.drain(place..));
         }
         self.run.push((key, value));
+        self.assert_invariants();
         true
     }
 
@@ -107,6 +108,16 @@ impl<K: Ord, V> Ascending<K, V> {
         });
         let run = self.run[..place].iter().rev().map(|(key, value)| (key, value));
         self.rest.range((Bound::Unbounded, high.as_ref())).rev().chain(run)
+    }
+
+    /// In debug builds, panics if the end of the run is out of order.
+    fn assert_invariants(&self) {
+        if let Some([before, last]) = self.run.last_chunk() {
+            debug_assert!(before.0 < last.0, "the run is out of order");
+        }
+        if let Some((last, first)) = self.run.last().zip(self.rest.first_key_value()) {
+            debug_assert!(last.0 < *first.0, "the run overlaps the tree");
+        }
     }
 
     fn find(&self, key: &K) -> Result<usize, usize> {

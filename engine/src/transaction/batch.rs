@@ -95,6 +95,7 @@ impl<'a> Batch<'a> {
         }
         let snapshot = root.index;
         let mut state: State = std::mem::take(&mut *self.transaction.state.borrow_mut());
+        debug_assert_ne!(state.overlay.kind, Some(crate::write_set::Kind::Local), "a local batch");
         if state.overlay.is_empty() {
             // No write set will carry the dependencies, so they become reads.
             state.overlay.dependencies.iter().for_each(|point| state.reads.point(*point));

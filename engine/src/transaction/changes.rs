@@ -37,6 +37,14 @@ impl Changes {
         self.list.len()
     }
 
+    /// In debug builds, panics if the hash table does not cover the list.
+    #[inline]
+    pub(super) fn assert_invariants(&self) {
+        let (records, places) = (self.list.len(), self.places.len());
+        debug_assert!(places == 0 || places == records, "{places} places for {records} records");
+        debug_assert!(places > 0 || records <= SEARCHED_MAX, "{records} records without a table");
+    }
+
     #[inline]
     fn position(&self, record: &(ClassId, u64)) -> Option<usize> {
         if self.places.is_empty() {
@@ -63,6 +71,7 @@ impl Changes {
     /// Adds a record that is not there.
     #[inline]
     pub(super) fn push(&mut self, record: (ClassId, u64), changed: Changed) {
+        debug_assert!(!self.contains_key(&record), "{record:?} is in the list already");
         self.list.push((record, changed));
         if self.list.len() > SEARCHED_MAX || !self.places.is_empty() {
             let new = self.list.iter().enumerate().skip(self.places.len());

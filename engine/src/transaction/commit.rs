@@ -117,6 +117,15 @@ impl Transaction<'_> {
         mut state: State,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
+        debug_assert_eq!(
+            self.access,
+            crate::Access::ReadWrite,
+            "a read-only transaction has writes"
+        );
+        debug_assert!(
+            self.is_certified() || state.reads.is_empty(),
+            "reads that are not certified"
+        );
         self.age.map_or(Ok(()), Age::check)?;
         let installed = Index(self.shared.installed.load(Ordering::Acquire));
         if self.snapshot() < installed {
@@ -155,6 +164,8 @@ impl Transaction<'_> {
         draft: &Draft<'_>,
         options: CommitOptions,
     ) -> Result<Committed, CommitError> {
+        debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
+        debug_assert!(self.shared.commit_path.is_none(), "the commit path would be bypassed");
         let Transaction { shared, dictionary, snapshot, open_writer, .. } = self;
         let reads = (&state.reads, &state.local_reads);
         let done = alone::commit(
@@ -176,6 +187,7 @@ impl Transaction<'_> {
         draft: &Draft<'_>,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
+        debug_assert_eq!(draft.kind, Kind::Replicated, "local classes would leave this node");
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect("a standalone database uses `commit_alone`");
         let mut write_set = draft.encode();
@@ -228,6 +240,7 @@ impl Transaction<'_> {
     }
 
     fn commit_local(&self, state: &State, draft: &Draft<'_>) -> Result<Committed, CommitError> {
+        debug_assert_eq!(draft.kind, Kind::Local, "replicated classes would bypass the log");
         let shared = self.shared;
         let submission = LocalSubmission {
             write_set: draft.encode().into(),
@@ -264,6 +277,10 @@ impl Transaction<'_> {
         draft.dependencies.dedup();
         overlay.changed.in_order(|((class, id), changed)| {
             if let Some(operations) = &changed.added {
+                debug_assert!(
+                    changed.new.as_ref().is_some_and(|new| new.keys.is_none()),
+                    "record {id}"
+                );
                 let (creation, operations) = (changed.creation, operations.clone());
                 draft.additions.push(Addition { class: *class, id: *id, creation, operations });
                 return;
@@ -280,6 +297,8 @@ impl Transaction<'_> {
         if !places.is_empty() {
             draft_inserts(dictionary, overlay, &places, &mut draft);
         }
+        debug_assert_eq!(draft.inserts.len(), places.len(), "an insert is lost");
+        draft.assert_invariants();
         draft
     }
 
@@ -292,6 +311,7 @@ impl Transaction<'_> {
         change: &mut DraftChange<'_>,
         draft: &mut Draft<'_>,
     ) {
+        debug_assert!(change.image.is_some(), "the delete of record {} keeps fields", change.id);
         let bytes = kept::bytes(self.dictionary(), class, &change.kept, old);
         draft.byte_delta += bytes as i64;
         let path = self.shared.commit_path.as_ref();
@@ -311,6 +331,11 @@ fn committed(
     id: Option<TransactionId>,
     given: Option<Vec<Given>>,
 ) -> Committed {
+    let inserts = given.as_ref().map(Vec::len);
+    debug_assert!(
+        inserts.is_none_or(|n| n == state.overlay.inserted_count()),
+        "{inserts:?} inserts"
+    );
     Committed { index, id, applied_by, numbers: numbers(&state.overlay), given }
 }
 
@@ -321,6 +346,7 @@ fn numbers(overlay: &Overlay) -> Vec<u64> {
     if overlay.inserted_count() > 0 {
         numbers.extend(overlay.inserted_numbers());
     }
+    debug_assert!(numbers.is_sorted_by(|a, b| a < b), "a binary search needs them in order");
     numbers
 }
 
@@ -341,6 +367,7 @@ fn draft_inserts<'o>(
     };
     for own in overlay.unpacked() {
         let keys = own.keys.as_deref().expect("new records have keys of their own");
+        debug_assert_eq!(own.creation, quorate_schema::Reference::PROVISIONAL, "an old record");
         count(&own.image, keys);
         draft.inserts.push(numbered_insert(own.class, &own.image, keys));
     }

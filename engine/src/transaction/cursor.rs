@@ -403,6 +403,8 @@ impl<'t> Cursor<'t> {
         is_there: bool,
         way: Way,
     ) -> Option<(Handle, Record<'t>)> {
+        debug_assert!(self.sees_snapshot(), "own entries of {} would be missed", self.index.name);
+        debug_assert!(!self.transaction.is_certified(), "the range would not be certified");
         let is_inside = is_there
             && match way {
                 Way::Forward => self.high.as_ref().is_none_or(|high| entries.is_below(high)),
@@ -459,6 +461,7 @@ impl<'t> Cursor<'t> {
     fn note(&self, low: &[u8], high: Bound<&[u8]>) {
         match (self.index.kind, &self.equal) {
             (IndexKind::Tree, _) => {
+                debug_assert!(self.equal.is_none(), "an ordered index is bounded by a range");
                 self.transaction.note_range(self.class, self.index, low, high);
             }
             (IndexKind::Hash, Some(key)) => {

@@ -144,6 +144,7 @@ impl<'c> Transaction<'c> {
 
     #[inline]
     fn form_of(&self, lookup: &Lookup) -> Option<&'c KeyForm> {
+        debug_assert_eq!(lookup.dictionary, self.known.digest, "a lookup of another schema");
         self.known.indexes[lookup.index.0 as usize].form.as_ref()
     }
 
@@ -156,6 +157,7 @@ impl<'c> Transaction<'c> {
     /// Not generic, so that the store's searches are inlined here and not in each program.
     #[inline(never)]
     fn find_short(&self, lookup: &Lookup, form: &KeyForm, key: &ShortKey) -> Found<'_> {
+        debug_assert!(lookup.is_single, "{:?} may have a key twice", lookup.index);
         let class = &self.dictionary().classes()[lookup.class.0 as usize];
         let only_looks = self.only_looks();
         if !only_looks {
@@ -244,6 +246,7 @@ impl<'c> Transaction<'c> {
             };
             self.find_buffered(lookup, keys.len(), &put, &mut found)?;
         }
+        debug_assert_eq!(found.len(), keys.len(), "each key needs its answer");
         Ok(found)
     }
 
@@ -295,6 +298,7 @@ impl<'c> Transaction<'c> {
         has_key: impl Fn(usize, &[u8]) -> bool,
         found: &mut Vec<Found<'t>>,
     ) {
+        debug_assert!(keys.len() <= SIDE_BY_SIDE, "{} keys at once", keys.len());
         if self.is_certified() {
             keys.iter().for_each(|key| self.note_key(class, index, key, false));
         }

@@ -157,11 +157,15 @@ impl<'c> Transaction<'c> {
     ) -> Result<std::ops::Range<u64>, Error> {
         // It is taken out, since rows are the program's code and may use the transaction.
         let mut group = std::mem::take(&mut self.state.borrow_mut().overlay.group);
+        debug_assert_eq!(group.records.len() + group.links.len(), 0, "the last group is left over");
         let encoded = encode(&mut group);
         if group.records.len() == 0 {
             return encoded.map(|()| 0..0);
         }
         self.expect_writable(class)?;
+        let (count, links) = (group.records.len(), group.links.len());
+        debug_assert!(count <= GROUP, "a group of {count} records");
+        debug_assert!(links == 0 || links == count, "{links} links for {count} records");
         let first = self.next_number();
         let numbers = first..first + group.records.len() as u64;
         if self.may_load(class, &group.records) {
@@ -174,6 +178,10 @@ impl<'c> Transaction<'c> {
             }
         } else {
             self.insert_each(class, &mut group)?;
+        }
+        debug_assert_eq!(self.next_id(), numbers.end, "the handles would name other records");
+        if cfg!(debug_assertions) {
+            self.state.borrow().overlay.assert_invariants();
         }
         group.records.clear();
         self.state.borrow_mut().overlay.group = group;
@@ -213,6 +221,7 @@ impl<'c> Transaction<'c> {
         values: &[&Value],
         images: &mut Vec<u8>,
     ) -> Result<Links, Error> {
+        debug_assert!(self.dictionary().layout(class.id).may_need_patches(), "{}", class.name);
         let types = class.fields.iter().map(|field| &field.ty);
         let filled = self.without_nulls_in_lists(types.zip(values));
         let mut values = PerField::from_slice(values);
@@ -259,6 +268,7 @@ impl<'c> Transaction<'c> {
         new: &NewRecords,
         indexes: usize,
     ) -> bool {
+        debug_assert!(index.unique, "index {} accepts every key", index.name);
         let keys = new.keys.iter().skip(position).step_by(indexes);
         let keys = keys.filter(|key| !is_always_free(key)).map(|key| &key.bytes[..]);
         let keys: SmallVec<[&[u8]; GROUP]> = keys.collect();
@@ -280,6 +290,7 @@ impl<'c> Transaction<'c> {
 
     /// Checks and inserts the records of a group one by one, up to the first that is refused.
     fn insert_each(&self, class: &'c ClassDef, group: &mut Group) -> Result<(), Error> {
+        debug_assert!(self.state.borrow().overlay.load.is_empty(), "the load is not unpacked");
         let (records, indexes) = (&group.records, class.indexes.len());
         for position in (0..indexes).filter(|_| records.len() > 1) {
             let keys = records.keys.iter().skip(position).step_by(indexes);

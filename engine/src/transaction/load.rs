@@ -43,6 +43,13 @@ impl NewRecords {
         &self.images[start..self.ends[row]]
     }
 
+    /// In debug builds, panics if the buffers disagree, for a class with `indexes` indexes.
+    #[inline]
+    fn assert_invariants(&self, indexes: usize) {
+        debug_assert_eq!(self.keys.len(), self.len() * indexes, "a record lacks a key");
+        debug_assert_eq!(self.ends.last().map_or(0, |end| *end), self.images.len(), "stray bytes");
+    }
+
     /// The keys of a record in a class with `indexes` indexes.
     #[inline]
     pub(super) fn keys(&self, row: usize, indexes: usize) -> &[Key] {
@@ -98,6 +105,13 @@ impl Load {
         self.records.ends.is_empty()
     }
 
+    /// In debug builds, panics if the buffers disagree with the indexes.
+    #[inline]
+    pub(super) fn assert_invariants(&self) {
+        self.records.assert_invariants(self.indexes.len());
+        debug_assert!(!self.is_empty() || self.indexes.is_empty(), "an empty load has indexes");
+    }
+
     /// True if the load has entries for this index.
     #[inline]
     pub(super) fn touches(&self, index: IndexId) -> bool {
@@ -122,6 +136,8 @@ impl Load {
     /// Notes the keys of `new` in one unique index. False if a key may be a duplicate; the load
     /// must be unpacked then.
     pub(super) fn admits(&mut self, new: &NewRecords, position: usize, indexes: usize) -> bool {
+        debug_assert!(position < indexes, "index {position} of {indexes}");
+        debug_assert!(self.is_empty() || self.indexes.len() == indexes, "a load of another class");
         if self.seen.len() <= position {
             self.seen.resize_with(position + 1, Seen::default);
         }
@@ -145,6 +161,8 @@ impl Load {
 
     /// Appends all records of `new`. `number` is the provisional number of the first of them.
     pub(super) fn take(&mut self, class: &ClassDef, number: u64, new: &mut NewRecords) {
+        debug_assert!(new.len() > 0, "an empty group would leave indexes of {} here", class.name);
+        new.assert_invariants(class.indexes.len());
         if self.is_empty() {
             let first_index = class.indexes.first().map_or(0, |index| index.id.0);
             self.indexes = first_index..first_index + class.indexes.len() as u32;

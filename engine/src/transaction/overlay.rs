@@ -10,6 +10,8 @@
 //!   `inserted` and older than all marks, and no other own entry is in their indexes. The methods
 //!   here unpack it before they read or change either.
 
+mod invariants;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref, DerefMut};
@@ -372,7 +374,10 @@ impl Overlay {
             self.load.is_empty(),
             "record {number} would stand before the older ones of a load"
         );
-        self.inserted.insert(number, new);
+        debug_assert_eq!(new.creation, Reference::PROVISIONAL, "record {number} is not new");
+        debug_assert!(new.keys.is_some(), "the new record {number} has no keys");
+        let is_new = self.inserted.insert(number, new);
+        debug_assert!(is_new, "the provisional number {number} was given twice");
         self.undo.note(|| Step::Inserted(number));
     }
 
@@ -380,6 +385,8 @@ impl Overlay {
     /// keys. `addition` is the operation that made it, unless an update did.
     #[inline]
     pub(super) fn replace(&mut self, record: RecordKey, mut new: Own, addition: Option<Operation>) {
+        debug_assert!(addition.is_none() || new.keys.is_none(), "an addition changes a key");
+        debug_assert!(record.committed().is_some() || new.kept.is_none(), "{record:?} is slim");
         new.serial = self.undo.serial();
         self.unpack_load_with(new.class, record);
         let own = match record {
@@ -398,6 +405,7 @@ impl Overlay {
             },
         };
         let own = own.expect("a replaced record is in the overlay");
+        debug_assert_eq!((own.class, own.creation), (new.class, new.creation), "another record");
         let gave_keys = new.keys.is_none();
         if gave_keys {
             new.keys = own.keys.take();
@@ -422,10 +430,12 @@ impl Overlay {
                     let deleted = Changed { creation, new: None, added: None };
                     return self.changed.push((class, id), deleted);
                 };
+                debug_assert_eq!(changed.creation, creation, "{handle} names another record");
                 changed.follow_additions((class, id), None, &mut self.undo);
                 changed.new.take()
             }
         };
+        debug_assert!(old.is_some(), "{handle} is deleted twice");
         if let Some(old) = old {
             self.undo.note(|| Step::Deleted(record, old));
         }
@@ -435,6 +445,7 @@ impl Overlay {
     #[inline]
     pub(super) fn refer(&mut self, class: ClassId, record: RecordKey, targets: Vec<u64>) {
         for target in targets {
+            debug_assert!(target < self.next_number, "number {target} was not given out");
             self.referrers.insert((target, class, record));
         }
     }
@@ -496,15 +507,22 @@ impl Overlay {
                 *own = old;
             }
             Step::Deleted(RecordKey::Provisional(number), old) => {
-                self.inserted.insert(number, old);
+                let is_new = self.inserted.insert(number, old);
+                debug_assert!(is_new, "the deleted record {number} is still there");
             }
             Step::Deleted(RecordKey::Committed(id), old) => {
                 let changed = self.changed.get_mut(&(old.class, id)).expect(THERE);
+                debug_assert!(changed.new.is_none(), "the deleted record {id} is still there");
                 changed.new = Some(old);
             }
             Step::Additions { place, kept, rest } => {
                 let changed = self.changed.get_mut(&place).expect(THERE);
                 let added = changed.added.get_or_insert_default();
+                debug_assert!(
+                    kept <= added.len(),
+                    "only {} of {kept} additions are left",
+                    added.len()
+                );
                 added.truncate(kept);
                 added.extend(rest);
             }
@@ -547,6 +565,7 @@ impl Changed {
             self.added = None;
             return;
         };
+        debug_assert!(!added.is_empty(), "{place:?} has additions, but no operation");
         let kept = added.len() - 1; // the list is never empty
         undo.note(|| Step::Additions { place, kept, rest: added[kept..].to_vec() });
         match added[kept].then(&next) {

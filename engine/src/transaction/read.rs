@@ -50,6 +50,7 @@ impl<'c> Transaction<'c> {
     /// Where the index of a lookup in this transaction's dictionary is.
     #[inline]
     pub(super) fn place_of(&self, lookup: &Lookup) -> Place<'c> {
+        debug_assert_eq!(lookup.dictionary, self.known.digest, "a lookup of another schema");
         let class = &self.dictionary().classes()[lookup.class.0 as usize];
         Place { class, index: &class.indexes[lookup.position], position: lookup.position }
     }
@@ -72,6 +73,7 @@ impl<'c> Transaction<'c> {
     /// The version of a record that the transaction sees.
     #[inline]
     pub(super) fn image(&self, class: &ClassDef, handle: Handle) -> Option<Image<'_>> {
+        debug_assert_eq!(class.id, handle.class, "{handle} is of another class");
         let state = self.state.borrow();
         let overlay = &state.overlay;
         if handle.is_provisional() {
@@ -113,6 +115,10 @@ impl<'c> Transaction<'c> {
         self.note_record(handle);
         let state = self.state.borrow();
         let changed = state.overlay.changed.get(&(class.id, id));
+        debug_assert!(
+            changed.is_none_or(|own| own.creation == stored.creation),
+            "{handle} differs"
+        );
         let image = match changed.map(|changed| changed.new.as_ref()) {
             None => Image::Snapshot(stored.image),
             Some(own) => Image::Own(self.whole_image(class, id, own.expect("it is not deleted"))),
@@ -128,6 +134,8 @@ impl<'c> Transaction<'c> {
         id: u64,
         stored: Stored<'t>,
     ) -> (Handle, Record<'t>) {
+        debug_assert!(self.is_untouched(), "an own version of record {id} would be missed");
+        debug_assert!(!self.is_certified(), "the read of record {id} would not be certified");
         let handle = Handle { class: class.id, id, creation: stored.creation };
         (handle, self.to_record(class, Image::Snapshot(stored.image)))
     }
@@ -147,6 +155,7 @@ impl<'c> Transaction<'c> {
     }
 
     fn note_committed(&self, handle: Handle) {
+        debug_assert!(!handle.is_provisional(), "{handle} has no point");
         let Some(class) = self.dictionary().class(handle.class) else { return };
         let root = &self.snapshot.meta;
         let snapshot = if class.local { root.local_index } else { root.index };
@@ -167,6 +176,7 @@ impl<'c> Transaction<'c> {
 
     /// Notes that exactly this key was looked up.
     pub(super) fn note_key(&self, class: &ClassDef, index: &IndexDef, key: &[u8], has_null: bool) {
+        debug_assert_eq!(index.class, class.id, "index {} is of another class", index.name);
         if !self.is_certified() {
             return;
         }
@@ -190,6 +200,7 @@ impl<'c> Transaction<'c> {
         low: &[u8],
         high: Bound<&[u8]>,
     ) {
+        debug_assert_eq!(index.class, class.id, "index {} is of another class", index.name);
         if !self.is_certified() {
             return;
         }

@@ -26,7 +26,9 @@ impl Removed {
     }
 
     pub(super) fn insert(&mut self, entry: EntryKey) {
-        self.entries.insert(entry);
+        let record = entry.1;
+        let is_new = self.entries.insert(entry);
+        debug_assert!(is_new, "an entry of {record:?} is removed twice");
     }
 
     /// Puts an entry back; false if it was not removed.
@@ -59,6 +61,14 @@ impl Removed {
         while let Some(entry) = at.take_if(|entry| self.entries.contains(entry)) {
             let (first, last) = self.run_of(&entry);
             at = beside(if is_forward { &last } else { &first });
+            debug_assert!(
+                self.entries.contains(&first),
+                "a run starts at a live entry: {:?}",
+                first.1
+            );
+            debug_assert!(self.entries.contains(&last), "a run ends at a live entry: {:?}", last.1);
+            let is_past = |next: &EntryKey| if is_forward { *next > last } else { *next < first };
+            debug_assert!(at.as_ref().is_none_or(is_past), "the search does not advance");
             if let Some(next) = at.as_ref().filter(|next| self.entries.contains(next)) {
                 let (next_first, next_last) = self.run_of(next);
                 self.runs.remove(&first);

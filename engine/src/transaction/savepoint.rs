@@ -45,6 +45,7 @@ impl Transaction<'_> {
     pub fn attempt<R, E>(&self, body: impl FnOnce() -> Result<R, E>) -> Result<R, E> {
         let (depth, _) = self.mark(true);
         let ended = catch_unwind(AssertUnwindSafe(body));
+        debug_assert!(self.state.borrow().overlay.undo.marks[depth].is_attempt, "its mark is gone");
         if !matches!(ended, Ok(Ok(_))) {
             self.go_back(depth);
         }
@@ -101,6 +102,7 @@ impl Transaction<'_> {
         let (steps, dependencies) = (overlay.undo.steps.len(), overlay.dependencies.len());
         let kind = overlay.kind;
         overlay.undo.marks.push(Mark { serial, is_attempt, steps, dependencies, kind });
+        overlay.undo.assert_invariants();
         (overlay.undo.marks.len() - 1, serial)
     }
 
@@ -115,13 +117,16 @@ impl Transaction<'_> {
                 self.keep_as_read(state, learned);
             }
         }
+        debug_assert_eq!(state.overlay.undo.steps.len(), mark.steps, "a rollback logged steps");
         state.overlay.kind = mark.kind;
         if !self.is_certified() {
             state.overlay.dependencies.truncate(mark.dependencies);
         }
+        state.overlay.assert_invariants();
     }
 
     fn keep_as_read(&self, state: &mut State, learned: Learned) {
+        debug_assert!(self.is_certified(), "only a serializable writer has reads");
         let classes = self.dictionary().classes();
         match learned {
             Learned::KeyAccepted(index, key) => {

@@ -108,6 +108,7 @@ impl Given {
             run.sort(); // two runs in order are merged
         }
         self.runs.push(run.into());
+        debug_assert!(self.runs.is_sorted_by(|a, b| a.len() >= 2 * b.len()), "too many runs");
     }
 
     fn contains(&self, record: RecordKey) -> bool {
@@ -119,6 +120,8 @@ impl Given {
 
 /// Provisional numbers leave the highest bit free.
 fn number(record: RecordKey) -> u64 {
+    let (RecordKey::Committed(raw) | RecordKey::Provisional(raw)) = record;
+    debug_assert_eq!(raw >> 63, 0, "{record:?} uses the highest bit");
     match record {
         RecordKey::Committed(id) => id,
         RecordKey::Provisional(number) => number | 1 << 63,

@@ -62,6 +62,21 @@ impl UndoLog {
         }
     }
 
+    /// In debug builds, panics if the newest marks break an invariant of the module.
+    #[inline]
+    pub(super) fn assert_invariants(&self) {
+        let steps = self.steps.len();
+        match self.marks.last() {
+            Some(mark) => debug_assert!(mark.steps <= steps, "a mark at {} of {steps}", mark.steps),
+            None => debug_assert_eq!(steps, 0, "steps without a mark"),
+        }
+        if let Some([older, newer]) = self.marks.last_chunk() {
+            debug_assert!(older.serial < newer.serial, "mark {} is out of order", newer.serial);
+            debug_assert!(older.steps <= newer.steps, "mark {} goes back", newer.serial);
+            debug_assert!(older.dependencies <= newer.dependencies, "mark {}", newer.serial);
+        }
+    }
+
     /// The serial of the newest mark; 0 without one.
     pub(super) fn serial(&self) -> u64 {
         self.marks.last().map_or(0, |mark| mark.serial)
@@ -75,6 +90,7 @@ impl UndoLog {
 
     /// Forgets the marks from this depth on.
     pub(super) fn release(&mut self, depth: usize) {
+        debug_assert!(depth <= self.marks.len(), "depth {depth} of {} marks", self.marks.len());
         self.marks.truncate(depth);
         if depth == 0 {
             self.steps.clear();

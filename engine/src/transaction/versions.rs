@@ -21,6 +21,7 @@ impl Transaction<'_> {
         class: &ClassDef,
         handle: Handle,
     ) -> Option<(Image<'_>, Vec<FieldId>)> {
+        debug_assert_eq!(class.id, handle.class, "{handle} is of another class");
         let overlay = &self.state.borrow().overlay;
         if handle.is_provisional() {
             return Some((Image::Own(overlay.new_image(class.id, handle.id)?), Vec::new()));
@@ -71,6 +72,7 @@ impl Transaction<'_> {
         (image, mut fields): (&[u8], Vec<FieldId>),
         changes: &[(FieldId, V)],
     ) -> Result<Own, Error> {
+        debug_assert!(!handle.is_provisional(), "{handle} has no committed values to keep");
         let (dictionary, old) = (self.dictionary(), self.committed_image(class, handle.id));
         let written = changes;
         #[cfg(feature = "planted-bugs")]
@@ -95,6 +97,8 @@ impl Transaction<'_> {
         let Some(Kept { fields, whole }) = own.kept.as_deref() else {
             return Arc::clone(&own.image);
         };
+        debug_assert_eq!(own.class, class.id, "a version of another class");
+        debug_assert!(!fields.is_empty(), "the slim record {id} keeps no field");
         let old = self.committed_image(class, id);
         let fill = || kept::whole((self.dictionary(), class), &own.image, fields, old).into();
         Arc::clone(whole.get_or_init(fill))

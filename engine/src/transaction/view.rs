@@ -6,7 +6,7 @@
 
 use std::ops::Bound;
 
-use quorate_schema::{ClassDef, IndexDef};
+use quorate_schema::{ClassDef, IndexDef, IndexKind};
 use quorate_store::Entries;
 
 use super::Transaction;
@@ -30,6 +30,7 @@ impl<'c> Transaction<'c> {
     }
 
     pub(super) fn place(&self, class: &'c ClassDef, index: &'c IndexDef) -> Place<'c> {
+        debug_assert_eq!(index.class, class.id, "index {} is of another class", index.name);
         Place { class, index, position: keys::position(self.dictionary(), index) }
     }
 
@@ -106,6 +107,7 @@ impl<'c> Transaction<'c> {
         low: Bound<EntryKey>,
         high: Option<&[u8]>,
     ) -> Option<EntryKey> {
+        debug_assert_eq!(place.index.kind, IndexKind::Tree, "a hash index has no order");
         let mut state = self.state.borrow_mut();
         let (overlay, index) = (&mut state.overlay, place.index.id);
         let mut entries = self.table(place.class).ordered(place.position);
@@ -119,6 +121,10 @@ impl<'c> Transaction<'c> {
             seek(&mut entries, key, *record, false).then(|| entry_at(&mut entries))
         });
         let found = first(committed, overlay.own_from(index, &low))?;
+        debug_assert!(
+            std::ops::RangeBounds::contains(&(low, Bound::Unbounded), &found),
+            "a step back"
+        );
         high.is_none_or(|high| &*found.0 < high).then_some(found)
     }
 
@@ -129,6 +135,7 @@ impl<'c> Transaction<'c> {
         low: &[u8],
         high: Bound<EntryKey>,
     ) -> Option<EntryKey> {
+        debug_assert_eq!(place.index.kind, IndexKind::Tree, "a hash index has no order");
         let mut state = self.state.borrow_mut();
         let (overlay, index) = (&mut state.overlay, place.index.id);
         let mut entries = self.table(place.class).ordered(place.position);
@@ -142,6 +149,10 @@ impl<'c> Transaction<'c> {
             seek_back(&mut entries, key, *record, false).then(|| entry_at(&mut entries))
         });
         let found = overlay.own_up_to(index, &high).max(committed)?;
+        debug_assert!(
+            std::ops::RangeBounds::contains(&(Bound::Unbounded, high), &found),
+            "a step forward"
+        );
         (&*found.0 >= low).then_some(found)
     }
 

@@ -71,6 +71,7 @@ impl<'c> Transaction<'c> {
         let overlay = &mut state.overlay;
         overlay.delete(handle);
         overlay.kind = Some(kind_of(class));
+        overlay.assert_invariants();
         Ok(())
     }
 
@@ -144,6 +145,9 @@ impl<'c> Transaction<'c> {
     #[inline]
     fn replace(&self, replacement: Replacement<'c>, targets: Vec<u64>) {
         let Replacement { class, record, current_keys, new, refers_to } = replacement;
+        debug_assert!(self.expect_writable(class).is_ok(), "{} may not be written", class.name);
+        debug_assert_eq!(new.class, class.id, "a version of another class");
+        debug_assert_eq!(current_keys.is_some(), new.keys.is_some(), "{record:?} lacks keys");
         let mut state = self.state.borrow_mut();
         let current_keys = current_keys.iter().flatten();
         let new_keys = new.keys.iter().flatten();
@@ -160,6 +164,7 @@ impl<'c> Transaction<'c> {
         overlay.refer(class.id, record, refers_to);
         overlay.kind = Some(kind_of(class));
         overlay.replace(record, new, None);
+        overlay.assert_invariants();
     }
 
     /// Removes a record from an index. If the transaction itself added the key, it had found the
@@ -207,6 +212,8 @@ impl<'c> Transaction<'c> {
     /// Neither check of an update is needed: no reference is new, and a changed key gets a null
     /// part (lists are never parts of keys), so it cannot be a duplicate.
     fn without_references(&self, holder: Handle, target: Handle) -> Result<Replacement<'c>, Error> {
+        debug_assert!(target.is_provisional(), "references to the committed {target} stay");
+        debug_assert_ne!(holder, target, "the deleted record needs no new version");
         let class = self.class_of(holder)?;
         let image = self.image(class, holder).ok_or(Error::Gone(holder))?;
         let record = RecordRef::new(self.dictionary(), class, &image);
@@ -236,6 +243,8 @@ impl<'c> Transaction<'c> {
         old: &[Key],
         record: RecordKey,
     ) -> Result<(), Error> {
+        debug_assert_eq!(new.len(), class.indexes.len(), "{record:?} lacks a new key");
+        debug_assert!(old.is_empty() || old.len() == new.len(), "{record:?} lacks an old key");
         for (position, (index, key)) in class.indexes.iter().zip(new).enumerate() {
             if old.get(position).is_some_and(|old| old.bytes == key.bytes) {
                 continue;
@@ -263,6 +272,7 @@ impl<'c> Transaction<'c> {
         key: &[u8],
         except: RecordKey,
     ) -> Option<RecordKey> {
+        debug_assert!(index.unique, "index {} allows several holders", index.name);
         let place = self.place(class, index);
         let first = self.first_with(place, key, Bound::Unbounded)?;
         if first != except {

@@ -158,6 +158,10 @@ fn kept_fields(
     class: &ClassDef,
     image: &[u8],
 ) -> Result<Vec<FieldId>, Malformed> {
+    debug_assert!(
+        dictionary.layout(class.id).check(dictionary, image).is_ok(),
+        "an unchecked image"
+    );
     let mut fields: Vec<FieldId> = Vec::new();
     for _ in 0..from.count(4)? {
         let field = FieldId(from.u32()?);

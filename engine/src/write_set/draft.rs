@@ -71,6 +71,18 @@ impl Draft<'_> {
         }
     }
 
+    /// In debug builds, panics if the lists are not in the order that the decoder demands.
+    pub(crate) fn assert_invariants(&self) {
+        let changes = || self.changes.iter().map(|change| (change.class, change.id));
+        let additions = || self.additions.iter().map(|addition| (addition.class, addition.id));
+        let is_changed = |record: (ClassId, u64)| {
+            self.changes.binary_search_by_key(&record, |one| (one.class, one.id)).is_ok()
+        };
+        debug_assert!(changes().is_sorted_by(|a, b| a < b), "the changes are out of order");
+        debug_assert!(additions().is_sorted_by(|a, b| a < b), "the additions are out of order");
+        debug_assert!(!additions().any(is_changed), "a record is changed and added to");
+    }
+
     /// The size that is limited: kept fields count, since every node copies them.
     pub(crate) fn written_bytes(&self) -> usize {
         self.encoded_bytes() + self.kept_bytes
@@ -156,6 +168,12 @@ const STAMP_OFFSET: usize = 3;
 
 /// Writes the id into an encoded write set. The id is assigned last, after all local checks.
 pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
+    debug_assert!(write_set.len() >= HEADER_BYTES, "a write set of {} bytes", write_set.len());
+    debug_assert!(
+        matches!(write_set[0], VERSION | VERSION_WITH_PATCHES),
+        "version {}",
+        write_set[0]
+    );
     let mut to = Writer::with_capacity(32);
     put_stamp(&mut to, id, low_water);
     write_set[STAMP_OFFSET..STAMP_OFFSET + to.len()].copy_from_slice(to.as_slice());
@@ -197,6 +215,15 @@ impl DraftChange<'_> {
     }
 
     fn encode(&self, to: &mut Writer) {
+        debug_assert!(
+            self.image.is_some() || self.kept.is_empty(),
+            "delete {} keeps fields",
+            self.id
+        );
+        debug_assert!(
+            self.removed.is_sorted_by(|a, b| a.position < b.position),
+            "keys out of order"
+        );
         to.u8(match self.image {
             Some(_) if self.kept.is_empty() => super::decode::UPDATE,
             Some(_) => super::decode::PATCH,
@@ -233,6 +260,7 @@ impl<'a> Insert<'a> {
         let indexes = &dictionary.classes()[class.0 as usize].indexes;
         let new_keys = || indexes.iter().map(|index| key_of(dictionary, index, &image)).collect();
         let added = keys.map_or_else(new_keys, Cow::Borrowed);
+        debug_assert_eq!(added.len(), indexes.len(), "a new record of {class:?} lacks a key");
         let patches = dictionary.layout(class).patches(dictionary, &image);
         Insert { class, image, patches, added }
     }
@@ -240,6 +268,7 @@ impl<'a> Insert<'a> {
 
 impl Addition {
     fn encode(&self, to: &mut Writer) {
+        debug_assert!(!self.operations.is_empty(), "nothing is added to record {}", self.id);
         to.u32(self.class.0);
         to.u64(self.id);
         to.u64(self.creation);

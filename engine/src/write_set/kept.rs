@@ -41,6 +41,7 @@ pub(crate) fn stays<V: Borrow<Value>>(
     old: &[u8],
     changes: &[(FieldId, V)],
 ) -> bool {
+    debug_assert!(may_keep(class, field), "{field:?} of {} is part of an index", class.name);
     let Some((_, value)) = changes.iter().rfind(|change| change.0 == field) else { return true };
     let new = match (empty(class, field), value.borrow()) {
         (Value::Text(_), Value::Text(text)) => text.as_bytes(),
@@ -78,6 +79,7 @@ pub(crate) fn whole(
     kept: &[FieldId],
     old: &[u8],
 ) -> Vec<u8> {
+    debug_assert!(!kept.is_empty(), "the image is whole already");
     let mut slim = slim.to_vec();
     let splices = dictionary.layout(class.id).fill(&mut slim, kept, old);
     spliced(&slim, &splices.expect("the transaction checked its slim image"), old)
@@ -85,6 +87,7 @@ pub(crate) fn whole(
 
 /// `new` with these bytes of `old` in it.
 pub(crate) fn spliced(new: &[u8], splices: &[Splice], old: &[u8]) -> Vec<u8> {
+    debug_assert!(splices.is_sorted_by_key(|(offset, _)| offset), "the splices are out of order");
     let (mut image, mut done) = (Vec::with_capacity(new.len() + old.len()), 0);
     for (offset, place) in splices {
         image.extend_from_slice(&new[done..*offset]);

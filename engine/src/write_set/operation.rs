@@ -54,6 +54,8 @@ impl Operation {
     }
 
     fn applied_to(&self, before: i128, range: (i128, i128)) -> i128 {
+        debug_assert!((range.0..=range.1).contains(&before), "{before} is outside of {range:?}");
+        debug_assert!(self.operand.abs() <= OPERAND_MAX, "{self:?} could overflow");
         let after = match self.operator {
             Operator::Add => before + self.operand,
             Operator::Min => before.min(self.operand),
@@ -84,6 +86,7 @@ pub(crate) fn operated(
     let mut numbers: BTreeMap<FieldId, i128> = BTreeMap::new();
     for operation in operations {
         let field = operation.field;
+        debug_assert_eq!(refusal(class, field), None, "{field:?} of {}", class.name);
         let ty = &class.fields[field.0 as usize].ty;
         let before = match (numbers.get(&field), ty) {
             (Some(before), _) => *before,

@@ -66,6 +66,11 @@ impl Submission {
         write_set: Arc<[u8]>,
         from: &mut Reader<'_>,
     ) -> Result<Self, Malformed> {
+        debug_assert_eq!(
+            view.encoded_bytes,
+            write_set.len() as u64,
+            "the view of another write set"
+        );
         let (id, low_water, snapshot, isolation) =
             (view.id, view.low_water, view.snapshot, view.isolation);
         let reads_start = from.offset();

@@ -31,6 +31,7 @@ pub(crate) struct Built {
 impl Writer {
     /// Pins the newest state, with its history.
     pub(crate) fn hold(&mut self) -> Held {
+        self.assert_invariants();
         self.hash_large_records();
         Held {
             version: self.store.hold(self.root),
@@ -56,6 +57,7 @@ impl Writer {
         self.base = self.base.restored(history);
         assert_eq!(self.base.last(), root.index, "the image's history ends elsewhere");
         drop(self.store.replace(REPLICATED, region));
+        self.assert_invariants();
         Ok(())
     }
 
@@ -67,6 +69,7 @@ impl Writer {
         before: &Dictionary,
         (id, dictionary): (DictionaryId, &Arc<Dictionary>),
     ) -> Result<(), ImageError> {
+        debug_assert_ne!(id, self.root.dictionary, "a schema change to the same dictionary");
         let local = self.store.region(LOCAL).reader();
         let reserved_bytes = self.room.reserved_local_bytes();
         let (region, used_local_bytes) =
@@ -79,6 +82,7 @@ impl Writer {
         self.local_base = self.local_base.restored(History { generations: vec![generation] });
         self.renewed = self.root.index;
         self.feed.renew(dictionary);
+        self.assert_invariants();
         Ok(())
     }
 }

@@ -27,6 +27,7 @@ impl Writer {
     /// Certifies the reads of local classes for a transaction on replicated classes. It runs at
     /// submission, since no other node could check them later. `read` is the root of the snapshot.
     pub(crate) fn check_local_reads(&self, read: &Root, reads: &ReadSet) -> Result<(), Refusal> {
+        debug_assert!(read.local_index <= self.root.local_index, "{read:?} is not applied");
         self.expect_dictionary(read)?;
         certify::check_reads(
             &self.local_base,
@@ -47,6 +48,8 @@ impl Writer {
         self.expect_dictionary(&submission.read)?;
         let write_set = WriteSet::decode_local(&submission.write_set, dictionary)
             .expect("this process encoded the write set a moment ago");
+        debug_assert_eq!(write_set.isolation, submission.isolation, "the header disagrees");
+        debug_assert_eq!(write_set.snapshot, submission.read.index, "the header disagrees");
         let footprint = write_set.footprint_in(dictionary, points);
         let request = Request {
             snapshot: submission.read.local_index,
@@ -64,6 +67,7 @@ impl Writer {
         self.expect_memory(footprint.byte_delta)?;
         let given = self.apply_local(dictionary, local_index, &write_set)?;
         self.local_base.observe(local_index, &footprint);
+        self.assert_invariants();
         Ok(given)
     }
 
@@ -73,6 +77,7 @@ impl Writer {
         local_index: Index,
         write_set: &WriteSet<'_>,
     ) -> Result<Vec<Given>, Refusal> {
+        debug_assert_eq!(local_index, self.root.local_index.next(), "applied out of order");
         self.make_room_in(LOCAL, write_set)?;
         let fits = "a write set that was certified under this lock fits the state";
         let at = At { index: self.root.index, local_index: Some(local_index) };

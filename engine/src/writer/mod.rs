@@ -8,6 +8,7 @@
 //! decision made under the lock holds for exactly the state it is applied to.
 
 mod images;
+mod invariants;
 mod local;
 
 use std::io;
@@ -133,6 +134,7 @@ impl Writer {
     /// Releases the events up to `published` to the subscribers.
     #[inline]
     pub(crate) fn tell(&mut self, published: Index) {
+        debug_assert_eq!(published, self.root.index, "events would go out before their state");
         let is_lag_told = !self.mistakes().lags_untold;
         self.feed.release(published, is_lag_told);
     }
@@ -260,6 +262,7 @@ impl Writer {
     /// Refuses a transaction that read under an older dictionary: the numbers of classes and
     /// indexes, and the bytes of records, may mean something else by now.
     pub(crate) fn expect_dictionary(&self, read: &Root) -> Result<(), Refusal> {
+        debug_assert!(read.index <= self.root.index, "snapshot {} is not applied", read.index);
         if read.dictionary == self.root.dictionary {
             return Ok(());
         }
@@ -275,8 +278,11 @@ impl Writer {
         write_set: &WriteSet<'_>,
         footprint: &Footprint,
     ) -> Result<Vec<Given>, Malformed> {
+        debug_assert_eq!(footprint.id, write_set.id, "the footprint of another write set");
+        debug_assert_eq!(footprint.byte_delta, write_set.byte_delta, "an outdated footprint");
         let given = self.apply_unobserved(dictionary, index, write_set)?;
         self.base.observe(index, footprint);
+        self.assert_invariants();
         Ok(given)
     }
 
@@ -299,6 +305,7 @@ impl Writer {
     /// As [`Writer::forget_history`], but taps continue.
     pub(crate) fn drop_history(&mut self) {
         self.base.restart(self.root.index);
+        self.assert_invariants();
     }
 
     /// Adds the newest write set to the history of a database that orders its own commits. There
@@ -307,6 +314,7 @@ impl Writer {
     pub(crate) fn observe_alone(&mut self, footprint: &Footprint) {
         self.base.observe(self.root.index, footprint);
         self.base.forget_before(self.store.oldest().index);
+        self.assert_invariants();
     }
 
     /// Prefetches the memory that applying these write sets will read.
@@ -338,6 +346,7 @@ impl Writer {
         let given = step.run(write_set);
         self.is_applying = false;
         let given = given?;
+        debug_assert_eq!(given.len(), write_set.inserts.len(), "an insert got no numbers");
         let Step { digest, touched, .. } = step;
         let region = self.store.region(REPLICATED);
         let digest = digest.wrapping_add(self.large.note(touched, region.reader()));
@@ -357,6 +366,7 @@ impl Writer {
         dictionary: &Dictionary,
         write_set: &WriteSet<'_>,
     ) -> Result<(), Malformed> {
+        debug_assert!(!write_set.is_own, "own write set {} needs no trial", write_set.id);
         let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next());
         let mut step = Step::new(region, dictionary, index.0, Mistakes::default());
         step.large = Some(&self.large);
@@ -426,6 +436,7 @@ impl Writer {
     pub(crate) fn skip(&mut self, index: Index) {
         self.base.advance(index);
         self.root.index = index;
+        self.assert_invariants();
     }
 
     /// Moves the log index to the first boundary of history generations from `least` on.
@@ -435,6 +446,7 @@ impl Writer {
         self.taps.replaced();
         self.base.restart(index);
         self.root.index = index;
+        self.assert_invariants();
         index
     }
 
@@ -447,6 +459,7 @@ impl Writer {
 
     /// Records the outcomes that the applied item at `index` settles.
     pub(crate) fn settle(&mut self, index: Index, settled: &[Settled]) {
+        debug_assert_eq!(index, self.root.index, "outcomes of an item that is not the newest");
         if !self.mistakes().outcomes_forgotten {
             settled.iter().for_each(|settled| self.exactly_once.settle_at(*settled, index));
         }

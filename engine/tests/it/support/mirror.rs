@@ -147,7 +147,7 @@ impl World {
                 _ => tx.update_fields(chosen, &[v]).unwrap(),
             }
         }
-        let _ = tx.commit(); // of replicated classes: kept
+        let _ = tx.commit(); // a replicated commit is only captured
     }
 
     /// Certifies and applies the newest submission, as a leader does.
