@@ -130,30 +130,6 @@ impl NodeHealth {
     }
 }
 
-impl crate::Database {
-    /// The health of this node, or of this database alone. While a listener runs, this asks the
-    /// listener and waits for its answer. [`cluster_status`](Self::cluster_status) has the health
-    /// of all nodes.
-    pub fn health(&self) -> NodeHealth {
-        let own = self.cluster_status().and_then(|status| status.health().cloned());
-        own.unwrap_or_else(|| {
-            let storage = match self.keeper().map(quorate_durable::Keeper::trouble) {
-                None => StorageState::Memory,
-                Some(None) => StorageState::Ok,
-                Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
-            };
-            let mut health = NodeHealth::alone(self.name(), &self.statistics(), storage);
-            if let Some(guest) = self.guest_status() {
-                (health.role, health.ready) = (Role::Follower, guest.problem.is_none());
-            } else if self.node().is_ok() {
-                // A node that has left the list, or whose listener has panicked.
-                (health.phase, health.role, health.ready) = (Phase::Ended, Role::Follower, false);
-            }
-            health
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,26 +1,27 @@
 //! Replicates a database over several nodes: the public API, the node's runtime and its transport.
 //!
 //! ```text
-//!   Database, Connection   the public API
-//!   runtime                one readiness loop: owns sockets, time and the replica
-//!   guest                  a copy that follows a node, and is not a member
-//!   replica                the node's part of the cluster, a pure state machine
-//!   storage                the node's disk, if it has one
-//!   transport, wire        links to the other nodes, and the bytes on them
-//!   tls                    certificates: their owners and their validity
+//!   database       the public API: Database, Connection, Cluster
+//!   guest          a copy that follows a node, and is not a member
+//!   runtime        one readiness loop: owns sockets, time and the replica
+//!   params         ClusterParams, and their validation
+//!   transport      links to the other nodes      storage   the node's disk, if it has one
+//!   tls, secret    certificates and secrets, which decide whether a peer is admitted
+//!   wire           the bytes on a link
+//!   replica        the node's part of the cluster, a pure state machine
+//!   error, event, status, procedure, ...         types that all layers share
 //! ```
+//!
+//! A module imports only modules below it; `tests/tidy/modules.rs` holds the complete order.
 //!
 //! Consensus decides the order of the log, and the engine the effect of a transaction. This crate
 //! brings both to several machines, and never looks inside a record.
 
 mod address;
 mod admin;
-mod backup;
 mod cancel;
 mod client;
-mod cluster;
 mod codec;
-mod connection;
 mod counters;
 mod credentials;
 mod database;
@@ -39,10 +40,8 @@ mod procedure;
 mod reason;
 pub mod replica;
 mod runtime;
-mod schema_change;
 mod secret;
 mod status;
-mod stopped;
 pub mod storage;
 mod text;
 mod tls;
@@ -54,15 +53,14 @@ pub use address::NetworkType;
 pub use admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 pub use cancel::Canceller;
 pub use client::{AdminClient, AdminClientError};
-pub use cluster::Cluster;
-pub use connection::Connection;
 pub use counters::Counters;
 pub use credentials::Credentials;
-pub use database::{Database, ListenerHandle, OpenError, Options, WaitingFor};
+pub use database::{
+    Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
+};
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason};
-pub use event::ClusterEvent;
-pub use event::{NodeInfo, NotifyCallback, QuorumCallback};
+pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use fresh::{FreshError, Freshness};
 pub use guest::{GuestError, GuestOptions, GuestStatus};
 pub use health::{Latency, NodeHealth, StorageState};
@@ -86,7 +84,6 @@ pub use quorate_forks as forks;
 pub use quorate_log::NewFile;
 pub use reason::QuorumReason;
 pub use secret::user_secret;
-pub use status::{ClusterMember, ClusterStatus};
-pub use stopped::StoppedNode;
+pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;
 pub use tls::{TlsParams, VerifyMode};

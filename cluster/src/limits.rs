@@ -1,4 +1,4 @@
-//! Limits that parameters, the roster and the wire format share.
+//! Limits that several layers share: parameters, commits, the roster and the wire format.
 
 /// The most nodes a cluster can list.
 pub const NODES_MAX: usize = 32;
@@ -11,3 +11,7 @@ pub const RANK_TOTAL_MAX: u64 = u32::MAX as u64;
 
 /// The largest window, bytes: it still fits a frame with the largest transaction added.
 pub(crate) const WINDOW_BYTES_MAX: u64 = 16 << 20;
+
+/// The longest write set, bytes: with the greatest window, or with the longest read set it may
+/// travel with, it fits a frame.
+pub(crate) const WRITE_SET_BYTES_MAX: usize = 64 << 20;

@@ -1,5 +1,6 @@
 //! The status that a node reports about its cluster.
 
+use std::fmt;
 use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
@@ -107,4 +108,27 @@ impl ClusterMember {
             silent_for: None,
         }
     }
+}
+
+/// A node that `open` was still waiting for when it timed out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WaitingFor {
+    /// The node.
+    pub node: NodeId,
+    /// Its address.
+    pub addr: String,
+    /// Why the node is not ready.
+    pub why: String,
+}
+
+impl fmt::Display for WaitingFor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "node {} ({}): {}", self.node, self.addr, self.why)
+    }
+}
+
+/// The nodes and their reasons in one line, for people.
+pub(crate) fn list(waiting_for: &[WaitingFor]) -> String {
+    waiting_for.iter().map(WaitingFor::to_string).collect::<Vec<_>>().join("; ")
 }

@@ -20,7 +20,8 @@ use super::{GuestError, GuestOptions, GuestStatus};
 use crate::cancel::Canceller;
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
-use crate::runtime::{Slot, WRITE_SET_BYTES_MAX};
+use crate::limits::WRITE_SET_BYTES_MAX;
+use crate::runtime::Slot;
 use crate::transport::Waker;
 use crate::wire::guest::Request;
 
@@ -123,7 +124,7 @@ impl Desk {
         self.changed.wait_while_for(&mut state, |state| !state.has_ended, Duration::from_secs(2));
     }
 
-    pub(super) fn status(&self, index: Index) -> GuestStatus {
+    pub(crate) fn status(&self, index: Index) -> GuestStatus {
         let state = self.state.lock();
         let age = state.confirmed_at.map(|at| at.elapsed());
         let problem = state.trouble.clone().or_else(|| match age {

@@ -31,7 +31,6 @@ use std::thread;
 
 use quorate_schema::Dictionary;
 
-use crate::database::Database;
 use crate::transport::Watch;
 use crate::wire::guest::Visit;
 use desk::Desk;
@@ -48,31 +47,12 @@ pub(crate) struct Guest {
     process: u32,
 }
 
-impl Database {
-    /// Opens a copy of a running cluster's database as a guest of the node at `address`
-    /// (`host:port`, `[ipv6]:port` or `unix:/path`). Name and schema come from the node.
-    ///
-    /// Blocks until the data is here, for as long as more of it arrives. From then on a thread
-    /// follows the cluster's commits and schema changes, and moves to another node if this one
-    /// fails. Transactions read the copy; commits travel through the node and are certified like
-    /// any other. A guest is no member: it has no node id and no vote, and runs no procedures.
-    ///
-    /// The copy may lag, as a node's does. [`Database::guest_status`] tells how old it can be, and
-    /// [`Connection::fresh`](crate::Connection::fresh) waits for newer data.
-    ///
-    /// ```no_run
-    /// use quorate_cluster::{Database, GuestOptions};
-    ///
-    /// let db = Database::visit("127.0.0.1:7000", GuestOptions::default().with_read_only(true))?;
-    /// println!("{}", db.dictionary().to_ddl());
-    /// db.backup(std::fs::File::create("shop.backup")?)?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// [`GuestError`]; nothing was opened.
-    pub fn visit(address: &str, options: GuestOptions) -> Result<Database, GuestError> {
+impl Guest {
+    /// Starts a visit, and returns the copy once its first image is installed.
+    pub(crate) fn visit(
+        address: &str,
+        options: GuestOptions,
+    ) -> Result<(quorate_engine::Database, Arc<Self>), GuestError> {
         let visit = Visit { classes: options.classes.clone(), ..Visit::default() };
         let found = search::first(address, &options, &visit)?;
         let broken = |why| GuestError::Broken { addr: found.address.clone(), why };
@@ -92,20 +72,9 @@ impl Database {
             .name("quorate-guest".into())
             .spawn(follow)
             .map_err(GuestError::Io)?;
-        let guest = Arc::new(Guest { desk, process: std::process::id() });
+        let guest = Arc::new(Self { desk, process: std::process::id() });
         guest.desk.await_first_image(reached, canceller.as_ref())?;
-        Ok(Database::of_guest(engine, guest))
-    }
-
-    /// True if it was opened by [`Database::visit`].
-    pub fn is_guest(&self) -> bool {
-        self.guest().is_some()
-    }
-
-    /// Which node a guest follows and how old its data can be; `None` if the database is not a
-    /// guest. Sends no message and never blocks.
-    pub fn guest_status(&self) -> Option<GuestStatus> {
-        Some(self.guest()?.desk.status(self.visible_index()))
+        Ok((engine, guest))
     }
 }
 

@@ -13,13 +13,11 @@ use super::limits::at_most;
 use super::{
     ANSWER, CALL_BYTES_MAX, CallAnswer, CallContext, CallError, CallRequest, Procedures, QueueId,
 };
+use crate::limits::WRITE_SET_BYTES_MAX;
 
 /// A batch ends after this many bytes of answers: later calls would have to wait until those are
 /// logged.
 const BATCH_ANSWER_BYTES: usize = 4 << 20;
-
-/// The longest write set of a batch, bytes, so that its entry fits a frame.
-const WRITE_SET_BYTES_MAX: usize = 64 << 20;
 
 pub(super) type Call = (TransactionId, Arc<CallRequest>);
 

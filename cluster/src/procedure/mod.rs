@@ -17,7 +17,6 @@ mod batch;
 mod handle;
 mod limits;
 mod queues;
-mod route;
 
 use std::fmt;
 use std::time::Duration;
@@ -32,7 +31,6 @@ pub(crate) use alone::Alone;
 pub(crate) use handle::{Called, Reply};
 pub(crate) use limits::{Budget, Permit};
 pub(crate) use queues::QueueId;
-pub(crate) use route::Route;
 
 /// The most bytes of a call's arguments, and of its answer, unless [`CallOptions::max_bytes`] sets
 /// another limit.

@@ -236,7 +236,7 @@ pub(super) mod tests {
         let listener = db.spawn_listener().unwrap();
         let mut con = db.connect().unwrap();
         insert(&mut con).unwrap();
-        let shared = db.node().unwrap().shared();
+        let shared = &db.node().unwrap().shared;
         let taken = loop {
             match shared.berth.leave() {
                 Some(runtime) => break runtime,

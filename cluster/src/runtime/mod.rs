@@ -80,7 +80,7 @@ use shared::WaitingCommit;
 use slot::{FreshSlot, OutcomeSlot};
 
 pub(crate) use settings::bind;
-pub(crate) use shared::{Shared, WRITE_SET_BYTES_MAX};
+pub(crate) use shared::Shared;
 pub(crate) use slot::Slot;
 pub(crate) use start::{Birth, Kept};
 

@@ -14,9 +14,9 @@ use tracing::{info, warn};
 
 use super::{LOG, Runtime};
 use crate::address::Address;
-use crate::database::{WaitingFor, list};
 use crate::event::NodeInfo;
 use crate::replica::Stored;
+use crate::status::{WaitingFor, list};
 use crate::text::printable;
 use crate::transport::{Place, look_aside, socket_addrs};
 

@@ -15,11 +15,8 @@ use super::super::command::Command;
 use super::super::lease::LoneTicket;
 use super::super::slot::{CommitResult, CommitSlot, Slot};
 use super::{Absent, Inbox, Shared, Stage};
+use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::reason::QuorumReason;
-
-/// The longest write set, bytes: with the greatest window, or with the longest read set it may
-/// travel with, it fits a frame.
-pub(crate) const WRITE_SET_BYTES_MAX: usize = 64 << 20;
 
 /// A commit under way, as the listener knows it.
 #[derive(Debug)]

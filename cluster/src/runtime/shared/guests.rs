@@ -7,8 +7,8 @@ use quorate_engine::{Acknowledge, CommitError, CommitOptions, Submission};
 
 use super::super::command::Command;
 use super::super::slot::CommitSlot;
-use super::commits::WRITE_SET_BYTES_MAX;
 use super::{Shared, Stage};
+use crate::limits::WRITE_SET_BYTES_MAX;
 
 impl Shared {
     /// Submits a commit whose id is [reserved](Shared::reserve); `slot` gets the answer. Gives the

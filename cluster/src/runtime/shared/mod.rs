@@ -39,7 +39,6 @@ use crate::status::ClusterStatus;
 use crate::transport::Waker;
 use ids::Ids;
 
-pub(crate) use commits::WRITE_SET_BYTES_MAX;
 pub(super) use commits::WaitingCommit;
 
 /// The longest a reader or caller may wait: practically unlimited, and deadlines do not overflow.

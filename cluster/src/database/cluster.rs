@@ -7,8 +7,8 @@ use std::sync::Arc;
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
 
+use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
-use crate::database::Node;
 use crate::status::ClusterStatus;
 
 /// The operator's interface to this node's cluster. Cheap to clone; returned by
@@ -37,7 +37,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(node: Arc<Node>) -> Self {
+    pub(super) fn new(node: Arc<Node>) -> Self {
         Self { node }
     }
 
@@ -121,7 +121,7 @@ impl Cluster {
 
     /// Sends any operator's request, and waits for the answer for about `stop_limit_ms` at most.
     pub fn request(&self, request: AdminRequest) -> AdminAnswer {
-        self.node.admin(request)
+        self.node.shared.admin(request)
     }
 
     fn change(&self, request: AdminRequest) -> Result<(NodeId, Index), AdminError> {

@@ -7,7 +7,7 @@ use quorate_durable::{Disks, Durability, DurableError, LOG};
 use quorate_engine::DatabaseParams;
 use quorate_schema::Dictionary;
 
-use crate::database::{Database, OpenError};
+use super::{Database, OpenError};
 use crate::disk;
 use crate::storage::{Past, Storage};
 

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use quorate_engine::Connection;
 
-use super::{Alone, Budget, CallError, CallHandle, CallOptions, CallRequest, Called, Procedures};
 use crate::guest::Guest;
 use crate::params::ClusterParams;
+use crate::procedure::{
+    Alone, Budget, CallError, CallHandle, CallOptions, CallRequest, Called, Procedures,
+};
 use crate::runtime::Shared;
 
 /// See the module.
 #[derive(Clone)]
-pub(crate) enum Route {
+pub(super) enum Route {
     Alone(Arc<Alone>),
     Cluster {
         shared: Arc<Shared>,
@@ -25,7 +27,7 @@ pub(crate) enum Route {
 impl Route {
     /// All calls under way may be sent again at once, and a link ends if its buffer overflows: so
     /// their arguments get half of that buffer.
-    pub(crate) fn cluster(
+    pub(super) fn cluster(
         shared: Arc<Shared>,
         procedures: Arc<Procedures>,
         params: &ClusterParams,
@@ -34,11 +36,11 @@ impl Route {
         Self::Cluster { shared, procedures, budget: Budget::new(bytes) }
     }
 
-    pub(crate) fn guest(&self) -> Option<&Guest> {
+    pub(super) fn guest(&self) -> Option<&Guest> {
         if let Self::Guest(guest) = self { Some(guest) } else { None }
     }
 
-    pub(crate) fn call(
+    pub(super) fn call(
         &self,
         connection: &mut Connection,
         name: &str,
@@ -53,7 +55,7 @@ impl Route {
         }
     }
 
-    pub(crate) fn call_async(&self, name: &str, args: &[u8], options: CallOptions) -> CallHandle {
+    pub(super) fn call_async(&self, name: &str, args: &[u8], options: CallOptions) -> CallHandle {
         let started = CallRequest::new(name, args, options).and_then(|request| match self {
             Self::Alone(alone) => alone.call_async(request),
             Self::Cluster { shared, procedures, budget } => {

@@ -7,10 +7,11 @@ use std::time::Duration;
 use quorate_durable::Keeper;
 use quorate_engine::{Access, Index, Isolation, Transaction};
 
-use crate::database::Node;
+use super::node::Node;
+use super::route::Route;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
-use crate::procedure::{CallError, CallHandle, CallOptions, CallResult, Route};
+use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 
 /// A connection to a [`Database`](crate::Database). Transactions are begun on it as on the
 /// [engine's](quorate_engine::Connection).
@@ -24,7 +25,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn new(
+    pub(super) fn new(
         engine: quorate_engine::Connection,
         node: Option<Arc<Node>>,
         keeper: Option<Arc<Keeper>>,
@@ -60,7 +61,7 @@ impl Connection {
     /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs or starts
     /// within the commit time limit.
     pub fn stop(&self) -> Result<(), ClusterError> {
-        self.node()?.end_and_wait(true)
+        self.node()?.shared.end_and_wait(true)
     }
 
     /// Takes only this node out of the cluster: its rank is removed from the configuration, and the
@@ -70,7 +71,7 @@ impl Connection {
     ///
     /// As [`Connection::stop`]; [`ClusterError::LastVoter`] if the others could not go on.
     pub fn detach(&self) -> Result<(), ClusterError> {
-        self.node()?.end_and_wait(false)
+        self.node()?.shared.end_and_wait(false)
     }
 
     /// Runs the procedure `name` ([`Database::register`](crate::Database::register)) on the leader
@@ -145,7 +146,7 @@ impl Connection {
         match (freshness, &self.node) {
             (Freshness::Local, _) => Ok(visible),
             (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(visible),
-            (_, Some(node)) => node.fresh(freshness, limit),
+            (_, Some(node)) => node.shared.fresh(freshness, limit),
             (_, None) => match (freshness, self.route.guest()) {
                 (_, Some(guest)) => guest.desk.fresh(freshness, limit),
                 // A database alone returns a log index only once it is visible.

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use quorate_engine::{EvolveError, Index, SchemaChangeError, dictionary_digest};
 use quorate_schema::Dictionary;
 
-use crate::database::{Database, Node};
+use super::Database;
+use super::node::Node;
 use crate::fresh::Freshness;
 use crate::replica::{ChangeRequest, Progress};
+use crate::status::ClusterMember;
 
 /// How long a node waits for its change to be applied. All nodes copy all records for it.
 const WAIT: Duration = Duration::from_secs(120);
@@ -110,7 +112,9 @@ fn unavailable(reason: String) -> SchemaChangeError {
 
 fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, SchemaChangeError> {
     // This proves a quorum, so a node in a minority is refused rather than left in doubt.
-    node.fresh(Freshness::Linearizable, None).map_err(|error| unavailable(error.to_string()))?;
+    node.shared
+        .fresh(Freshness::Linearizable, None)
+        .map_err(|error| unavailable(error.to_string()))?;
     if request.drops {
         all_can_drop(node)?;
     }
@@ -118,16 +122,16 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
     let (start, mut asked_at) = (Instant::now(), None::<Instant>);
     while start.elapsed() < WAIT {
         let asks = asked_at.is_none_or(|at| at.elapsed() >= REPEAT);
-        match node.change(request, asks) {
+        match node.shared.change(request, asks) {
             Some(Progress::Done(index)) => {
-                let visible = node.fresh(Freshness::AtLeast(index), None);
+                let visible = node.shared.fresh(Freshness::AtLeast(index), None);
                 return visible.map(|_| index).map_err(|error| in_doubt(&error.to_string()));
             }
             Some(Progress::Refused(error)) => return Err(error),
             Some(Progress::Open(applied)) => {
                 asked_at = if asks { Some(Instant::now()) } else { asked_at };
                 // Only a new log index can change the answer. Without one, the request is repeated.
-                let _ = node.fresh(Freshness::AtLeast(applied.next()), Some(REPEAT));
+                let _ = node.shared.fresh(Freshness::AtLeast(applied.next()), Some(REPEAT));
             }
             None if asked_at.is_none() => return Err(unavailable("the node has stopped".into())),
             None => return Err(in_doubt("the node stopped while the change was under way")),
@@ -141,7 +145,7 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
 fn all_can_drop(node: &Node) -> Result<(), SchemaChangeError> {
     let status = node.status().ok_or_else(|| unavailable("the node has stopped".into()))?;
     // Health queries are sent only to nodes that understand them.
-    let is_later = |member: &&crate::ClusterMember| {
+    let is_later = |member: &&ClusterMember| {
         member.connected && (member.health.is_some() || member.silent_for.is_some())
     };
     match status.members.iter().find(|member| !is_later(member)) {

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use quorate_durable::{Backup, BackupError, BackupInfo, RestoreError};
 use quorate_engine::Index;
 
-use crate::database::{Database, OpenError, Options};
+use super::{Database, OpenError, Options};
 
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call

@@ -1,0 +1,283 @@
+//! The public [`Database`]: alone, as a node of a cluster, or as a guest.
+//!
+//! A [`Database`] is an engine's database plus, with [`ClusterParams`](crate::ClusterParams), a
+//! node that keeps it equal to the other copies. All methods for data belong to the engine and are
+//! reached through `Deref`; only the methods that concern the cluster are here.
+
+mod backup;
+mod cluster;
+mod connection;
+mod node;
+mod open;
+mod route;
+mod schema_change;
+mod stopped;
+mod visit;
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::thread;
+
+use quorate_consensus::Role;
+use quorate_durable::{Fate, Keeper};
+use quorate_engine::{ConnectError, Error, Outcome, Transaction, TransactionId};
+
+use crate::error::{ClusterError, OutcomeError};
+use crate::event::NodeInfo;
+use crate::guest::Guest;
+use crate::health::{NodeHealth, StorageState};
+use crate::phase::Phase;
+use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
+use crate::status::ClusterStatus;
+use node::Node;
+use route::Route;
+
+pub use cluster::Cluster;
+pub use connection::Connection;
+pub use node::ListenerHandle;
+pub use open::{OpenError, Options};
+pub use stopped::StoppedNode;
+
+/// A database, alone or one node of a cluster. It belongs to the process that opened it: a forked
+/// child must open its own. Cheap to clone. When the last clone and the last [`Connection`] are
+/// dropped, its sockets close without notice to the other nodes; to leave in order, call
+/// [`Connection::stop`] or [`Connection::detach`].
+///
+/// Transactions, statistics and checks are the [engine's](quorate_engine::Database).
+///
+/// ```
+/// use quorate_cluster::{Database, Options};
+/// use quorate_schema::Dictionary;
+///
+/// let dictionary = Dictionary::parse("declare database demo; class A { unsigned<4> x; list; };")?;
+/// let db = Database::open("demo", dictionary, Options::default())?;
+/// assert_eq!(db.visible_index().0, 0);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone)]
+pub struct Database {
+    engine: quorate_engine::Database,
+    node: Option<Arc<Node>>,
+    /// Stores commits, if the data is kept on disk.
+    keeper: Option<Arc<Keeper>>,
+    procedures: Arc<Procedures>,
+    route: Route,
+}
+
+impl Database {
+    /// A new connection. Never blocks.
+    ///
+    /// # Errors
+    ///
+    /// [`ConnectError`], if as many as allowed are open or the database is closed.
+    pub fn connect(&self) -> Result<Connection, ConnectError> {
+        self.engine.connect().map(|engine| self.connection(engine))
+    }
+
+    /// A connection for the threads of a library; it does not count towards `max_connections`. It
+    /// keeps the node alive as any connection does, but does not prevent `close`, after which it
+    /// begins no transaction. Never blocks.
+    ///
+    /// # Errors
+    ///
+    /// [`ConnectError::Closed`].
+    pub fn connect_internal(&self) -> Result<Connection, ConnectError> {
+        self.engine.connect_internal().map(|engine| self.connection(engine))
+    }
+
+    fn connection(&self, engine: quorate_engine::Connection) -> Connection {
+        Connection::new(engine, self.node.clone(), self.keeper.clone(), self.route.clone())
+    }
+
+    /// Runs the listener in a thread of its own. See [`Connection::listen`].
+    ///
+    /// # Errors
+    ///
+    /// [`ClusterError::Alone`], [`ClusterError::AlreadyListening`], [`ClusterError::Ended`] if it
+    /// has ended before, [`ClusterError::Io`] if no thread could be started.
+    pub fn spawn_listener(&self) -> Result<ListenerHandle, ClusterError> {
+        let runtime = self.node()?.take_runtime()?;
+        let thread = thread::Builder::new()
+            .name("quorate-listener".into())
+            .spawn(move || runtime.run())
+            .map_err(|error| ClusterError::Io {
+                doing: "starting the listener's thread",
+                kind: error.kind(),
+            })?;
+        Ok(ListenerHandle { thread })
+    }
+
+    /// Registers a procedure under a name. [`Connection::call`] on any node finds it while this
+    /// node leads, so register the same procedures on every node, preferably before it listens. An
+    /// earlier procedure of this name is replaced for all calls that have not begun to run.
+    ///
+    /// The procedure runs on a separate thread, one call at a time. It must not call procedures
+    /// itself, and should return within its time limit: see [`CallContext::expired`]. It may write
+    /// replicated classes only.
+    pub fn register(
+        &self,
+        name: &str,
+        procedure: impl Fn(&Transaction<'_>, &[u8], &CallContext<'_>) -> Result<Vec<u8>, Error>
+        + Send
+        + Sync
+        + 'static,
+    ) {
+        self.procedures.register(name, Arc::new(procedure));
+    }
+
+    /// As [`Database::register`], in a named queue; `""` is the queue of `register`.
+    ///
+    /// Each queue has its own thread and batches, so a slow procedure delays only its own queue.
+    /// Batches of different queues conflict like any two transactions, and are run again then: give
+    /// procedures that write the same records the same queue.
+    pub fn register_in(
+        &self,
+        queue: &str,
+        name: &str,
+        procedure: impl Fn(&Transaction<'_>, &[u8], &CallContext<'_>) -> Result<Vec<u8>, Error>
+        + Send
+        + Sync
+        + 'static,
+    ) {
+        self.procedures.register_in(queue, name, Arc::new(procedure));
+    }
+
+    /// Sets the size of the batches in which this node runs a queue's calls from now on.
+    pub fn configure_queue(&self, queue: &str, options: QueueOptions) {
+        self.procedures.configure_queue(queue, options);
+    }
+
+    /// Starts a call as [`Connection::call`] does, and returns a handle for its outcome. It needs
+    /// no connection, and does not wait for the network, the disk or the listener. A database alone
+    /// in memory runs the call in this thread, in turn with the other calls of its queue.
+    ///
+    /// A call may fail, or be overtaken after a fault, while a later call succeeds. If one call
+    /// depends on another, start it only after the other is answered.
+    ///
+    /// ```
+    /// # use quorate_cluster::{CallOptions, Database, Options};
+    /// # let ddl = "declare database demo; class A { unsigned<4> x; list; };";
+    /// # let dictionary = quorate_schema::Dictionary::parse(ddl)?;
+    /// # let db = Database::open("demo", dictionary, Options::default())?;
+    /// db.register_in("quick", "echo", |_, args, _| Ok(args.to_vec()));
+    /// let handle = db.call_async("echo", b"hello", CallOptions::default());
+    /// assert_eq!(handle.wait()?.bytes, b"hello"); // or handle.await
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn call_async(&self, name: &str, args: &[u8], options: CallOptions) -> CallHandle {
+        self.route.call_async(name, args, options)
+    }
+
+    /// Returns the outcome of a transaction of any node, also from before a restart: for a program
+    /// that got `InDoubt`, or took over from such a program. The answer is final: a committed
+    /// transaction is never reported as not committed, nor the reverse. If the transaction is
+    /// unknown, the cluster logs a *fence*, after which it can never commit; if its own node still
+    /// waits for it, the commit ends there with `Fenced`. Blocks until the fence is applied here,
+    /// at most as long as a commit may take.
+    ///
+    /// `Forgotten` means that the transaction's node learned the outcome, and has committed
+    /// something else since: both other answers may turn into it. A node remembers its own
+    /// transactions that were in doubt, so ask that node first.
+    ///
+    /// A database alone answers at once: by the time a caller can know the id, the transaction has
+    /// committed or never will. While the disk accepts no writes, [`OutcomeError::NoQuorum`] gives
+    /// the reason. If the disk failed for good, the answer is [`OutcomeError::Stopped`]: open the
+    /// database again to find out.
+    ///
+    /// # Errors
+    ///
+    /// [`OutcomeError`]: the outcome stays open. Ask again, on any node.
+    pub fn outcome(&self, id: TransactionId) -> Result<Outcome, OutcomeError> {
+        if !(1..u64::MAX).contains(&id.sequence) {
+            return Err(OutcomeError::NoSuchId(id));
+        }
+        if let Some(guest) = self.guest() {
+            return match self.engine.known_outcome(id) {
+                known @ Outcome::Committed(_) => Ok(known),
+                _ => guest.desk.outcome(id),
+            };
+        }
+        let fate = self.keeper.as_ref().map(|keeper| keeper.fate(id));
+        let known = match fate {
+            Some(Fate::Committed(index)) => return Ok(Outcome::Committed(index)),
+            Some(Fate::Open { trouble: reason }) => return Err(OutcomeError::NoQuorum { reason }),
+            _ => self.engine.known_outcome(id),
+        };
+        if known == Outcome::Unknown && fate == Some(Fate::Lost) {
+            return Err(OutcomeError::Stopped);
+        }
+        let Some(node) = &self.node else {
+            let unknown = known == Outcome::Unknown;
+            return Ok(if unknown { Outcome::NotCommitted } else { known });
+        };
+        node.shared.final_outcome(id, known)
+    }
+
+    /// The status of the cluster, as this node sees it now; `None` if the database is alone. While
+    /// a listener runs, this asks the listener and waits for its answer.
+    pub fn cluster_status(&self) -> Option<ClusterStatus> {
+        self.node.as_ref()?.status()
+    }
+
+    /// The health of this node, or of this database alone. While a listener runs, this asks the
+    /// listener and waits for its answer. [`cluster_status`](Self::cluster_status) has the health
+    /// of all nodes.
+    pub fn health(&self) -> NodeHealth {
+        let own = self.cluster_status().and_then(|status| status.health().cloned());
+        own.unwrap_or_else(|| {
+            let storage = match self.keeper().map(Keeper::trouble) {
+                None => StorageState::Memory,
+                Some(None) => StorageState::Ok,
+                Some(Some(reason)) => StorageState::Stuck { since_unix_ms: None, reason },
+            };
+            let mut health = NodeHealth::alone(self.name(), &self.statistics(), storage);
+            if let Some(guest) = self.guest_status() {
+                (health.role, health.ready) = (Role::Follower, guest.problem.is_none());
+            } else if self.node().is_ok() {
+                // A node that has left the list, or whose listener has panicked.
+                (health.phase, health.role, health.ready) = (Phase::Ended, Role::Follower, false);
+            }
+            health
+        })
+    }
+
+    /// The operator's interface to the cluster; `None` if the database is alone.
+    pub fn cluster(&self) -> Option<Cluster> {
+        self.node.clone().map(Cluster::new)
+    }
+
+    /// The cluster's nodes, in order of their ids, as this node knows them; empty if the database
+    /// is alone.
+    pub fn nodes(&self) -> Vec<NodeInfo> {
+        self.node.as_ref().map_or_else(Vec::new, |node| node.shared.nodes())
+    }
+
+    fn guest(&self) -> Option<&Guest> {
+        self.route.guest()
+    }
+
+    /// The writer that stores commits, if the data is kept on disk.
+    fn keeper(&self) -> Option<&Keeper> {
+        self.keeper.as_deref()
+    }
+
+    pub(crate) fn node(&self) -> Result<&Arc<Node>, ClusterError> {
+        self.node.as_ref().ok_or(ClusterError::Alone)
+    }
+}
+
+impl Deref for Database {
+    type Target = quorate_engine::Database;
+
+    fn deref(&self) -> &Self::Target {
+        &self.engine
+    }
+}
+
+impl fmt::Debug for Database {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clustered = self.node.is_some();
+        f.debug_struct("Database").field("engine", &self.engine).field("node", &clustered).finish()
+    }
+}

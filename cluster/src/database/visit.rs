@@ -1,0 +1,49 @@
+//! Opening a database as a guest of a cluster; the work is done in [`guest`](crate::guest).
+
+use std::sync::Arc;
+
+use super::Database;
+use super::route::Route;
+use crate::guest::{Guest, GuestError, GuestOptions, GuestStatus};
+
+impl Database {
+    /// Opens a copy of a running cluster's database as a guest of the node at `address`
+    /// (`host:port`, `[ipv6]:port` or `unix:/path`). Name and schema come from the node.
+    ///
+    /// Blocks until the data is here, for as long as more of it arrives. From then on a thread
+    /// follows the cluster's commits and schema changes, and moves to another node if this one
+    /// fails. Transactions read the copy; commits travel through the node and are certified like
+    /// any other. A guest is no member: it has no node id and no vote, and runs no procedures.
+    ///
+    /// The copy may lag, as a node's does. [`Database::guest_status`] tells how old it can be, and
+    /// [`Connection::fresh`](crate::Connection::fresh) waits for newer data.
+    ///
+    /// ```no_run
+    /// use quorate_cluster::{Database, GuestOptions};
+    ///
+    /// let db = Database::visit("127.0.0.1:7000", GuestOptions::default().with_read_only(true))?;
+    /// println!("{}", db.dictionary().to_ddl());
+    /// db.backup(std::fs::File::create("shop.backup")?)?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`GuestError`]; nothing was opened.
+    pub fn visit(address: &str, options: GuestOptions) -> Result<Database, GuestError> {
+        let (engine, guest) = Guest::visit(address, options)?;
+        let (procedures, route) = (Arc::default(), Route::Guest(guest));
+        Ok(Self { engine, node: None, keeper: None, procedures, route })
+    }
+
+    /// True if it was opened by [`Database::visit`].
+    pub fn is_guest(&self) -> bool {
+        self.guest().is_some()
+    }
+
+    /// Which node a guest follows and how old its data can be; `None` if the database is not a
+    /// guest. Sends no message and never blocks.
+    pub fn guest_status(&self) -> Option<GuestStatus> {
+        Some(self.guest()?.desk.status(self.visible_index()))
+    }
+}

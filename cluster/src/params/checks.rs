@@ -1,0 +1,273 @@
+//! The one place where the parameters of a cluster are validated, and the result, [`Checked`].
+
+use quorate_consensus::NodeId;
+
+use super::{ClusterNodeParams, ClusterParams};
+use crate::address::{Address, NetworkType};
+use crate::error::{MpiError, ParamsError};
+use crate::event::NodeInfo;
+use crate::limits::{NODE_IDS_MAX, NODES_MAX, RANK_TOTAL_MAX, WINDOW_BYTES_MAX};
+use crate::secret::Secrets;
+use crate::tls::{Tls, VerifyMode, Who};
+
+/// The longest time any parameter can name: one day, so that sums of times cannot overflow.
+const TIME_MS_MAX: u64 = 86_400_000;
+
+/// The greatest size of a buffer: one gibibyte.
+const BUFFER_BYTES_MAX: u64 = 1 << 30;
+
+impl ClusterParams {
+    /// Makes all checks that need no network. Reads the files of `tls`.
+    ///
+    /// # Errors
+    ///
+    /// [`ParamsError`] names the first field that is wrong, and its value.
+    pub fn validate(&self) -> Result<Checked, ParamsError> {
+        self.check_list()?;
+        if self.nw_type == NetworkType::Mpi && !cfg!(feature = "mpi") {
+            return Err(MpiError::NotBuilt.into());
+        }
+        let params = self.with_ranks_as_addresses();
+        let addresses = params.check_addresses()?;
+        let listen = self.check_listen()?;
+        self.check_ranks()?;
+        self.check_times()?;
+        self.check_sizes()?;
+        let tls = self.check_tls()?;
+        let (secret, former) = (self.secret.as_ref(), self.former_secret.as_ref());
+        let secrets = Secrets::new(secret, former, self.secret_optional)?;
+        Ok(Checked { params, addresses, listen, tls, secrets })
+    }
+
+    /// Over MPI an address may be left out.
+    fn with_ranks_as_addresses(&self) -> Self {
+        let mut params = self.clone();
+        let is_mpi = self.nw_type == NetworkType::Mpi;
+        let without = params.nodes.iter_mut().enumerate().filter(|(_, node)| node.addr.is_empty());
+        for (rank, node) in without.filter(|_| is_mpi) {
+            node.addr = format!("mpi:/{rank}");
+        }
+        params
+    }
+
+    fn check_tls(&self) -> Result<Option<Tls>, ParamsError> {
+        let Some(tls) = &self.tls else { return Ok(None) };
+        if tls.verify_mode == VerifyMode::None && !self.insecure {
+            return Err(ParamsError::Unverified);
+        }
+        Tls::load(tls, Who::Node(NodeId(self.node_id))).map(Some)
+    }
+
+    fn check_list(&self) -> Result<(), ParamsError> {
+        let ids = self.nodes.len();
+        let nodes = self.nodes.iter().filter(|node| !node.is_removed()).count();
+        if ids == 0 {
+            return Err(ParamsError::NoNodes);
+        }
+        for (nodes, limit) in [(nodes, NODES_MAX), (ids, NODE_IDS_MAX)] {
+            if nodes > limit {
+                return Err(ParamsError::TooManyNodes { nodes, limit });
+            }
+        }
+        if self.node_id as usize >= ids {
+            return Err(ParamsError::NodeIdOutsideList { node_id: self.node_id, nodes: ids });
+        }
+        Ok(())
+    }
+
+    fn check_addresses(&self) -> Result<Vec<Option<Address>>, ParamsError> {
+        let mut addresses: Vec<Option<Address>> = Vec::with_capacity(self.nodes.len());
+        for (node, entry) in (0..).map(NodeId).zip(&self.nodes) {
+            if entry.is_removed() && node.0 != self.node_id {
+                addresses.push(None);
+                continue;
+            }
+            let addr = entry.addr.clone();
+            let address = match Address::given(&addr) {
+                Ok(address) => address,
+                Err(why) => return Err(ParamsError::MalformedAddress { node, addr, why }),
+            };
+            if address.network() != self.nw_type {
+                return Err(ParamsError::OtherNetwork { node, addr, nw_type: self.nw_type });
+            }
+            let is_same =
+                |other: &Option<Address>| other.as_ref().is_some_and(|a| a.is_same(&address));
+            if let Some(first) = addresses.iter().position(is_same) {
+                let first = NodeId(first as u32);
+                return Err(ParamsError::DuplicateAddress { addr, first, second: node });
+            }
+            if !self.insecure && self.tls.is_none() && !address.is_local() {
+                return Err(ParamsError::InsecureAddress { node, addr });
+            }
+            addresses.push(Some(address));
+        }
+        Ok(addresses)
+    }
+
+    fn check_listen(&self) -> Result<Option<Address>, ParamsError> {
+        let Some(addr) = &self.listen else { return Ok(None) };
+        let refused = |why: &str| ParamsError::Listen { addr: addr.clone(), why: why.to_owned() };
+        let address = Address::given(addr).map_err(refused)?;
+        if address.network() != self.nw_type {
+            return Err(refused("it does not go with nw_type"));
+        }
+        if !self.insecure && self.tls.is_none() && !address.is_local() {
+            return Err(refused(
+                "it is beyond loopback, where plain TCP is open to anyone; give ClusterParams.tls, \
+                 or set ClusterParams.insecure if the network is trusted",
+            ));
+        }
+        Ok(Some(address))
+    }
+
+    fn check_ranks(&self) -> Result<(), ParamsError> {
+        let listed = self.nodes.iter().filter(|node| !node.is_removed());
+        let total: u64 = listed.map(|node| u64::from(node.qrank)).sum();
+        match total {
+            0 => Err(ParamsError::NoRank),
+            1..=RANK_TOTAL_MAX => Ok(()),
+            _ => Err(ParamsError::RankOverflow { total, limit: RANK_TOTAL_MAX }),
+        }
+    }
+
+    fn check_times(&self) -> Result<(), ParamsError> {
+        in_range("connect_timeout_ms", self.connect_timeout_ms, 1, TIME_MS_MAX)?;
+        in_range("connect_interval_ms", self.connect_interval_ms, 1, TIME_MS_MAX)?;
+        in_range("keep_alive_time_s", self.keep_alive_time_s, 1, TIME_MS_MAX / 1_000)?;
+        in_range("keep_alive_probes", self.keep_alive_probes.into(), 1, 127)?;
+        in_range("window_timeout_ms", self.window_timeout_ms, 0, 10_000)?;
+        in_range("heartbeat_ms", self.heartbeat_ms, 1, TIME_MS_MAX)?;
+        in_range("election_timeout_ms", self.election_timeout_ms, 1, TIME_MS_MAX)?;
+        in_range("commit_limit_ms", self.commit_limit_ms, 1, TIME_MS_MAX)?;
+        in_range("stop_limit_ms", self.stop_limit_ms, 1, TIME_MS_MAX)?;
+        in_range("departed_after_ms", self.departed_after_ms, 1, TIME_MS_MAX)?;
+        in_range("quorum_callback_limit_ms", self.quorum_callback_limit_ms, 1, TIME_MS_MAX)?;
+        at_least(
+            "election_timeout_ms",
+            self.election_timeout_ms,
+            2 * self.heartbeat_ms,
+            "one lost heartbeat (heartbeat_ms) must not start an election",
+        )?;
+        at_least(
+            "departed_after_ms",
+            self.departed_after_ms,
+            self.election_timeout_ms,
+            "an election (election_timeout_ms) must not make a member count as gone",
+        )
+    }
+
+    fn check_sizes(&self) -> Result<(), ParamsError> {
+        if let Some(bytes) = self.socket_send_buf_bytes {
+            in_range("socket_send_buf_bytes", bytes, 1_024, BUFFER_BYTES_MAX)?;
+        }
+        if let Some(bytes) = self.socket_recv_buf_bytes {
+            in_range("socket_recv_buf_bytes", bytes, 1_024, BUFFER_BYTES_MAX)?;
+        }
+        if let Some(bytes) = self.compression_from_bytes {
+            in_range("compression_from_bytes", bytes, 64, BUFFER_BYTES_MAX)?;
+        }
+        in_range("window_bytes", self.window_bytes, 1, WINDOW_BYTES_MAX)?;
+        in_range("window_transactions", self.window_transactions.into(), 1, 65_536)?;
+        in_range("sync_msg_size_bytes", self.sync_msg_size_bytes, 1_024, 64 << 20)?;
+        in_range("sync_msg_objects", self.sync_msg_objects.into(), 1, 1 << 24)?;
+        in_range("sync_rate_bytes_per_s", self.sync_rate_bytes_per_s, 0, 1 << 40)?;
+        in_range("cluster_send_buf_bytes", self.cluster_send_buf_bytes, 1 << 16, 1 << 32)?;
+        in_range("cluster_recv_buf_bytes", self.cluster_recv_buf_bytes, 4_096, BUFFER_BYTES_MAX)?;
+        in_range("max_guests", self.max_guests.into(), 0, 1024)?;
+        in_range("log_keep_bytes", self.log_keep_bytes, 1, 1 << 40)?;
+        in_range("conn_pool_factor", self.conn_pool_factor.into(), 1, 100)?;
+        at_least(
+            "cluster_send_buf_bytes",
+            self.cluster_send_buf_bytes,
+            8 * self.sync_msg_size_bytes.max(self.window_bytes),
+            "it must hold a few windows (window_bytes) and pieces of state (sync_msg_size_bytes)",
+        )
+    }
+}
+
+/// Parameters that passed [`ClusterParams::validate`].
+#[derive(Clone, Debug)]
+pub struct Checked {
+    params: ClusterParams,
+    addresses: Vec<Option<Address>>,
+    listen: Option<Address>,
+    tls: Option<Tls>,
+    secrets: Secrets,
+}
+
+impl Checked {
+    /// The parameters.
+    pub fn params(&self) -> &ClusterParams {
+        &self.params
+    }
+
+    /// The node list as callbacks receive it.
+    pub fn nodes(&self) -> Vec<NodeInfo> {
+        self.by_id().into_iter().flatten().collect()
+    }
+
+    /// The node list by id; `None` for a removed node.
+    pub(crate) fn by_id(&self) -> Vec<Option<NodeInfo>> {
+        let info = |(node_id, node): (NodeId, &ClusterNodeParams)| {
+            let (addr, qrank) = (node.addr.clone(), node.qrank);
+            (!node.is_removed()).then_some(NodeInfo { node_id, addr, qrank })
+        };
+        (0..).map(NodeId).zip(&self.params.nodes).map(info).collect()
+    }
+
+    /// This node as it is listed.
+    pub(crate) fn own(&self) -> NodeInfo {
+        let own = self.by_id().swap_remove(self.params.node_id as usize);
+        own.expect("its address was parsed")
+    }
+
+    /// Addresses by node id.
+    pub(crate) fn addresses(&self) -> &[Option<Address>] {
+        &self.addresses
+    }
+
+    /// Where this node listens, if not at its address in the list.
+    pub(crate) fn listen(&self) -> Option<&Address> {
+        self.listen.as_ref()
+    }
+
+    /// The configuration of TLS sessions.
+    pub(crate) fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// The harm that strangers can do because of `insecure`, if they can do any.
+    pub(crate) fn danger(&self) -> Option<&'static str> {
+        let has_certificates =
+            self.params.tls.as_ref().is_some_and(|tls| tls.verify_mode == VerifyMode::Mutual);
+        match self.params.insecure && !has_certificates {
+            false => None,
+            true if self.secrets.are_demanded() => {
+                Some("an attacker between two nodes can read and change their messages")
+            }
+            true => Some("any program that reaches its address can join and operate the cluster"),
+        }
+    }
+
+    /// The secrets that this node knows, and whether others have to know one.
+    pub(crate) fn secrets(&self) -> &Secrets {
+        &self.secrets
+    }
+}
+
+fn in_range(field: &'static str, value: u64, min: u64, max: u64) -> Result<(), ParamsError> {
+    if (min..=max).contains(&value) {
+        Ok(())
+    } else {
+        Err(ParamsError::OutOfRange { field, value, min, max })
+    }
+}
+
+fn at_least(
+    field: &'static str,
+    value: u64,
+    min: u64,
+    why: &'static str,
+) -> Result<(), ParamsError> {
+    if value >= min { Ok(()) } else { Err(ParamsError::Inconsistent { field, value, min, why }) }
+}
