@@ -78,7 +78,7 @@ impl Runtime {
                 "{addr:?} names a network interface, which each machine calls otherwise: give it \
                  in the lists that the programs are opened with"
             )),
-            Ok(address) if !self.far && !address.is_local() => invalid(format!(
+            Ok(address) if !self.allows_remote && !address.is_local() => invalid(format!(
                 "{addr:?} is beyond loopback, where plain TCP is open to anyone, and this node \
                  was opened without ClusterParams.tls or insecure"
             )),

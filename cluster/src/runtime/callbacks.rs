@@ -112,7 +112,9 @@ impl Runtime {
 
     /// Asks the quorum callback about the nodes that are connected now.
     pub(super) fn ask(&mut self, now: Ticks) {
-        let Some(delivery) = self.delivery.as_ref().filter(|_| self.asks) else { return };
+        let Some(delivery) = self.delivery.as_ref().filter(|_| self.has_quorum_callback) else {
+            return;
+        };
         let info = |node: &NodeId| self.node_info(*node).cloned();
         let neighbours = self.connected.iter().filter_map(info).collect();
         self.question.round += 1;

@@ -156,7 +156,7 @@ impl Runtime {
             ready: status.ready,
             commits_per_second: Some(self.checkups.counted.2),
             latency: self.checkups.latency.clone(),
-            leader_changes: self.news.leader_changes,
+            leader_changes: self.status_log.leader_changes,
             misplaced_at: self.checkups.misplaced_at.lock().clone(),
             unreachable: members.filter(|one| !one.connected).map(|one| one.node).collect(),
             ..NodeHealth::alone(database.name(), &database.statistics(), storage)

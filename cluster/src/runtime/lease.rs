@@ -140,7 +140,7 @@ impl Runtime {
         self.linger.is_on = false;
         // Before the listener counts as asleep: a thread that wakes it must find the lease.
         self.shared.lease.begin();
-        if self.next_turn() == 0 {
+        if self.prepare_sleep() == 0 {
             self.shared.lease.recall();
         }
         // Deadlines are met by the client's turns, or when the lease has expired.
@@ -162,7 +162,7 @@ impl Runtime {
             }
             if self.transport().has_work() {
                 self.work();
-                if self.next_turn() == 0 {
+                if self.prepare_sleep() == 0 {
                     return false;
                 }
             }
@@ -182,7 +182,7 @@ impl LoneTicket {
     fn serve(&self) {
         // A panic ends the node, which answers all clients, this one too; the listener must be
         // woken.
-        let serve = || self.shared.berth.borrow(|runtime| runtime.serve(&self.slot));
+        let serve = || self.shared.idle.borrow(|runtime| runtime.serve(&self.slot));
         if !self.slot.is_filled() && !catch_unwind(AssertUnwindSafe(serve)).unwrap_or(false) {
             self.shared.wake();
         }
@@ -255,7 +255,7 @@ mod tests {
         runtime.lone = Lone { streak: STREAK, ..Lone::default() };
         assert!(runtime.lone.begins_lease());
         runtime.begin_lease();
-        Arc::clone(&runtime.shared).berth.rest(runtime);
+        Arc::clone(&runtime.shared).idle.put(runtime);
     }
 
     #[test]
@@ -275,7 +275,7 @@ mod tests {
                 while shared.lease.is_running() && !client.is_finished() {
                     thread::sleep(TERM);
                 }
-                let mut runtime = shared.berth.leave().unwrap();
+                let mut runtime = shared.idle.take_back().unwrap();
                 shared.lease.recall();
                 while !client.is_finished() {
                     runtime.turn(runtime.now() + 1).unwrap();
@@ -305,6 +305,6 @@ mod tests {
         lend(runtime);
         shared.tell(Command::Status(Slot::new()));
         assert!(!shared.lease.is_running(), "another thread has a command");
-        drop(shared.berth.leave());
+        drop(shared.idle.take_back());
     }
 }

@@ -177,7 +177,7 @@ mod tests {
     use quorate_engine::{Access, CommitOptions, Isolation};
     use quorate_schema::Value;
 
-    use super::super::berth::tests::alone;
+    use super::super::idle::tests::alone;
     use super::*;
 
     /// A listener with a clock of the test's own.
@@ -286,7 +286,7 @@ mod tests {
         runtime.linger.is_on = true;
         runtime.work();
         assert_eq!(runtime.replica.counters().windows, windows, "the second is expected");
-        assert_eq!(runtime.next_turn(), 0);
+        assert_eq!(runtime.prepare_sleep(), 0);
         runtime.linger.is_on = false;
         finish(&mut runtime);
         assert!(first_back.try_wait().unwrap().is_ok());

@@ -12,31 +12,30 @@
 //!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
-//! answered. While the loop waits for sockets, a client can do a part of a turn; see [`berth`].
+//! answered. While the loop waits for sockets, a client can do a part of a turn; see [`idle`].
 //! Under load threads avoid waking each other; see [`linger`], [`lease`] and [`cohort`].
 //!
 //! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
 //! carries out its outputs.
 
 mod admin;
+mod arrivals;
 mod backoff;
-mod berth;
 mod callbacks;
 mod calls;
 mod checkups;
 mod cohort;
 mod command;
-mod crowd;
 mod delivery;
 mod ending;
 mod guests;
 mod headway;
+mod idle;
 mod inputs;
 mod keeper;
 mod lease;
 mod linger;
 mod memory;
-mod news;
 mod outputs;
 #[cfg(test)]
 mod pair;
@@ -46,6 +45,7 @@ mod shared;
 mod slot;
 mod start;
 mod status;
+mod status_log;
 mod whereabouts;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -64,20 +64,20 @@ use crate::procedure::Reply;
 use crate::replica::{Input, Output, Replica};
 use crate::transport::Transport;
 use admin::AdminRequests;
+use arrivals::ArrivalBatcher;
 use callbacks::Question;
 use calls::Runner;
 use checkups::Checkups;
 use command::Command;
-use crowd::Crowd;
 use delivery::Delivery;
 use ending::EndSlot;
 use guests::Guests;
 use keeper::Keeper;
 use lease::Lone;
 use linger::Linger;
-use news::News;
 use shared::WaitingCommit;
 use slot::{FreshSlot, OutcomeSlot};
+use status_log::StatusLog;
 
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
@@ -112,7 +112,7 @@ pub(crate) struct Runtime {
     /// The node whose folder this one was opened with by mistake.
     folder_of: Option<NodeId>,
     delivery: Option<Delivery>,
-    asks: bool,
+    has_quorum_callback: bool,
     slots: HashMap<u64, WaitingCommit>,
     /// Clients that wait for the outcome of a transaction, by the sequence of their question.
     questions: HashMap<u64, Arc<OutcomeSlot>>,
@@ -128,7 +128,7 @@ pub(crate) struct Runtime {
     /// How long the node waited to be ready before it gave up, ms.
     pub(crate) waited_ms: Ticks,
     /// The role, members and images that were traced last.
-    news: News,
+    status_log: StatusLog,
     checkups: Checkups,
     /// Calls that asked for the end, and whether for an orderly one.
     ends: Vec<(bool, Arc<EndSlot>)>,
@@ -139,7 +139,7 @@ pub(crate) struct Runtime {
     admin_requests: AdminRequests,
     guests: Guests,
     /// Whether addresses beyond loopback are allowed.
-    far: bool,
+    allows_remote: bool,
     /// Whether `insecure` lets strangers join or eavesdrop.
     insecure: bool,
     network: NetworkType,
@@ -151,7 +151,7 @@ pub(crate) struct Runtime {
     last_tick: Option<Ticks>,
     /// Until when the listener sleeps, if nothing happens.
     sleeps_until: Ticks,
-    crowd: Crowd,
+    arrivals: ArrivalBatcher,
     linger: Linger,
     lone: Lone,
 }
@@ -166,7 +166,7 @@ impl Runtime {
         let mut runtime = Box::new(self);
         let result = loop {
             let waited;
-            (runtime, waited) = match runtime.wait_in_berth() {
+            (runtime, waited) = match runtime.wait_idle() {
                 Ok(back) => back,
                 Err(error) => {
                     warn!(%error, "the listener ended");
@@ -216,7 +216,7 @@ impl Runtime {
 
     /// One turn of the loop; waits at most until `deadline`.
     fn turn(&mut self, deadline: Ticks) -> Result<(), ClusterError> {
-        let next = self.next_turn().min(deadline);
+        let next = self.prepare_sleep().min(deadline);
         let timeout = self.timeout(next);
         self.transport().wait(timeout).map_err(waiting_failed)?;
         self.work();
@@ -229,13 +229,13 @@ impl Runtime {
         let now = self.now();
         self.transport().receive(now);
         self.link_events(now);
-        self.gather(now);
+        self.wait_for_batch(now);
         self.obey_commands(now);
         self.tick(now);
         self.decide_on_window();
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();
-        self.news.look(self.own, &self.replica);
+        self.status_log.log_changes(self.own, &self.replica);
         self.check_up(now);
         self.transport().tick(now);
         self.transport().flush();
@@ -245,7 +245,7 @@ impl Runtime {
     /// Returns when the loop has work even without events; 0 for at once. Unless it is 0, the
     /// listener counts as asleep from here on: a thread that brings a command must wake the
     /// listener, or run the turn for it.
-    fn next_turn(&mut self) -> Ticks {
+    fn prepare_sleep(&mut self) -> Ticks {
         let busy = self.is_filling() || !self.shared.fall_asleep();
         let transport = self.transport.as_ref().expect("there until the runtime goes");
         let late_at = self.question.late_at.unwrap_or(Ticks::MAX);

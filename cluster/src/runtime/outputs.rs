@@ -112,7 +112,7 @@ impl Runtime {
         if answers.is_empty() {
             return;
         }
-        self.crowd.answered = answers.len();
+        self.arrivals.answered = answers.len();
         let now = Instant::now();
         let (mut commits, mut calls) = (Vec::new(), Vec::new());
         for answer in answers {

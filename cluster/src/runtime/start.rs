@@ -12,18 +12,18 @@ use quorate_schema::Dictionary;
 
 use super::Runtime;
 use super::admin::AdminRequests;
+use super::arrivals::ArrivalBatcher;
 use super::callbacks::{Question, start_delivery};
 use super::calls::Runner;
 use super::checkups::Checkups;
-use super::crowd::Crowd;
 use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
 use super::lease::Lone;
 use super::linger::Linger;
-use super::news::News;
 use super::settings::replica_settings;
 use super::shared::Shared;
+use super::status_log::StatusLog;
 use super::whereabouts::{Patience, folder_of};
 use crate::cancel::Canceller;
 use crate::epoch::Epoch;
@@ -145,7 +145,7 @@ impl Runtime {
             listed_at: None,
             arrived: None,
             folder_of,
-            asks: params.quorum_callback.is_some(),
+            has_quorum_callback: params.quorum_callback.is_some(),
             slots: HashMap::new(),
             questions: HashMap::new(),
             callers: HashMap::new(),
@@ -155,7 +155,7 @@ impl Runtime {
             readers: HashMap::new(),
             newest_reader: 0,
             waited_ms: 0,
-            news: News::default(),
+            status_log: StatusLog::default(),
             checkups: Checkups::default(),
             ends: Vec::new(),
             connected: BTreeSet::new(),
@@ -165,7 +165,7 @@ impl Runtime {
             admin_requests: AdminRequests::new(params.stop_limit_ms),
             guests: Guests::new(params),
             network: params.nw_type,
-            far: params.insecure || params.tls.is_some(),
+            allows_remote: params.insecure || params.tls.is_some(),
             insecure: checked.danger().is_some(),
             finished: None,
             rejected: None,
@@ -173,7 +173,7 @@ impl Runtime {
             outputs: Vec::new(),
             last_tick: None,
             sleeps_until: 0,
-            crowd: Crowd::default(),
+            arrivals: ArrivalBatcher::default(),
             linger: Linger::default(),
             lone: Lone::default(),
         })
@@ -224,7 +224,7 @@ impl Runtime {
                 self.waited_ms = deadline.at() - now;
                 break;
             }
-            self.say_whom_it_waits_for(&mut patience);
+            self.warn_while_waiting(&mut patience);
         }
         Ok(false)
     }

@@ -41,7 +41,7 @@ impl Patience {
 
 impl Runtime {
     /// Logs the nodes that this node waits for, if a warning is due.
-    pub(super) fn say_whom_it_waits_for(&self, patience: &mut Patience) {
+    pub(super) fn warn_while_waiting(&self, patience: &mut Patience) {
         let now = self.now();
         if now < patience.speaks_at {
             return;

@@ -8,7 +8,7 @@ use quorate_engine::{Index, Outcome, TransactionId};
 use super::Shared;
 
 /// How many outcomes of transactions once in doubt are remembered on their own node.
-pub(super) const FATES_MAX: usize = 4096;
+pub(super) const OUTCOMES_MAX: usize = 4096;
 
 /// The sequences given out and not settled.
 #[derive(Debug)]
@@ -20,13 +20,13 @@ pub(super) struct Ids {
     /// Sequences that guests have, and until when: the low water stays below them.
     reserved: BTreeMap<u64, Instant>,
     /// The outcomes of the newest transactions that were in doubt, for clients that ask.
-    fates: BTreeMap<u64, Option<Index>>,
+    outcomes: BTreeMap<u64, Option<Index>>,
 }
 
 impl Ids {
     pub(super) fn new(origin: u128) -> Self {
-        let (unsettled, reserved, fates) = Default::default();
-        Self { origin, next: 1, unsettled, reserved, fates }
+        let (unsettled, reserved, outcomes) = Default::default();
+        Self { origin, next: 1, unsettled, reserved, outcomes }
     }
 
     /// Gives out the next id, and the lowest sequence that is not settled.
@@ -88,7 +88,7 @@ impl Shared {
         ids.origin = origin;
         ids.unsettled.clear();
         ids.reserved.clear();
-        ids.fates.clear();
+        ids.outcomes.clear();
     }
 
     /// A request has its outcome, and no client will ask for it any more.
@@ -101,20 +101,20 @@ impl Shared {
     pub(in super::super) fn doubt_settled(&self, sequence: u64, committed: Option<Index>) {
         let mut ids = self.ids.lock();
         ids.settle(sequence);
-        ids.fates.insert(sequence, committed);
-        if ids.fates.len() > FATES_MAX {
-            ids.fates.pop_first();
+        ids.outcomes.insert(sequence, committed);
+        if ids.outcomes.len() > OUTCOMES_MAX {
+            ids.outcomes.pop_first();
         }
     }
 
     /// How an own transaction that was in doubt ended, if it has.
-    pub(crate) fn fate(&self, id: TransactionId) -> Option<Outcome> {
+    pub(crate) fn own_outcome(&self, id: TransactionId) -> Option<Outcome> {
         let ids = self.ids.lock();
         if id.origin != ids.origin {
             return None;
         }
-        let fate = *ids.fates.get(&id.sequence)?;
-        Some(fate.map_or(Outcome::NotCommitted, Outcome::Committed))
+        let outcome = *ids.outcomes.get(&id.sequence)?;
+        Some(outcome.map_or(Outcome::NotCommitted, Outcome::Committed))
     }
 
     /// The outcome that the cluster reported, unless this node knows better: while the request was
@@ -122,7 +122,7 @@ impl Shared {
     /// cluster may forget it.
     pub(crate) fn remembered(&self, id: TransactionId, told: Outcome) -> Outcome {
         match told {
-            Outcome::Forgotten => self.fate(id).unwrap_or(told),
+            Outcome::Forgotten => self.own_outcome(id).unwrap_or(told),
             told => told,
         }
     }

@@ -26,9 +26,9 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_engine::CommitError;
 
 use super::admin::AdminReply;
-use super::berth::Berth;
 use super::cohort::Cohorts;
 use super::command::Command;
+use super::idle::IdleRuntime;
 use super::lease::Lease;
 use crate::admin::{AdminAnswer, AdminError};
 use crate::error::{ClusterError, OutcomeError};
@@ -101,8 +101,8 @@ pub(crate) struct Shared {
     /// The newest list of the cluster's nodes.
     nodes: Mutex<Vec<NodeInfo>>,
     waker: Arc<Waker>,
-    /// Where the runtime is while the listener sleeps.
-    pub(super) berth: Berth,
+    /// Holds the runtime while the listener sleeps.
+    pub(super) idle: IdleRuntime,
     pub(super) lease: Lease,
     /// For the tickets of a client with a lease.
     itself: Weak<Self>,
@@ -155,7 +155,7 @@ impl Shared {
             nodes: Mutex::new(nodes),
             ids: Mutex::new(Ids::new(origin)),
             waker,
-            berth: Berth::default(),
+            idle: IdleRuntime::default(),
             lease: Lease::default(),
             itself: Weak::clone(itself),
             limits,
@@ -346,8 +346,8 @@ impl Shared {
         drop(inbox);
         // A panic ends the node, which answers all clients, this one too; the listener must be
         // woken.
-        let stand_in = AssertUnwindSafe(|| self.berth.stand_in());
-        if was_asleep && !catch_unwind(stand_in).unwrap_or(false) {
+        let run_for_listener = AssertUnwindSafe(|| self.idle.run_for_listener());
+        if was_asleep && !catch_unwind(run_for_listener).unwrap_or(false) {
             self.wake();
         }
     }

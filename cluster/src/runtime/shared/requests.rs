@@ -108,8 +108,8 @@ impl Shared {
         id: TransactionId,
         known: Outcome,
     ) -> Result<Outcome, OutcomeError> {
-        let told = match (self.fate(id), known) {
-            (Some(fate), _) => return Ok(fate),
+        let told = match (self.own_outcome(id), known) {
+            (Some(outcome), _) => return Ok(outcome),
             (None, Outcome::Unknown) => self.outcome(id)?,
             (None, known) => known,
         };

@@ -13,7 +13,7 @@ use quorate_engine::{
 };
 
 use super::super::slot::Slot;
-use super::ids::FATES_MAX;
+use super::ids::OUTCOMES_MAX;
 use super::{Limits, Shared, WaitingCommit};
 use crate::error::ClusterError;
 use crate::transport::Waker;
@@ -99,17 +99,17 @@ fn a_commit_that_waits_for_other_nodes_leaves_its_room_to_plain_commits() {
 fn the_outcome_of_a_commit_in_doubt_is_remembered_up_to_a_bound() {
     let (shared, _poll) = shared(1);
     let (id, _) = shared.next_id();
-    assert_eq!(shared.fate(id), None);
+    assert_eq!(shared.own_outcome(id), None);
     shared.doubt_settled(id.sequence, None);
-    assert_eq!(shared.fate(id), Some(Outcome::NotCommitted));
-    assert_eq!(shared.fate(TransactionId { origin: 8, ..id }), None, "another node's");
-    for sequence in 2..=FATES_MAX as u64 + 1 {
+    assert_eq!(shared.own_outcome(id), Some(Outcome::NotCommitted));
+    assert_eq!(shared.own_outcome(TransactionId { origin: 8, ..id }), None, "another node's");
+    for sequence in 2..=OUTCOMES_MAX as u64 + 1 {
         shared.doubt_settled(sequence, Some(Index(sequence)));
     }
-    assert_eq!(shared.fate(id), None, "the oldest goes first");
+    assert_eq!(shared.own_outcome(id), None, "the oldest goes first");
     assert_eq!(shared.remembered(id, Outcome::Forgotten), Outcome::Forgotten);
     let id = shared.transaction_id(2);
-    assert_eq!(shared.fate(id), Some(Outcome::Committed(Index(2))));
+    assert_eq!(shared.own_outcome(id), Some(Outcome::Committed(Index(2))));
     let told = shared.remembered(id, Outcome::Forgotten);
     assert_eq!(told, Outcome::Committed(Index(2)), "it was settled while the cluster was asked");
 }

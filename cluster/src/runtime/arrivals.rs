@@ -28,7 +28,7 @@ const PASSED_OVER_MAX: u32 = 63;
 
 /// Predicts how many clients will return together.
 #[derive(Debug, Default)]
-pub(super) struct Crowd {
+pub(super) struct ArrivalBatcher {
     /// How many clients were answered together last.
     pub(super) answered: usize,
     /// How many chances to wait were skipped after the last useless wait.
@@ -37,7 +37,7 @@ pub(super) struct Crowd {
     pub(super) left: u32,
 }
 
-impl Crowd {
+impl ArrivalBatcher {
     /// Whether to wait, now that `asked` requests are there.
     fn expects_more_than(&mut self, asked: usize) -> bool {
         let expects = 0 < asked && asked < self.answered;
@@ -57,14 +57,14 @@ impl Crowd {
 
 impl Runtime {
     /// Waits briefly for the requests that are about to arrive, so that all are sent together.
-    pub(super) fn gather(&mut self, now: Ticks) {
+    pub(super) fn wait_for_batch(&mut self, now: Ticks) {
         let asked = self.commands.len();
-        if self.linger.is_on || !self.is_idle() || !self.crowd.expects_more_than(asked) {
+        if self.linger.is_on || !self.is_idle() || !self.arrivals.expects_more_than(asked) {
             return;
         }
-        self.shared.await_commands(self.crowd.answered - asked, WAIT);
+        self.shared.await_commands(self.arrivals.answered - asked, WAIT);
         self.shared.take_commands(&mut self.commands);
-        self.crowd.waited(self.commands.len() == asked);
+        self.arrivals.waited(self.commands.len() == asked);
         // Clients of other nodes had the same time to return. If this wait fails, the next wait
         // fails too, and reports it.
         if self.transport().wait(Some(Duration::ZERO)).is_ok() {
@@ -95,32 +95,32 @@ mod tests {
 
     #[test]
     fn a_lone_client_or_a_complete_group_does_not_wait() {
-        let mut crowd = Crowd::default();
-        assert!(!crowd.expects_more_than(1), "no client was answered yet");
-        crowd.answered = 1;
-        assert!(!crowd.expects_more_than(1));
-        crowd.answered = 3;
-        assert!(crowd.expects_more_than(2));
-        assert!(!crowd.expects_more_than(3));
-        assert!(!crowd.expects_more_than(0), "no client asks");
+        let mut arrivals = ArrivalBatcher::default();
+        assert!(!arrivals.expects_more_than(1), "no client was answered yet");
+        arrivals.answered = 1;
+        assert!(!arrivals.expects_more_than(1));
+        arrivals.answered = 3;
+        assert!(arrivals.expects_more_than(2));
+        assert!(!arrivals.expects_more_than(3));
+        assert!(!arrivals.expects_more_than(0), "no client asks");
     }
 
     #[test]
     fn waits_in_vain_become_rare_until_one_is_not() {
-        let mut crowd = Crowd { answered: 2, ..Crowd::default() };
-        let waits = |crowd: &mut Crowd| {
+        let mut arrivals = ArrivalBatcher { answered: 2, ..ArrivalBatcher::default() };
+        let waits = |arrivals: &mut ArrivalBatcher| {
             let waited = (0..1_000).filter(|_| {
-                let waits = crowd.expects_more_than(1);
+                let waits = arrivals.expects_more_than(1);
                 if waits {
-                    crowd.waited(true);
+                    arrivals.waited(true);
                 }
                 waits
             });
             waited.count()
         };
-        assert!(waits(&mut crowd) < 25);
-        while !crowd.expects_more_than(1) {}
-        crowd.waited(false);
-        assert!(crowd.expects_more_than(1));
+        assert!(waits(&mut arrivals) < 25);
+        while !arrivals.expects_more_than(1) {}
+        arrivals.waited(false);
+        assert!(arrivals.expects_more_than(1));
     }
 }

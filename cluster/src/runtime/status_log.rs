@@ -10,9 +10,12 @@ use tracing::info;
 use crate::counters::Counters;
 use crate::replica::Replica;
 
+/// The log target. Programs filter by it, so it does not follow the name of this module.
+const LOG: &str = "quorate_cluster::runtime::news";
+
 /// The status that was logged last.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct StatusLog {
     standing: Option<Standing>,
     config: EntryIndex,
     images_sent: u64,
@@ -29,9 +32,9 @@ struct Standing {
     leader: Option<NodeId>,
 }
 
-impl News {
+impl StatusLog {
     /// Logs the changes since the last call.
-    pub(super) fn look(&mut self, own: NodeId, replica: &Replica) {
+    pub(super) fn log_changes(&mut self, own: NodeId, replica: &Replica) {
         let Some(core) = replica.core() else { return };
         let leader = core.leader().map(|leader| leader.node);
         let standing = Standing { role: core.role(), term: core.term(), leader };
@@ -41,7 +44,8 @@ impl News {
         if self.standing.replace(standing) != Some(standing) {
             let Standing { role, term, leader } = standing;
             let leader = leader.map(|leader| leader.0);
-            info!(node = own.0, ?role, term = term.0, leader, "role, term or leader changed");
+            let (node, term) = (own.0, term.0);
+            info!(target: LOG, node, ?role, term, leader, "role, term or leader changed");
         }
         let (config_at, config) = core.committed_config();
         if self.config != config_at {
@@ -49,16 +53,22 @@ impl News {
             let joint = config.is_joint();
             let ranks: Vec<(u32, u32)> =
                 config.current.iter().map(|member| (member.identity.node.0, member.rank)).collect();
-            info!(node = own.0, entry = config_at.0, joint, ?ranks, "members committed");
+            let entry = config_at.0;
+            info!(target: LOG, node = own.0, entry, joint, ?ranks, "members committed");
         }
         let Counters { images_sent, images_installed, .. } = replica.counters();
         if self.images_sent != images_sent {
             self.images_sent = images_sent;
-            info!(node = own.0, images_sent, "an image is on its way to another node");
+            info!(target: LOG, node = own.0, images_sent, "an image is on its way to another node");
         }
         if self.images_installed != images_installed {
             self.images_installed = images_installed;
-            info!(node = own.0, images_installed, "an image took the place of this node's state");
+            info!(
+                target: LOG,
+                node = own.0,
+                images_installed,
+                "an image took the place of this node's state"
+            );
         }
     }
 }

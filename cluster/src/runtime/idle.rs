@@ -1,4 +1,4 @@
-//! Where a runtime is while its listener waits for sockets.
+//! The runtime while its listener waits for sockets: idle, and free for a client to borrow.
 //!
 //! A commit passes from thread to thread four times: to the listener, to a follower, back, and to
 //! the client again. Waking a thread costs more than all the work for one commit. So a client that
@@ -7,8 +7,8 @@
 //! same, and so does the thread that ran it.
 //!
 //! ```text
-//!   listener   ... rest -------- epoll ----------- leave ...     blocks in `leave` for a client
-//!   client              take, step, send, put back               never blocks
+//!   listener   ... put --------- epoll --------- take_back ...   may block there for a client
+//!   client             borrow, step, send, return                never blocks
 //! ```
 //!
 //! The price: if the operating system preempts a client in the middle of this, the listener is held
@@ -32,33 +32,33 @@ use crate::error::ClusterError;
 ///
 /// Invariant: it is empty while the listener works, and locked while a client does.
 #[derive(Debug, Default)]
-pub(super) struct Berth(Mutex<Option<Box<Runtime>>>);
+pub(super) struct IdleRuntime(Mutex<Option<Box<Runtime>>>);
 
-impl Berth {
-    pub(super) fn rest(&self, runtime: Box<Runtime>) {
+impl IdleRuntime {
+    pub(super) fn put(&self, runtime: Box<Runtime>) {
         let before = self.0.lock().replace(runtime);
-        assert!(before.is_none(), "two listeners have one berth");
+        assert!(before.is_none(), "two listeners put a runtime here");
     }
 
     /// Takes the runtime, once no client has it. None if a client panicked with it.
-    pub(super) fn leave(&self) -> Option<Box<Runtime>> {
+    pub(super) fn take_back(&self) -> Option<Box<Runtime>> {
         self.0.lock().take()
     }
 
     /// Handles the waiting commands in the listener's place. False if the listener has to be woken:
     /// the runtime is in use, or there is more work than a client does.
-    pub(super) fn stand_in(&self) -> bool {
+    pub(super) fn run_for_listener(&self) -> bool {
         // The first of several clients that return together leaves the work to the listener; see
         // `arrivals`.
-        self.borrow(|runtime| runtime.crowd.answered <= 1 && runtime.stand_in())
+        self.borrow(|runtime| runtime.arrivals.answered <= 1 && runtime.run_for_listener())
     }
 
     /// The result of `work` with the runtime; false if another thread has it.
     pub(super) fn borrow(&self, work: impl FnOnce(&mut Runtime) -> bool) -> bool {
-        let Some(mut berth) = self.0.try_lock() else { return false };
-        let Some(mut runtime) = berth.take() else { return false };
+        let Some(mut idle) = self.0.try_lock() else { return false };
+        let Some(mut runtime) = idle.take() else { return false };
         let is_done = work(&mut runtime);
-        *berth = Some(runtime);
+        *idle = Some(runtime);
         is_done
     }
 }
@@ -68,7 +68,7 @@ impl Runtime {
     ///
     /// # Errors
     /// [`ClusterError::Panicked`]: a client took it and did not bring it back.
-    pub(super) fn wait_in_berth(
+    pub(super) fn wait_idle(
         mut self: Box<Self>,
     ) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
         if self.may_poll() && self.lone.begins_lease() {
@@ -77,7 +77,7 @@ impl Runtime {
         if self.linger() {
             return Ok((self, Ok(())));
         }
-        self.sleeps_until = self.next_turn();
+        self.sleeps_until = self.prepare_sleep();
         let timeout = self.timeout(self.sleeps_until);
         if self.sleeps_until == 0 {
             let waited = self.transport().wait(timeout);
@@ -85,9 +85,9 @@ impl Runtime {
         }
         let mut poller = self.transport().take_poller();
         let shared = Arc::clone(&self.shared);
-        shared.berth.rest(self);
+        shared.idle.put(self);
         let waited = poller.wait(timeout);
-        let mut runtime = shared.berth.leave().ok_or(ClusterError::Panicked)?;
+        let mut runtime = shared.idle.take_back().ok_or(ClusterError::Panicked)?;
         runtime.transport().found(poller);
         Ok((runtime, waited.map_err(waiting_failed)))
     }
@@ -96,26 +96,26 @@ impl Runtime {
     fn lend(mut self: Box<Self>) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
         let shared = Arc::clone(&self.shared);
         self.begin_lease();
-        shared.berth.rest(self);
+        shared.idle.put(self);
         shared.lease.wait_for_end();
-        let mut runtime = shared.berth.leave().ok_or(ClusterError::Panicked)?;
+        let mut runtime = shared.idle.take_back().ok_or(ClusterError::Panicked)?;
         runtime.lone.lease_ended();
         let waited = runtime.transport().wait(Some(Duration::ZERO));
         Ok((runtime, waited.map_err(waiting_failed)))
     }
 
     /// A turn without sockets and time, by a client. True if the listener may sleep on.
-    fn stand_in(&mut self) -> bool {
+    fn run_for_listener(&mut self) -> bool {
         self.shared.take_commands(&mut self.commands);
         let now: Ticks = self.now();
         self.transport().pass_time(now);
         self.obey_commands(now);
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();
-        self.news.look(self.own, &self.replica);
+        self.status_log.log_changes(self.own, &self.replica);
         self.transport().flush();
         self.answer(answers);
-        self.next_turn() >= self.sleeps_until
+        self.prepare_sleep() >= self.sleeps_until
     }
 }
 
@@ -154,15 +154,15 @@ pub(super) mod tests {
     fn a_client_commits_while_the_listener_sleeps_on() {
         let (db, _folder) = alone();
         let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
-        runtime.sleeps_until = runtime.next_turn();
+        runtime.sleeps_until = runtime.prepare_sleep();
         assert!(runtime.sleeps_until > 0, "there is nothing to do");
         let shared = Arc::clone(&runtime.shared);
-        shared.berth.rest(runtime);
+        shared.idle.put(runtime);
         let mut con = db.connect().unwrap();
         for _ in 0..3 {
             insert(&mut con).unwrap(); // no other thread would ever answer
         }
-        drop(shared.berth.leave().expect("each client brought it back"));
+        drop(shared.idle.take_back().expect("each client brought it back"));
         assert!(insert(&mut con).is_err(), "the node has ended");
     }
 
@@ -170,9 +170,9 @@ pub(super) mod tests {
     fn the_first_of_several_returning_clients_leaves_the_work_to_the_listener() {
         let (db, _folder) = alone();
         let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
-        runtime.crowd.answered = 3;
+        runtime.arrivals.answered = 3;
         let shared = Arc::clone(&runtime.shared);
-        shared.berth.rest(runtime);
+        shared.idle.put(runtime);
         let slots = [Slot::new(), Slot::new()];
         let reader = |slot| Command::Fresh {
             freshness: Freshness::Linearizable,
@@ -180,12 +180,12 @@ pub(super) mod tests {
             slot: Arc::clone(slot),
         };
         shared.push_quietly(slots.iter().map(reader));
-        assert!(!shared.berth.stand_in(), "the listener is to be woken");
+        assert!(!shared.idle.run_for_listener(), "the listener is to be woken");
         assert!(slots.iter().all(|slot| slot.try_wait().is_none()));
-        let mut runtime = shared.berth.leave().unwrap();
+        let mut runtime = shared.idle.take_back().unwrap();
         runtime.work();
         assert!(slots.iter().all(|slot| slot.try_wait().is_some_and(|answer| answer.is_ok())));
-        assert_eq!(runtime.crowd.answered, 2, "two are expected next");
+        assert_eq!(runtime.arrivals.answered, 2, "two are expected next");
     }
 
     #[test]
@@ -194,7 +194,7 @@ pub(super) mod tests {
             let (db, _folder) = alone();
             let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
             runtime.connected.extend(others);
-            runtime.crowd.answered = 2;
+            runtime.arrivals.answered = 2;
             let slot = Slot::new();
             runtime.shared.push_quietly([Command::Fresh {
                 freshness: Freshness::Linearizable,
@@ -202,7 +202,7 @@ pub(super) mod tests {
                 slot: Arc::clone(&slot),
             }]);
             runtime.work();
-            assert_eq!(runtime.crowd.left, waits_in_vain);
+            assert_eq!(runtime.arrivals.left, waits_in_vain);
             assert!(
                 slot.try_wait().is_some_and(|answer| answer.is_ok()),
                 "and answers all the same"
@@ -214,9 +214,9 @@ pub(super) mod tests {
     fn a_panic_on_a_clients_thread_answers_all_clients_and_ends_the_listener() {
         let (db, _folder) = alone();
         let mut runtime = Box::new(db.node().unwrap().take_runtime().unwrap());
-        runtime.sleeps_until = runtime.next_turn();
+        runtime.sleeps_until = runtime.prepare_sleep();
         let shared = Arc::clone(&runtime.shared);
-        shared.berth.rest(runtime);
+        shared.idle.put(runtime);
         let slot = Slot::new();
         shared.push_quietly([Command::Panic, Command::Status(Arc::clone(&slot))]);
         let mut con = db.connect().unwrap();
@@ -227,7 +227,7 @@ pub(super) mod tests {
             hear.recv_timeout(Duration::from_secs(5)).is_ok(),
             "the client behind the panic still waits"
         );
-        assert!(shared.berth.leave().is_none());
+        assert!(shared.idle.take_back().is_none());
     }
 
     #[test]
@@ -238,7 +238,7 @@ pub(super) mod tests {
         insert(&mut con).unwrap();
         let shared = &db.node().unwrap().shared;
         let taken = loop {
-            match shared.berth.leave() {
+            match shared.idle.take_back() {
                 Some(runtime) => break runtime,
                 None => thread::sleep(Duration::from_millis(1)), // it is at work
             }
