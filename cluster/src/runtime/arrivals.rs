@@ -79,9 +79,7 @@ impl Runtime {
         let is_by_client = |command: &Command| {
             matches!(command, Command::Submit(..) | Command::Fresh { .. } | Command::Call { .. })
         };
-        let nobody_waits =
-            self.slots.is_empty() && self.readers.is_empty() && self.callers.is_empty();
-        nobody_waits
+        self.waiting.has_only_outcomes()
             && !self.connected.is_empty()
             && self.outputs.is_empty()
             && self.replica.core().is_some_and(|core| core.commit() == core.last().0)

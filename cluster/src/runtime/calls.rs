@@ -33,11 +33,12 @@ impl Shared {
         let start = Instant::now();
         let wait = if permit.is_some() { Duration::ZERO } else { self.limits.wait };
         let (handle, reply) = CallHandle::pending(permit);
-        let mut inbox = match self.listening(start + limit.map_or(wait, |limit| limit.min(wait))) {
-            Ok(inbox) if inbox.ends_asked == 0 => inbox,
-            Ok(_) | Err(Absent::Ended(_)) => return Err(CallError::Stopped),
-            Err(Absent::NotListening) => return Err(CallError::NotListening),
-        };
+        let deadline = start + limit.map_or(wait, |limit| limit.min(wait));
+        let absent = |why: Absent| why.choose(CallError::NotListening, CallError::Stopped);
+        let mut inbox = self.listening(deadline).map_err(absent)?;
+        if inbox.ends_asked > 0 {
+            return Err(CallError::Stopped);
+        }
         let left = limit.map(|limit| limit.min(LIMIT_MAX).saturating_sub(start.elapsed()));
         let limit_ms = left.map(|left| (left.as_millis() as u64).max(1));
         let (id, low_water) = self.next_id();

@@ -4,13 +4,10 @@
 use std::time::Duration;
 
 use quorate_consensus::Ticks;
-use quorate_engine::CommitError;
 
 use super::Runtime;
 use super::slot::Slot;
-use crate::error::{ClusterError, OutcomeError};
-use crate::fresh::FreshError;
-use crate::procedure::CallError;
+use crate::error::ClusterError;
 use crate::replica::Input;
 use crate::storage::Ending;
 
@@ -64,21 +61,8 @@ impl Runtime {
         for command in std::mem::take(&mut self.commands) {
             self.shared.tell(command); // not handled; answered below
         }
-        for (sequence, waiting) in self.slots.drain() {
-            let id = self.shared.transaction_id(sequence);
-            self.shared.complete(vec![(sequence, waiting, Err(CommitError::InDoubt(id)))]);
-        }
+        self.give_up_waiting();
         self.admin_end();
-        for (_, slot) in self.questions.drain() {
-            slot.fill(Err(OutcomeError::Stopped));
-        }
-        for (sequence, (reply, _)) in self.callers.drain() {
-            let id = self.shared.transaction_id(sequence);
-            self.shared.complete_calls(vec![(sequence, reply, Err(CallError::InDoubt(id)))]);
-        }
-        for (_, slot) in self.readers.drain() {
-            slot.fill(Err(FreshError::Stopped));
-        }
         self.shared.end(result.clone(), status);
         for (_, slot) in self.ends.drain(..) {
             slot.fill(result.clone());

@@ -9,6 +9,7 @@ use super::Runtime;
 use super::admin::AdminReply;
 use super::command::Command;
 use super::shared::WaitingCommit;
+use super::waiting::{Client, Key};
 use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
 use crate::replica::Input;
@@ -82,17 +83,16 @@ impl Runtime {
         }
         let input = match command {
             Command::Submit(submission, options, slot) => {
-                let waiting = WaitingCommit { slot, through: false, since: Instant::now() };
-                let before = self.slots.insert(submission.id.sequence, waiting);
-                assert!(before.is_none(), "sequence {} came twice", submission.id.sequence);
+                let commit = WaitingCommit { slot, through: false, since: Instant::now() };
+                self.waiting.add(Key::request(submission.id.sequence), Client::Commit(commit));
                 Input::Submit(submission, options)
             }
             Command::Outcome { id, wanted, limit_ms, slot } => {
-                self.questions.insert(id.sequence, slot);
+                self.waiting.add(Key::request(id.sequence), Client::Outcome(slot));
                 Input::Outcome { id, wanted, limit_ms }
             }
             Command::Call { id, request, limit_ms, reply } => {
-                self.callers.insert(id.sequence, (reply, Instant::now()));
+                self.waiting.add(Key::request(id.sequence), Client::Call(reply, Instant::now()));
                 Input::Call { id, request, limit_ms }
             }
             Command::Ran(ran) => Input::Ran(ran),
@@ -109,7 +109,7 @@ impl Runtime {
             Command::Fresh { freshness, limit_ms, slot } => {
                 self.newest_reader += 1;
                 let token = self.newest_reader;
-                self.readers.insert(token, slot);
+                self.waiting.add(Key::read(token), Client::Fresh(slot));
                 Input::Fresh { token, freshness, limit_ms }
             }
             Command::End { orderly, slot } => {

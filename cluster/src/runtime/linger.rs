@@ -275,7 +275,7 @@ mod tests {
             tx.commit_async(CommitOptions::default()).unwrap()
         };
         let finish = |runtime: &mut Runtime| {
-            while !runtime.slots.is_empty() || runtime.shared.has_commands(1) {
+            while runtime.waiting.has_commits() || runtime.shared.has_commands(1) {
                 runtime.turn(runtime.now() + 1).unwrap();
             }
         };

@@ -16,7 +16,7 @@
 //! Under load threads avoid waking each other; see [`linger`], [`lease`] and [`cohort`].
 //!
 //! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
-//! carries out its outputs.
+//! carries out its outputs, and [`waiting`] answers the clients.
 
 mod admin;
 mod arrivals;
@@ -46,9 +46,10 @@ mod slot;
 mod start;
 mod status;
 mod status_log;
+mod waiting;
 mod whereabouts;
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -60,7 +61,6 @@ use crate::address::NetworkType;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 use crate::event::NodeInfo;
-use crate::procedure::Reply;
 use crate::replica::{Input, Output, Replica};
 use crate::transport::Transport;
 use admin::AdminRequests;
@@ -75,9 +75,8 @@ use guests::Guests;
 use keeper::Keeper;
 use lease::Lone;
 use linger::Linger;
-use shared::WaitingCommit;
-use slot::{FreshSlot, OutcomeSlot};
 use status_log::StatusLog;
+use waiting::Waiting;
 
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
@@ -90,7 +89,7 @@ const LOG: &str = module_path!();
 
 /// A node that runs, or waits for a thread to run it. See the module.
 ///
-/// Invariant: every slot in `slots` belongs to a submission the replica has not completed.
+/// Invariant: every client in `waiting` has a request that the replica has not answered.
 pub(crate) struct Runtime {
     shared: Arc<Shared>,
     /// `None` only while the runtime ends.
@@ -113,17 +112,12 @@ pub(crate) struct Runtime {
     folder_of: Option<NodeId>,
     delivery: Option<Delivery>,
     has_quorum_callback: bool,
-    slots: HashMap<u64, WaitingCommit>,
-    /// Clients that wait for the outcome of a transaction, by the sequence of their question.
-    questions: HashMap<u64, Arc<OutcomeSlot>>,
-    /// Clients that wait for a procedure, by the sequence of their call, and since when.
-    callers: HashMap<u64, (Reply, Instant)>,
+    waiting: Waiting,
     runner: Runner,
     /// The node's disk, if it has one.
     keeper: Option<Keeper>,
     run: u32,
-    /// Readers that wait, by token, and the newest token.
-    readers: HashMap<u64, Arc<FreshSlot>>,
+    /// The token of the newest fresh read.
     newest_reader: u64,
     /// How long the node waited to be ready before it gave up, ms.
     pub(crate) waited_ms: Ticks,

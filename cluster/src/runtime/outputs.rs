@@ -1,30 +1,20 @@
 //! The way out of the replica: its outputs become messages, work for the disk and for procedures,
 //! and answers to clients.
 
-use std::time::Instant;
-
-use quorate_engine::{Acknowledged, CommitError, Index, Outcome, TransactionId};
+use quorate_engine::TransactionId;
 use tracing::{info, warn};
 
+use super::waiting::{Answer, Key};
 use super::{LOG, Runtime};
-use crate::error::OutcomeError;
-use crate::fresh::FreshError;
-use crate::procedure::{CallBatch, CallError, CallResult};
-use crate::replica::{Output, origin_of};
-
-/// An answer to a client.
-pub(super) enum Answer {
-    Commit(TransactionId, Result<Acknowledged, CommitError>),
-    Outcome(TransactionId, Result<Outcome, OutcomeError>),
-    Fresh(u64, Result<Index, FreshError>),
-    Call(TransactionId, Result<CallResult, CallError>),
-}
+use crate::procedure::CallBatch;
+use crate::replica::{Output, Persist, origin_of};
 
 impl Runtime {
     /// Carries out all outputs except the answers to clients. These are returned, to be given once
     /// the frames have left.
-    pub(super) fn carry_out(&mut self) -> Vec<Answer> {
+    pub(super) fn carry_out(&mut self) -> Vec<(Key, Answer)> {
         let mut answers = Vec::new();
+        let key = |id: TransactionId| Key::request(id.sequence);
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
             match output {
@@ -34,15 +24,7 @@ impl Runtime {
                     }
                     self.transport().send(to, &message);
                 }
-                Output::Persist(persist) => {
-                    if let Some(keeper) = &self.keeper {
-                        let must_wait = persist.must_wait;
-                        keeper.persist(persist);
-                        if must_wait {
-                            keeper.wait();
-                        }
-                    }
-                }
+                Output::Persist(persist) => self.persist(persist),
                 Output::Remember(memory) => {
                     if let Some(keeper) = &self.keeper {
                         keeper.remember(memory);
@@ -55,10 +37,12 @@ impl Runtime {
                         keeper.write_checkpoint(checkpoint);
                     }
                 }
-                Output::Complete { id, result } => answers.push(Answer::Commit(id, result)),
-                Output::Fresh { token, result } => answers.push(Answer::Fresh(token, result)),
-                Output::Outcome { id, result } => answers.push(Answer::Outcome(id, result)),
-                Output::Called { id, result } => answers.push(Answer::Call(id, result)),
+                Output::Complete { id, result } => answers.push((key(id), Answer::Commit(result))),
+                Output::Fresh { token, result } => {
+                    answers.push((Key::read(token), Answer::Fresh(result)));
+                }
+                Output::Outcome { id, result } => answers.push((key(id), Answer::Outcome(result))),
+                Output::Called { id, result } => answers.push((key(id), Answer::Call(result))),
                 Output::Run(batch) => self.run_batch(batch),
                 Output::Through { id } => self.through(id),
                 Output::Settled { id, committed } => {
@@ -93,6 +77,15 @@ impl Runtime {
         answers
     }
 
+    fn persist(&self, persist: Persist) {
+        let Some(keeper) = &self.keeper else { return };
+        let must_wait = persist.must_wait;
+        keeper.persist(persist);
+        if must_wait {
+            keeper.wait();
+        }
+    }
+
     fn run_batch(&mut self, batch: CallBatch) {
         if let Some(context) = self.replica.batch_context(batch.number) {
             self.runner.run(context, batch);
@@ -101,51 +94,9 @@ impl Runtime {
 
     /// The commit is done on this node, and from now on waits for other nodes only.
     fn through(&mut self, id: TransactionId) {
-        let waiting = self.slots.get_mut(&id.sequence);
+        let waiting = self.waiting.commit(id.sequence);
         let waiting = waiting.expect("the replica reports only submitted commits");
         assert!(!std::mem::replace(&mut waiting.through, true), "{id} was through before");
         self.shared.through();
-    }
-
-    /// Gives clients their answers.
-    pub(super) fn answer(&mut self, answers: Vec<Answer>) {
-        if answers.is_empty() {
-            return;
-        }
-        self.arrivals.answered = answers.len();
-        let now = Instant::now();
-        let (mut commits, mut calls) = (Vec::new(), Vec::new());
-        for answer in answers {
-            match answer {
-                Answer::Commit(id, result) => {
-                    if let Some(waiting) = self.slots.remove(&id.sequence) {
-                        self.checkups.latency.note(now - waiting.since);
-                        commits.push((id.sequence, waiting, result));
-                    }
-                }
-                Answer::Outcome(id, result) => {
-                    if let Some(slot) = self.questions.remove(&id.sequence) {
-                        slot.fill(result);
-                    }
-                }
-                Answer::Call(id, result) => {
-                    if let Some((reply, since)) = self.callers.remove(&id.sequence) {
-                        self.checkups.latency.note(now - since);
-                        calls.push((id.sequence, reply, result));
-                    }
-                }
-                Answer::Fresh(token, result) => {
-                    if let Some(slot) = self.readers.remove(&token) {
-                        slot.fill(result);
-                    }
-                }
-            }
-        }
-        if let Some((_, first, _)) = commits.first() {
-            self.lone.answered(commits.len() == 1 && self.slots.is_empty(), first.since, now);
-            self.linger.answered(commits.len());
-            self.shared.complete(commits);
-        }
-        self.shared.complete_calls(calls);
     }
 }

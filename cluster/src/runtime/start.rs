@@ -1,7 +1,7 @@
 //! A node's start: its random bits are drawn, the runtime is put together from its parts, and the
 //! loop runs until the node is ready.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -24,6 +24,7 @@ use super::linger::Linger;
 use super::settings::replica_settings;
 use super::shared::Shared;
 use super::status_log::StatusLog;
+use super::waiting::Waiting;
 use super::whereabouts::{Patience, folder_of};
 use crate::cancel::Canceller;
 use crate::epoch::Epoch;
@@ -146,13 +147,10 @@ impl Runtime {
             arrived: None,
             folder_of,
             has_quorum_callback: params.quorum_callback.is_some(),
-            slots: HashMap::new(),
-            questions: HashMap::new(),
-            callers: HashMap::new(),
+            waiting: Waiting::default(),
             runner,
             keeper,
             run: birth.run,
-            readers: HashMap::new(),
             newest_reader: 0,
             waited_ms: 0,
             status_log: StatusLog::default(),

@@ -71,11 +71,8 @@ impl Shared {
         let wait = options.limit.map_or(self.limits.wait, |limit| limit.min(self.limits.wait));
         let deadline = Instant::now() + wait;
         loop {
-            let mut inbox = match self.listening(deadline) {
-                Ok(inbox) => inbox,
-                Err(Absent::NotListening) => return Err(CommitError::NotListening),
-                Err(Absent::Ended(_)) => return Err(CommitError::Stopped),
-            };
+            let absent = |why: Absent| why.choose(CommitError::NotListening, CommitError::Stopped);
+            let mut inbox = self.listening(deadline).map_err(absent)?;
             if inbox.ends_asked > 0 {
                 return Err(CommitError::Stopped);
             }

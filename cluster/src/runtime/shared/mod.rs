@@ -128,6 +128,16 @@ pub(super) enum Absent {
     Ended(Result<(), ClusterError>),
 }
 
+impl Absent {
+    /// The one of the caller's two errors that fits.
+    pub(super) fn choose<E>(self, not_listening: E, stopped: E) -> E {
+        match self {
+            Self::NotListening => not_listening,
+            Self::Ended(_) => stopped,
+        }
+    }
+}
+
 impl Shared {
     pub(crate) fn new(
         origin: u128,

@@ -10,7 +10,7 @@ use quorate_engine::{CommitPath, Index, Outcome, TransactionId};
 use super::super::admin::AdminReply;
 use super::super::command::Command;
 use super::super::slot::Slot;
-use super::{Absent, LIMIT_MAX, Shared, Stage};
+use super::{Absent, Inbox, LIMIT_MAX, Shared};
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::{ClusterError, OutcomeError};
 use crate::fresh::{FreshError, Freshness};
@@ -18,20 +18,32 @@ use crate::replica::{ChangeRequest, Progress};
 use crate::status::ClusterStatus;
 
 impl Shared {
+    /// Waits until `deadline` for a listener, hands it a command, and waits for the answer in the
+    /// command's slot. `command` is called with the inbox locked.
+    fn ask<T>(
+        &self,
+        deadline: Instant,
+        command: impl FnOnce(&mut Inbox, Arc<Slot<T>>) -> Command,
+    ) -> Result<T, Absent> {
+        let slot = Slot::new();
+        let mut inbox = self.listening(deadline)?;
+        let command = command(&mut inbox, Arc::clone(&slot));
+        self.push(&mut inbox, command);
+        drop(inbox);
+        Ok(slot.wait())
+    }
+
     /// Asks to stop in order or to detach, and waits until the listener has ended.
     pub(crate) fn end_and_wait(&self, orderly: bool) -> Result<(), ClusterError> {
-        let slot = Slot::new();
-        {
-            let mut inbox = match self.listening(Instant::now() + self.limits.wait) {
-                Ok(inbox) => inbox,
-                Err(Absent::NotListening) => return Err(ClusterError::NotListening),
-                Err(Absent::Ended(result)) => return result,
-            };
+        let ended = self.ask(Instant::now() + self.limits.wait, |inbox, slot| {
             inbox.ends_asked += 1;
             self.room.notify_all(); // commits that wait for room are refused now
-            self.push(&mut inbox, Command::End { orderly, slot: Arc::clone(&slot) });
+            Command::End { orderly, slot }
+        });
+        match ended {
+            Ok(result) | Err(Absent::Ended(result)) => result,
+            Err(Absent::NotListening) => Err(ClusterError::NotListening),
         }
-        slot.wait()
     }
 
     /// `count` pending detach calls were refused.
@@ -42,40 +54,25 @@ impl Shared {
 
     /// Hands in an operator's request and waits for the answer; refused while no listener runs.
     pub(crate) fn admin(&self, request: AdminRequest) -> AdminAnswer {
-        let slot = Slot::new();
-        {
-            let mut inbox = match self.listening(Instant::now() + self.limits.wait) {
-                Ok(inbox) => inbox,
-                Err(Absent::NotListening) => return AdminAnswer::Refused(AdminError::NotListening),
-                Err(Absent::Ended(_)) => return AdminAnswer::Refused(AdminError::Stopped),
-            };
-            let reply = AdminReply::Slot(Arc::clone(&slot));
-            self.push(&mut inbox, Command::Admin(request, reply));
-        }
-        slot.wait()
+        let deadline = Instant::now() + self.limits.wait;
+        let answer = self.ask(deadline, |_, slot| Command::Admin(request, AdminReply::Slot(slot)));
+        answer.unwrap_or_else(|absent| {
+            AdminAnswer::Refused(absent.choose(AdminError::NotListening, AdminError::Stopped))
+        })
     }
 
     /// The progress of a schema change; `None` while no listener runs.
     pub(crate) fn change(&self, request: &Arc<ChangeRequest>, asks: bool) -> Option<Progress> {
-        let slot = Slot::new();
-        let mut inbox = self.listening(Instant::now()).ok()?;
-        self.push(&mut inbox, Command::Change(Arc::clone(request), asks, Arc::clone(&slot)));
-        drop(inbox);
-        slot.wait()
+        self.ask(Instant::now(), |_, slot| Command::Change(Arc::clone(request), asks, slot)).ok()?
     }
 
     /// The status of the cluster, from the listener or from its end; `None` before a listener runs.
     pub(crate) fn status(&self) -> Option<ClusterStatus> {
-        let slot = Slot::new();
-        {
-            let mut inbox = self.inbox.lock();
-            match &inbox.stage {
-                Stage::Parked => return None,
-                Stage::Ended(_) => return inbox.last_status.clone(),
-                Stage::Listening => self.push(&mut inbox, Command::Status(Arc::clone(&slot))),
-            }
+        match self.ask(Instant::now(), |_, slot| Command::Status(slot)) {
+            Ok(status) => status,
+            Err(Absent::NotListening) => None,
+            Err(Absent::Ended(_)) => self.inbox.lock().last_status.clone(),
         }
-        slot.wait()
     }
 
     /// Waits until transactions begun here see a state as fresh as asked for, and returns the
@@ -87,18 +84,11 @@ impl Shared {
     ) -> Result<Index, FreshError> {
         let start = Instant::now();
         let limit = limit.unwrap_or(self.limits.wait).min(LIMIT_MAX);
-        let slot = Slot::new();
-        let mut inbox = match self.listening(start + limit) {
-            Ok(inbox) => inbox,
-            Err(Absent::NotListening) => return Err(FreshError::NotListening),
-            Err(Absent::Ended(_)) => return Err(FreshError::Stopped),
-        };
-        let left_ms = limit.saturating_sub(start.elapsed()).as_millis() as u64;
-        let limit_ms = left_ms.max(1);
-        let command = Command::Fresh { freshness, limit_ms, slot: Arc::clone(&slot) };
-        self.push(&mut inbox, command);
-        drop(inbox);
-        slot.wait()
+        let answer = self.ask(start + limit, |_, slot| {
+            let left_ms = limit.saturating_sub(start.elapsed()).as_millis() as u64;
+            Command::Fresh { freshness, limit_ms: left_ms.max(1), slot }
+        });
+        answer.map_err(|absent| absent.choose(FreshError::NotListening, FreshError::Stopped))?
     }
 
     /// The final outcome of a transaction; `known` is its outcome by the visible state. Asks the
@@ -120,29 +110,15 @@ impl Shared {
     /// long as a commit may take.
     pub(crate) fn outcome(&self, wanted: TransactionId) -> Result<Outcome, OutcomeError> {
         let (id, _) = self.next_id();
-        let result = self.ask_outcome(id, wanted);
+        let (deadline, limit_ms) =
+            (Instant::now() + self.limits.wait, self.limits.wait.as_millis() as u64);
+        let answer = self.ask(deadline, |_, slot| Command::Outcome { id, wanted, limit_ms, slot });
+        let result = answer.unwrap_or_else(|absent| {
+            Err(absent.choose(OutcomeError::NotListening, OutcomeError::Stopped))
+        });
         if !matches!(result, Err(OutcomeError::TimedOut)) {
             self.settled(id.sequence); // else the fence is in doubt, and settled later
         }
         result
-    }
-
-    fn ask_outcome(
-        &self,
-        id: TransactionId,
-        wanted: TransactionId,
-    ) -> Result<Outcome, OutcomeError> {
-        let slot = Slot::new();
-        {
-            let mut inbox = match self.listening(Instant::now() + self.limits.wait) {
-                Ok(inbox) => inbox,
-                Err(Absent::NotListening) => return Err(OutcomeError::NotListening),
-                Err(Absent::Ended(_)) => return Err(OutcomeError::Stopped),
-            };
-            let limit_ms = self.limits.wait.as_millis() as u64;
-            let slot = Arc::clone(&slot);
-            self.push(&mut inbox, Command::Outcome { id, wanted, limit_ms, slot });
-        }
-        slot.wait()
     }
 }
