@@ -1,7 +1,15 @@
 //! How often the runtime tries a shortcut that may not pay.
 
+use std::time::{Duration, Instant};
+
 /// The most chances that are skipped in a row.
 const PASSED_OVER_MAX: u32 = 1023;
+
+/// The longest rest after a late wait. One time slice is lost after each rest.
+const REST_MAX: Duration = Duration::from_secs(4);
+
+/// After this many waits in time, the late ones before them are forgiven.
+const FORGIVEN_AFTER: u32 = 256;
 
 /// Exponential backoff: after each failed try, twice as many chances are skipped.
 #[derive(Debug, Default)]
@@ -24,5 +32,35 @@ impl Backoff {
     pub(super) fn tried(&mut self, in_vain: bool) {
         let longer = (2 * self.pause + 1).min(PASSED_OVER_MAX);
         (self.pause, self.left) = if in_vain { (longer, longer) } else { (self.pause / 2, 0) };
+    }
+}
+
+/// Suspends a shortcut while the machine is too busy for it. Each late wait starts a rest four
+/// times as long as that wait or the last rest, up to [`REST_MAX`].
+#[derive(Debug, Default)]
+pub(super) struct Rest {
+    /// The length of the last rest, and its end.
+    pub(super) length: Duration,
+    until: Option<Instant>,
+    /// How many waits were in time since.
+    in_time: u32,
+}
+
+impl Rest {
+    pub(super) fn lasts_at(&self, now: Instant) -> bool {
+        self.until.is_some_and(|until| now < until)
+    }
+
+    /// Records a wait from `start` until `now`. It was late if it took `late` or longer.
+    pub(super) fn waited(&mut self, start: Instant, now: Instant, late: Duration) {
+        let took = now - start;
+        if took >= late {
+            self.length = (4 * self.length.max(took)).min(REST_MAX);
+            (self.until, self.in_time) = (Some(now + self.length), 0);
+        } else if self.in_time < FORGIVEN_AFTER {
+            self.in_time += 1;
+        } else {
+            self.length = Duration::ZERO;
+        }
     }
 }

@@ -20,7 +20,7 @@
 //! answered, and the listener finds the runtime gone.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_consensus::Ticks;
@@ -98,8 +98,9 @@ impl Runtime {
         self.begin_lease();
         shared.idle.put(self);
         shared.lease.wait_for_end();
+        let ended_at = Instant::now();
         let mut runtime = shared.idle.take_back().ok_or(ClusterError::Panicked)?;
-        runtime.lone.lease_ended();
+        runtime.lone.lease_ended(ended_at, Instant::now());
         let waited = runtime.transport().wait(Some(Duration::ZERO));
         Ok((runtime, waited.map_err(waiting_failed)))
     }

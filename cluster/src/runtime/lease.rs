@@ -18,6 +18,10 @@
 //! A client polls the sockets without sleeping for [`SPIN`] at most. If answers take longer,
 //! because the network is slow or the other nodes need this processor, it tries that less and less
 //! often.
+//!
+//! A client that loses the processor while it holds the runtime blocks the listener, and with it
+//! the heartbeats. So the listener times its wait for the runtime at the end of a lease. After a
+//! wait of [`LATE`] it grants no lease for a time, which grows to some seconds if that recurs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -26,7 +30,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use quorate_engine::CommitTicket;
 
-use super::backoff::Backoff;
+use super::backoff::{Backoff, Rest};
 use super::slot::{CommitResult, CommitSlot};
 use super::{Runtime, Shared};
 
@@ -38,6 +42,10 @@ const PAUSE_MAX: Duration = Duration::from_micros(100);
 
 /// How long a lease lasts after the last answer.
 const TERM: Duration = Duration::from_millis(1);
+
+/// A client that keeps the runtime this long after its lease is short of processor time. Its last
+/// wait for the sockets accounts for one term at most.
+const LATE: Duration = TERM.saturating_mul(4);
 
 /// A lease that served fewer commits did not pay.
 const SERVED_LEAST: u32 = 16;
@@ -62,6 +70,7 @@ pub(super) struct Lone {
     served: Option<u32>,
     leases: Backoff,
     spins: Backoff,
+    rest: Rest,
 }
 
 /// The ticket of a commit that was sent while the sockets were lent.
@@ -122,11 +131,14 @@ impl Lone {
             return false;
         }
         self.streak = 1; // a commit that does not follow makes it 0
-        self.served = self.leases.may_try().then_some(0);
+        let rests = self.answered_at.is_some_and(|now| self.rest.lasts_at(now));
+        self.served = (!rests && self.leases.may_try()).then_some(0);
         self.served.is_some()
     }
 
-    pub(super) fn lease_ended(&mut self) {
+    /// The lease ended at `ended_at`, and the listener has the runtime back `now`.
+    pub(super) fn lease_ended(&mut self, ended_at: Instant, now: Instant) {
+        self.rest.waited(ended_at, now, LATE);
         if let Some(served) = self.served.take() {
             self.leases.tried(served < SERVED_LEAST);
             self.streak = 0;
@@ -230,7 +242,7 @@ mod tests {
             now += pause;
             lone.answered(true, now, now);
             let begins = lone.begins_lease();
-            lone.lease_ended();
+            lone.lease_ended(now, now);
             begins
         };
         (0..commits).filter(|_| commit()).count()
@@ -247,6 +259,23 @@ mod tests {
             (lone.streak, lone.answered_at) = (STREAK, Some(now));
             lone.answered(is_lone, now, now + took);
             assert!(!lone.begins_lease());
+        }
+    }
+
+    #[test]
+    fn a_client_that_blocks_the_listener_gets_no_lease_for_a_growing_time() {
+        let (mut lone, mut now) = (Lone::default(), Instant::now());
+        let gets_lease = |lone: &mut Lone, at: Instant| {
+            (lone.streak, lone.answered_at, lone.leases) = (STREAK, Some(at), Backoff::default());
+            lone.begins_lease()
+        };
+        lone.lease_ended(now - 2 * TERM, now);
+        assert!(gets_lease(&mut lone, now), "its last wait for the sockets may take a term");
+        for rest_ms in [400, 1_600, 4_000, 4_000] {
+            lone.lease_ended(now - 100 * TERM, now);
+            now += Duration::from_millis(rest_ms);
+            assert!(!gets_lease(&mut lone, now - TERM), "before a rest of {rest_ms} ms is over");
+            assert!(gets_lease(&mut lone, now), "after a rest of {rest_ms} ms");
         }
     }
 

@@ -21,7 +21,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::Runtime;
-use super::backoff::Backoff;
+use super::backoff::{Backoff, Rest};
 
 /// How long the listener looks for work before it sleeps, and how long it keeps a window open.
 const LIMIT: Duration = Duration::from_micros(150);
@@ -34,12 +34,6 @@ const STREAK: u32 = 4;
 
 /// A wait that took this long has lost the processor to a thread that does not give it back.
 const LATE: Duration = Duration::from_millis(1);
-
-/// The longest time without lingering after a late wait. One time slice is lost in each.
-const REST_MAX: Duration = Duration::from_secs(4);
-
-/// After this many waits in time, the late ones before them are forgiven.
-const FORGIVEN_AFTER: u32 = 256;
 
 /// Whether lingering pays. It reads no clock.
 #[derive(Debug, Default)]
@@ -54,10 +48,7 @@ pub(super) struct Linger {
     applied_at: Option<Instant>,
     streak: u32,
     waits: Backoff,
-    /// The last rest after a late wait, when it ends, and how many waits were in time since.
-    rest: Duration,
-    rests_until: Option<Instant>,
-    in_time: u32,
+    rest: Rest,
     /// Since when the open window waits for more commits.
     filling_since: Option<Instant>,
     fills: Backoff,
@@ -74,8 +65,7 @@ impl Linger {
         if !is_warm {
             self.streak = 0;
         }
-        let rests = self.rests_until.is_some_and(|until| now < until);
-        self.is_on = self.streak >= STREAK && !rests && self.waits.may_try();
+        self.is_on = self.streak >= STREAK && !self.rest.lasts_at(now) && self.waits.may_try();
     }
 
     /// This many commits were answered together.
@@ -101,15 +91,7 @@ impl Linger {
     /// The listener lingered from `start` until `now`.
     fn waited(&mut self, start: Instant, now: Instant, in_vain: bool) {
         self.waits.tried(in_vain);
-        let took = now - start;
-        if took >= LATE {
-            self.rest = (4 * self.rest.max(took)).min(REST_MAX);
-            (self.rests_until, self.in_time) = (Some(now + self.rest), 0);
-        } else if self.in_time < FORGIVEN_AFTER {
-            self.in_time += 1;
-        } else {
-            self.rest = Duration::ZERO;
-        }
+        self.rest.waited(start, now, LATE);
     }
 
     /// Whether the window stays open at the end of this turn; `is_short` if it lacks commits.
@@ -232,7 +214,7 @@ mod tests {
         assert!((5..15).contains(&slices), "{slices} slices were lost in 20 s");
         assert!(listener.lingers(100_000, 100, Duration::ZERO, false) > 59_000);
         listener.lingers(1, 100, LATE, false);
-        assert_eq!(listener.linger.rest, 4 * LATE, "the earlier ones are forgiven");
+        assert_eq!(listener.linger.rest.length, 4 * LATE, "the earlier ones are forgiven");
     }
 
     #[test]
