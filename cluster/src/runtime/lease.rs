@@ -214,7 +214,9 @@ impl CommitTicket for LoneTicket {
     fn wait_for(&self, limit: Duration) -> Option<CommitResult> {
         let start = Instant::now();
         if limit >= 2 * TERM {
-            self.serve(); // the lease ends in one term, and the last wait in another
+            // The lease ends in one term, and the last wait for the sockets in another. The turns
+            // are not bounded, though: applying a large window can overrun `limit`.
+            self.serve();
         } else if !self.slot.is_filled() {
             self.shared.lease.recall();
         }
