@@ -16,6 +16,7 @@ mod files;
 mod layering;
 mod locks;
 mod manifest;
+mod modules;
 mod pages;
 mod prose;
 mod source;
@@ -76,6 +77,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings.extend(asserts::check(&sources));
+    findings.extend(modules::check(&sources));
     findings.sort();
     findings
 }
