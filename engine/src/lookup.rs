@@ -49,7 +49,7 @@ impl Lookup {
         debug_assert_eq!(
             position,
             crate::keys::position(&known.dictionary, index),
-            "{}",
+            "index {} is of another dictionary",
             index.name
         );
         Lookup {

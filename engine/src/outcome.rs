@@ -109,6 +109,9 @@ impl Origin {
 
     /// In debug builds, panics if the oldest or the newest outcome breaks an invariant.
     pub(crate) fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
         let Origin { low_water, last, fates, fences } = self;
         debug_assert!(*fences <= fates.len(), "{fences} fences in {} outcomes", fates.len());
         if let Some((oldest, _)) = fates.first_key_value() {

@@ -49,7 +49,10 @@ impl Room {
         {
             segment_bytes = (segment_bytes / 2).max(LEAST_BYTES);
         }
-        debug_assert!((LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes), "{segment_bytes} bytes");
+        debug_assert!(
+            (LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes),
+            "a segment of {segment_bytes} bytes"
+        );
         Room { segment_bytes, shared_bytes: Some(shared_bytes), peers: Vec::new() }
     }
 

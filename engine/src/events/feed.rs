@@ -235,9 +235,13 @@ impl Feed {
         debug_assert_eq!(
             change.before.is_none(),
             kind == EventKind::Inserted,
-            "{kind:?}: old image"
+            "{kind:?} does not fit the old image"
         );
-        debug_assert_eq!(change.after.is_none(), kind == EventKind::Deleted, "{kind:?}: new image");
+        debug_assert_eq!(
+            change.after.is_none(),
+            kind == EventKind::Deleted,
+            "{kind:?} does not fit the new image"
+        );
         let change = Arc::new(change);
         for sink in &mut self.sinks {
             if sink.lost.is_none() && sink.wanted.has(&change) {

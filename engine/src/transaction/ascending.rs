@@ -112,6 +112,9 @@ impl<K: Ord, V> Ascending<K, V> {
 
     /// In debug builds, panics if the end of the run is out of order.
     fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
         if let Some([before, last]) = self.run.last_chunk() {
             debug_assert!(before.0 < last.0, "the run is out of order");
         }

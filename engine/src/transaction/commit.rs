@@ -279,7 +279,7 @@ impl Transaction<'_> {
             if let Some(operations) = &changed.added {
                 debug_assert!(
                     changed.new.as_ref().is_some_and(|new| new.keys.is_none()),
-                    "record {id}"
+                    "the additions to record {id} deleted it or changed a key"
                 );
                 let (creation, operations) = (changed.creation, operations.clone());
                 draft.additions.push(Addition { class: *class, id: *id, creation, operations });
@@ -334,7 +334,7 @@ fn committed(
     let inserts = given.as_ref().map(Vec::len);
     debug_assert!(
         inserts.is_none_or(|n| n == state.overlay.inserted_count()),
-        "{inserts:?} inserts"
+        "{inserts:?} records got numbers, which is not the count of inserts"
     );
     Committed { index, id, applied_by, numbers: numbers(&state.overlay), given }
 }
@@ -367,7 +367,11 @@ fn draft_inserts<'o>(
     };
     for own in overlay.unpacked() {
         let keys = own.keys.as_deref().expect("new records have keys of their own");
-        debug_assert_eq!(own.creation, quorate_schema::Reference::PROVISIONAL, "an old record");
+        debug_assert_eq!(
+            own.creation,
+            quorate_schema::Reference::PROVISIONAL,
+            "a committed record is inserted"
+        );
         count(&own.image, keys);
         draft.inserts.push(numbered_insert(own.class, &own.image, keys));
     }

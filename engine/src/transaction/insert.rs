@@ -221,7 +221,11 @@ impl<'c> Transaction<'c> {
         values: &[&Value],
         images: &mut Vec<u8>,
     ) -> Result<Links, Error> {
-        debug_assert!(self.dictionary().layout(class.id).may_need_patches(), "{}", class.name);
+        debug_assert!(
+            self.dictionary().layout(class.id).may_need_patches(),
+            "{} has no references",
+            class.name
+        );
         let types = class.fields.iter().map(|field| &field.ty);
         let filled = self.without_nulls_in_lists(types.zip(values));
         let mut values = PerField::from_slice(values);

@@ -117,7 +117,7 @@ impl<'c> Transaction<'c> {
         let changed = state.overlay.changed.get(&(class.id, id));
         debug_assert!(
             changed.is_none_or(|own| own.creation == stored.creation),
-            "{handle} differs"
+            "the own version of {handle} is of another record"
         );
         let image = match changed.map(|changed| changed.new.as_ref()) {
             None => Image::Snapshot(stored.image),

@@ -73,7 +73,11 @@ impl UndoLog {
         if let Some([older, newer]) = self.marks.last_chunk() {
             debug_assert!(older.serial < newer.serial, "mark {} is out of order", newer.serial);
             debug_assert!(older.steps <= newer.steps, "mark {} goes back", newer.serial);
-            debug_assert!(older.dependencies <= newer.dependencies, "mark {}", newer.serial);
+            debug_assert!(
+                older.dependencies <= newer.dependencies,
+                "mark {} lost dependencies",
+                newer.serial
+            );
         }
     }
 

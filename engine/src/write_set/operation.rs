@@ -86,7 +86,12 @@ pub(crate) fn operated(
     let mut numbers: BTreeMap<FieldId, i128> = BTreeMap::new();
     for operation in operations {
         let field = operation.field;
-        debug_assert_eq!(refusal(class, field), None, "{field:?} of {}", class.name);
+        debug_assert_eq!(
+            refusal(class, field),
+            None,
+            "{field:?} of {} takes no operations",
+            class.name
+        );
         let ty = &class.fields[field.0 as usize].ty;
         let before = match (numbers.get(&field), ty) {
             (Some(before), _) => *before,
