@@ -267,7 +267,8 @@ pub(crate) fn check_manifest(path: &str, text: &str, findings: &mut Vec<Finding>
             findings.push(Finding::new(path, line, message));
         }
         let Some(layer) = layer_of(path) else { continue };
-        if is_ours(name) && !layer.ours.contains(&name) {
+        let is_double = dependency.for_tests && name == "quorate-doubles";
+        if is_ours(name) && !is_double && !layer.ours.contains(&name) {
             let message = format!("{} may not depend on {name}", layer.folder);
             findings.push(Finding::new(path, line, message));
         }
