@@ -6,6 +6,10 @@
 //!
 //! The databases of a process share that half. In a cluster the leader decides for all nodes, so it
 //! admits only as much data as the smallest node can hold.
+//!
+//! There are two limits. A formula that is equal on all nodes bounds the records. The memory that
+//! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
+//! log is applied beyond both.
 
 use crate::DatabaseParams;
 

@@ -39,6 +39,9 @@ const USES_MAX: usize = 1 << 16;
 const PERIODS: u64 = 4;
 
 /// A run of `transact`: its origin and its number there.
+///
+/// A reservation belongs to one run of `transact`, not to a node, so that short transactions on the
+/// loser's own node cannot slip through.
 type Series = (u128, u64);
 
 /// The reservations that one leader holds for transactions that have lost often.

@@ -20,6 +20,10 @@
 //!
 //! [`WriteSet::decode`] never panics on hostile bytes, and refuses a write set that is invalid in
 //! itself. `store::apply` refuses a write set that contradicts the database.
+//!
+//! No data leaves the node before the commit. Later changes of a record replace earlier ones,
+//! certification needs the write set whole, and a leader would otherwise hold data that may never
+//! commit.
 
 mod decode;
 mod draft;
