@@ -114,7 +114,7 @@ fn main() -> ExitCode {
 /// The simulator. The planted bugs are compiled in only if the arguments ask for them.
 fn sim(args: &[String]) -> Result<(), String> {
     let plants = args.iter().any(|arg| arg == "--planted" || arg == "--bug");
-    let mut command = vec!["run", "--release", "--package", "quorate-simulation"];
+    let mut command = vec!["run", "--profile", "checked", "--package", "quorate-simulation"];
     if plants {
         command.extend(["--features", "planted-bugs"]);
     }
