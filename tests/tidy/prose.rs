@@ -15,6 +15,9 @@ const PRONOUNS: &[&str] = &["who", "whom", "whose", "whoever", "what", "whatever
 /// Further beginnings of sentences that lack their noun.
 const BEGINNINGS: &[&str] = &["of", "so many", "so much", "those that", "those who", "that of"];
 
+/// Texts that are values of released fields, so programs may compare them.
+const RELEASED: &[&str] = &["what is given to the procedure"];
+
 /// No part may have more pronouns in 1000 words.
 const PER_THOUSAND_MAX: usize = 3;
 
@@ -103,7 +106,9 @@ fn rust_messages(source: &Source) -> Vec<Paragraph> {
             first_line = if literal.is_empty() { line } else { first_line };
             literal.push(if matches!(written, '"' | '\\' | '\n') { ' ' } else { written });
         } else if !literal.is_empty() {
-            let mut words = words_of(&std::mem::take(&mut literal), first_line, &mut None, true);
+            let text = std::mem::take(&mut literal);
+            let text = if RELEASED.contains(&text.trim()) { "" } else { &text };
+            let mut words = words_of(text, first_line, &mut None, true);
             // A message is often a piece of a sentence, which may well go on with "of".
             words.iter_mut().take(1).for_each(|first| first.2 = PRONOUNS.contains(&&*first.0));
             if words.len() >= WORDS_MIN && !source.is_test(first_line) {

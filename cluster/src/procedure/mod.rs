@@ -272,9 +272,9 @@ impl From<CommitError> for CallError {
     }
 }
 
-pub(crate) const ARGUMENTS: &str = "the input";
+pub(crate) const ARGUMENTS: &str = "what is given to the procedure";
 pub(crate) const ANSWER: &str = "the answer";
-pub(crate) const WRITES: &str = "the write set";
+pub(crate) const WRITES: &str = "what was written";
 
 /// A call as it is sent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
