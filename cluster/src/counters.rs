@@ -1,6 +1,8 @@
 //! The events that a node counts, as its status reports them.
 
 /// Counts since the replica was made, for tests, status and metrics.
+///
+/// The counts are this node's own. For figures of the whole cluster, ask every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Times this node became leader.

@@ -144,6 +144,8 @@ pub struct ClusterParams {
     pub quorum_callback: Option<QuorumCallback>,
     /// A warning is traced if the quorum callback takes longer than this, milliseconds; default
     /// 1000. The previous verdict stands until the callback has answered its newest call.
+    ///
+    /// A late answer vetoes nothing, because a slow callback must not end a leader's term.
     pub quorum_callback_limit_ms: u64,
     /// Can cancel an `open` that waits for the cluster; default none.
     pub canceller: Option<Canceller>,

@@ -4,6 +4,9 @@
 //! the machine went down while the node stored without waiting for the disk, or if something is
 //! damaged. It must then be a new incarnation ([`Past::Doubtful`]), which holds old state and joins
 //! like any new node.
+//!
+//! A damaged log is put aside rather than repaired from peers. The node then returns as every new
+//! incarnation does, so only one way back has to be tested.
 
 use std::sync::Arc;
 
