@@ -7,6 +7,8 @@ mod belongs;
 mod compression;
 mod core;
 mod frame;
+#[cfg(test)]
+mod golden;
 pub(crate) mod guest;
 mod handshake;
 mod health;

@@ -16,7 +16,7 @@
 
 mod answer;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::sync::Arc;
 

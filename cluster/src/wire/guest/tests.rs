@@ -9,12 +9,7 @@ use quorate_engine::{Acknowledged, CommitError, Outcome};
 
 use super::*;
 use crate::error::OutcomeError;
-use crate::wire::{HEADER_BYTES, Kind, Stamp};
-
-fn payload(frame: FrameWriter) -> Vec<u8> {
-    let parts = frame.finish(Kind::Guest, Stamp::default()).unwrap();
-    parts.iter().flat_map(|part| part.as_slice()).skip(HEADER_BYTES).copied().collect()
-}
+use crate::wire::golden::{Lines, payload};
 
 /// The values that messages are made of.
 #[derive(Clone, Debug)]
@@ -110,6 +105,23 @@ fn from_node(parts: Parts) -> Vec<FromNode> {
     ];
     let answers = answers.map(|answer| FromNode::Answer { token: number, after: index, answer });
     answers.chain(others).collect()
+}
+
+/// Adds one sample of each message to the golden bytes.
+pub(in crate::wire) fn add_golden(lines: &mut Lines) {
+    let parts = Parts {
+        number: 2,
+        maybe: Some(3),
+        index: Index(4),
+        id: TransactionId { origin: 5, sequence: 6 },
+        text: "why".into(),
+        names: Some(vec!["A".into()]),
+        bytes: Arc::from([7, 8]),
+        nodes: vec![9],
+    };
+    let (asked, answered) = (from_guest(parts.clone()), from_node(parts));
+    lines.add("from-guest", &asked, |message| payload(message.encode()), FromGuest::decode);
+    lines.add("to-guest", &answered, |message| payload(message.encode()), FromNode::decode);
 }
 
 /// `whole` is read as `message`, no other length of it is read, and a changed byte does no harm.
