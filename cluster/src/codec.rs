@@ -40,43 +40,60 @@ impl Sink for Writer {
 
 /// Implements [`Wire`] for a struct: its fields, in the order listed.
 ///
-/// `field: check` decodes the field with the function `check` instead of [`Wire::decode`], to
-/// enforce a limit, for example.
+/// A field that does not simply use [`Wire`] names its functions. `field: check` decodes with
+/// `check(reader)`, to enforce a limit, for example. `field: (write, read)` also encodes with
+/// `write(&field, writer)`.
 macro_rules! wire_struct {
-    ($name:ty { $($field:ident $(: $check:path)?),+ $(,)? }) => {
+    ($name:ty { $($field:ident $(: $own:tt)?),+ $(,)? }) => {
         impl $crate::codec::Wire for $name {
             fn encode(&self, to: &mut impl $crate::codec::Sink) {
-                $($crate::codec::Wire::encode(&self.$field, to);)+
+                $($crate::codec::encode_field!(to, &self.$field $(, $own)?);)+
             }
 
             fn decode(
                 reader: &mut ::quorate_schema::bytes::Reader<'_>,
             ) -> Result<Self, ::quorate_schema::bytes::Malformed> {
-                Ok(Self { $($field: $crate::codec::decode_field!(reader, $field $($check)?)),+ })
+                Ok(Self { $($field: $crate::codec::decode_field!(reader $(, $own)?)),+ })
             }
         }
     };
 }
 
 /// Implements [`Wire`] for an enum: a tag of one byte, then the variant's fields in the order
-/// listed. The literal is the error for an unknown tag; `field: check` is as in [`wire_struct!`].
+/// listed. The literal is the error for an unknown tag. Fields are listed as in [`wire_struct!`].
 ///
 /// A missing variant or a repeated tag does not compile.
 macro_rules! wire_enum {
     ($name:ty, $unknown:literal, {
         $($tag:literal => $variant:ident
-            $(($($item:ident $(: $item_check:path)?),+))?
-            $({ $($field:ident $(: $check:path)?),+ })?
+            $(($($item:ident $(: $item_own:tt)?),+))?
+            $({ $($field:ident $(: $own:tt)?),+ })?
         ),+ $(,)?
     }) => {
+        $crate::codec::wire_cases!($name, $unknown, {
+            $($tag ($($($item $(: $item_own)?),+)? $($($field $(: $own)?),+)?)
+                => [Self::$variant $(($($item),+))? $({ $($field),+ })?],)+
+        });
+    };
+}
+
+/// The general form of [`wire_enum!`], for tags that do not match variants one to one.
+///
+/// A row has a tag, the fields in their order on the wire, and in brackets the value, which serves
+/// both as a pattern and as an expression. Rows after `else` map values that have no tag of their
+/// own to values that have one.
+macro_rules! wire_cases {
+    ($name:ty, $unknown:literal, {
+        $($tag:literal ($($field:ident $(: $own:tt)?),*) => [$($value:tt)+]),+ $(,)?
+    } $(else { $($other:pat => $instead:expr),+ $(,)? })?) => {
         impl $crate::codec::Wire for $name {
             fn encode(&self, to: &mut impl $crate::codec::Sink) {
                 match self {
-                    $(Self::$variant $(($($item),+))? $({ $($field),+ })? => {
+                    $($($value)+ => {
                         $crate::codec::Sink::writer(to).u8($tag);
-                        $($($crate::codec::Wire::encode($item, to);)+)?
-                        $($($crate::codec::Wire::encode($field, to);)+)?
+                        $($crate::codec::encode_field!(to, $field $(, $own)?);)*
                     })+
+                    $($($other => $crate::codec::Wire::encode(&$instead, to),)+)?
                 }
             }
 
@@ -84,29 +101,42 @@ macro_rules! wire_enum {
             fn decode(
                 reader: &mut ::quorate_schema::bytes::Reader<'_>,
             ) -> Result<Self, ::quorate_schema::bytes::Malformed> {
-                Ok(match reader.u8()? {
-                    $($tag => Self::$variant
-                        $(($($crate::codec::decode_field!(reader, $item $($item_check)?)),+))?
-                        $({ $($field: $crate::codec::decode_field!(reader, $field $($check)?)),+ })?,
-                    )+
-                    _ => return Err(reader.malformed($unknown)),
-                })
+                match reader.u8()? {
+                    $($tag => {
+                        $(let $field = $crate::codec::decode_field!(reader $(, $own)?);)*
+                        Ok($($value)+)
+                    })+
+                    _ => Err(reader.malformed($unknown)),
+                }
             }
         }
     };
 }
 
-/// Decodes one field of a table, with its own function if the table names one.
-macro_rules! decode_field {
-    ($reader:ident, $field:ident) => {
-        $crate::codec::Wire::decode($reader)?
+/// Encodes one field of a table.
+macro_rules! encode_field {
+    ($to:ident, $value:expr $(, $check:ident)?) => {
+        $crate::codec::Wire::encode($value, $to)
     };
-    ($reader:ident, $field:ident $check:path) => {
-        $check($reader)?
+    ($to:ident, $value:expr, ($write:path, $read:path)) => {
+        $write($value, $crate::codec::Sink::writer($to))
     };
 }
 
-pub(crate) use {decode_field, wire_enum, wire_struct};
+/// Decodes one field of a table.
+macro_rules! decode_field {
+    ($reader:ident) => {
+        $crate::codec::Wire::decode($reader)?
+    };
+    ($reader:ident, $check:ident) => {
+        $check($reader)?
+    };
+    ($reader:ident, ($write:path, $read:path)) => {
+        $read($reader)?
+    };
+}
+
+pub(crate) use {decode_field, encode_field, wire_cases, wire_enum, wire_struct};
 
 /// Little-endian numbers. The methods of [`Writer`] and [`Reader`] are named after the types.
 macro_rules! numbers {
@@ -201,6 +231,45 @@ pub(crate) fn decode_option<'a, T>(
     bool::decode(reader)?.then(|| some(reader)).transpose()
 }
 
+impl<A: Wire, B: Wire> Wire for (A, B) {
+    fn encode(&self, to: &mut impl Sink) {
+        self.0.encode(to);
+        self.1.encode(to);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok((A::decode(reader)?, B::decode(reader)?))
+    }
+}
+
+/// A count of four bytes, then the items. Only the input's length limits the count; a list with a
+/// limit of its own is decoded by [`decode_list`].
+impl<T: Wire> Wire for Vec<T> {
+    fn encode(&self, to: &mut impl Sink) {
+        u32::try_from(self.len()).unwrap_or(u32::MAX).encode(to);
+        self.iter().for_each(|item| item.encode(to));
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        (0..reader.count(1)?).map(|_| T::decode(reader)).collect()
+    }
+}
+
+/// Reads a list of at most `max` items; `too_many` is the error for a longer list. The vector grows
+/// as items are decoded, so a false count allocates nothing.
+pub(crate) fn decode_list<'a, T>(
+    reader: &mut Reader<'a>,
+    max: usize,
+    too_many: &'static str,
+    mut item: impl FnMut(&mut Reader<'a>) -> Result<T, Malformed>,
+) -> Result<Vec<T>, Malformed> {
+    let count = reader.count(1)?;
+    if count > max {
+        return Err(reader.malformed(too_many));
+    }
+    (0..count).map(|_| item(reader)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -242,6 +311,7 @@ mod tests {
         assert_bytes(TransactionId { origin: 3, sequence: 2 }, &[&three[..], &two].concat());
         assert_bytes("ab".to_owned(), b"\x02\0\0\0ab");
         assert_bytes(Arc::<[u8]>::from([9]), &[1, 0, 0, 0, 9]);
+        assert_bytes(vec![(8u8, true), (9, false)], &[2, 0, 0, 0, 8, 1, 9, 0]);
     }
 
     #[test]

@@ -5,11 +5,12 @@
 //! flow.
 //! Whether to welcome is decided by the transport; here are only the words and their bytes.
 
-use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId};
+use quorate_consensus::{Identity, NodeId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::frame::{VERSION, VERSION_MIN};
 use super::secret::{Offer, decode_offer, encode_offer};
+use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::replica::{Channel, Provenance, Trust};
@@ -141,8 +142,8 @@ impl Hello {
         writer.u16(self.version_min);
         writer.u16(self.version_max);
         self.card.encode(writer);
-        writer.u32(self.to.0);
-        writer.u8(channel_code(self.channel));
+        self.to.encode(writer);
+        self.channel.encode(writer);
         writer.u8(self.reads);
         encode_offer(self.offer, writer);
         encode_provenance(self.provenance, writer);
@@ -158,13 +159,8 @@ impl Hello {
             version_min: reader.u16()?,
             version_max: reader.u16()?,
             card: Card::decode(reader)?,
-            to: NodeId(reader.u32()?),
-            channel: match reader.u8()? {
-                0 => Channel::Control,
-                1 => Channel::Bulk,
-                2 => Channel::State,
-                _ => return Err(reader.malformed("no such channel")),
-            },
+            to: NodeId::decode(reader)?,
+            channel: Channel::decode(reader)?,
             reads: decode_reads(reader),
             offer: decode_offer(reader)?,
             provenance: decode_provenance(reader)?,
@@ -198,115 +194,40 @@ impl Welcome {
     }
 }
 
-impl Card {
-    fn encode(&self, writer: &mut Writer) {
-        writer.u32(self.identity.node.0);
-        writer.u128(self.identity.incarnation.0);
-        writer.u128(self.nonce);
-        writer.u128(self.cluster_id);
-        encode_epoch(self.epoch, writer);
-        writer.u32(self.node_count);
-    }
+wire_struct!(Card { identity, nonce, cluster_id, epoch, node_count });
+wire_struct!(Provenance { run, tag, end, trust });
+wire_enum!(Channel, "no such channel", { 0 => Control, 1 => Bulk, 2 => State });
+wire_enum!(Trust, "no such trust", { 0 => Plain, 1 => InQuestion, 2 => Cleared });
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-        let node = NodeId(reader.u32()?);
-        let incarnation = Incarnation(reader.u128()?);
-        Ok(Self {
-            identity: Identity { node, incarnation },
-            nonce: reader.u128()?,
-            cluster_id: reader.u128()?,
-            epoch: decode_epoch(reader)?,
-            node_count: reader.u32()?,
-        })
-    }
-}
+wire_enum!(RejectReason, "no such reason", {
+    1 => VersionUnsupported { min, max },
+    2 => OtherCluster { cluster_id },
+    3 => OtherEpoch { epoch },
+    4 => OtherDictionary { digest },
+    5 => DuplicateNode,
+    6 => UnknownNode { nodes },
+    7 => NodesDiffer { nodes },
+    8 => WrongNode { node },
+    9 => SelfConnection,
+    10 => WrongDirection,
+    11 => ShuttingDown,
+    12 => TooManyConnections { limit },
+    13 => ForkedEpoch { epoch },
+    14 => Removed,
+    15 => OtherCertificate,
+    16 => NoOperator,
+    17 => NoTls,
+    18 => NoSecret,
+});
 
-/// Appends a reason.
+/// Appends the reason for a refusal.
 pub fn encode_reject(reason: &RejectReason, writer: &mut Writer) {
-    match *reason {
-        RejectReason::VersionUnsupported { min, max } => {
-            writer.u8(1);
-            writer.u16(min);
-            writer.u16(max);
-        }
-        RejectReason::OtherCluster { cluster_id } => {
-            writer.u8(2);
-            writer.u128(cluster_id);
-        }
-        RejectReason::OtherEpoch { epoch } => {
-            writer.u8(3);
-            encode_epoch(epoch, writer);
-        }
-        RejectReason::OtherDictionary { digest } => {
-            writer.u8(4);
-            writer.u128(digest);
-        }
-        RejectReason::DuplicateNode => writer.u8(5),
-        RejectReason::UnknownNode { nodes } => {
-            writer.u8(6);
-            writer.u32(nodes);
-        }
-        RejectReason::NodesDiffer { nodes } => {
-            writer.u8(7);
-            writer.u32(nodes);
-        }
-        RejectReason::WrongNode { node } => {
-            writer.u8(8);
-            writer.u32(node.0);
-        }
-        RejectReason::SelfConnection => writer.u8(9),
-        RejectReason::WrongDirection => writer.u8(10),
-        RejectReason::ShuttingDown => writer.u8(11),
-        RejectReason::TooManyConnections { limit } => {
-            writer.u8(12);
-            writer.u32(limit);
-        }
-        RejectReason::ForkedEpoch { epoch } => {
-            writer.u8(13);
-            encode_epoch(epoch, writer);
-        }
-        RejectReason::Removed => writer.u8(14),
-        RejectReason::OtherCertificate => writer.u8(15),
-        RejectReason::NoOperator => writer.u8(16),
-        RejectReason::NoTls => writer.u8(17),
-        RejectReason::NoSecret => writer.u8(18),
-    }
+    reason.encode(writer);
 }
 
-/// Reads a reason back.
+/// Reads the reason for a refusal.
 pub fn decode_reject(reader: &mut Reader<'_>) -> Result<RejectReason, Malformed> {
-    Ok(match reader.u8()? {
-        1 => RejectReason::VersionUnsupported { min: reader.u16()?, max: reader.u16()? },
-        2 => RejectReason::OtherCluster { cluster_id: reader.u128()? },
-        3 => RejectReason::OtherEpoch { epoch: decode_epoch(reader)? },
-        4 => RejectReason::OtherDictionary { digest: reader.u128()? },
-        5 => RejectReason::DuplicateNode,
-        6 => RejectReason::UnknownNode { nodes: reader.u32()? },
-        7 => RejectReason::NodesDiffer { nodes: reader.u32()? },
-        8 => RejectReason::WrongNode { node: NodeId(reader.u32()?) },
-        9 => RejectReason::SelfConnection,
-        10 => RejectReason::WrongDirection,
-        11 => RejectReason::ShuttingDown,
-        12 => RejectReason::TooManyConnections { limit: reader.u32()? },
-        13 => RejectReason::ForkedEpoch { epoch: decode_epoch(reader)? },
-        14 => RejectReason::Removed,
-        15 => RejectReason::OtherCertificate,
-        16 => RejectReason::NoOperator,
-        17 => RejectReason::NoTls,
-        18 => RejectReason::NoSecret,
-        _ => return Err(reader.malformed("no such reason")),
-    })
-}
-
-/// Appends an epoch.
-pub(super) fn encode_epoch(epoch: Epoch, writer: &mut Writer) {
-    writer.u64(epoch.counter);
-    writer.u64(epoch.bits);
-}
-
-/// Reads an epoch back.
-pub(super) fn decode_epoch(reader: &mut Reader<'_>) -> Result<Epoch, Malformed> {
-    Ok(Epoch { counter: reader.u64()?, bits: reader.u64()? })
+    RejectReason::decode(reader)
 }
 
 /// Who does not say what it can read reads plain frames only.
@@ -315,25 +236,13 @@ pub(super) fn decode_reads(reader: &mut Reader<'_>) -> u8 {
 }
 
 fn encode_provenance(provenance: Option<Provenance>, writer: &mut Writer) {
-    let Some(Provenance { run, tag, end, trust }) = provenance else { return };
-    writer.u32(run);
-    writer.u32(tag);
-    writer.u64(end.0);
-    writer.u8(trust as u8);
+    if let Some(provenance) = provenance {
+        provenance.encode(writer);
+    }
 }
 
 fn decode_provenance(reader: &mut Reader<'_>) -> Result<Option<Provenance>, Malformed> {
-    if reader.remaining() == 0 {
-        return Ok(None);
-    }
-    let (run, tag, end) = (reader.u32()?, reader.u32()?, EntryIndex(reader.u64()?));
-    let trust = match reader.u8()? {
-        0 => Trust::Plain,
-        1 => Trust::InQuestion,
-        2 => Trust::Cleared,
-        _ => return Err(reader.malformed("no such trust")),
-    };
-    Ok(Some(Provenance { run, tag, end, trust }))
+    (reader.remaining() > 0).then(|| Provenance::decode(reader)).transpose()
 }
 
 /// It stands behind the provenance: a node that says this says that.
@@ -345,12 +254,4 @@ fn encode_segment(segment_bytes: u64, writer: &mut Writer) {
 
 fn decode_segment(reader: &mut Reader<'_>) -> u64 {
     reader.u64().unwrap_or(0)
-}
-
-fn channel_code(channel: Channel) -> u8 {
-    match channel {
-        Channel::Control => 0,
-        Channel::Bulk => 1,
-        Channel::State => 2,
-    }
 }

@@ -1,9 +1,9 @@
 //! The requests of operators. Any program that reaches a node may send these bytes.
 
-use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use crate::admin::AdminRequest;
+use crate::codec::{Wire, wire_enum};
 
 /// The longest request, bytes.
 pub const ADMIN_REQUEST_BYTES_MAX: usize = 4 << 10;
@@ -11,35 +11,19 @@ pub const ADMIN_REQUEST_BYTES_MAX: usize = 4 << 10;
 /// The longest text in a request, bytes: the longest address has fewer.
 pub const ADMIN_TEXT_BYTES_MAX: usize = 300;
 
+wire_enum!(AdminRequest, "no such admin request", {
+    1 => Status,
+    2 => AddNode { addr: short_text, rank },
+    3 => RemoveNode { node },
+    4 => SetRank { node, rank },
+    5 => SetAddress { node, addr: short_text },
+    6 => TransferLeadership { to },
+    7 => Recover,
+});
+
 /// Appends a request.
 pub fn encode_admin_request(request: &AdminRequest, writer: &mut Writer) {
-    match request {
-        AdminRequest::Status => writer.u8(1),
-        AdminRequest::AddNode { addr, rank } => {
-            writer.u8(2);
-            writer.str(addr);
-            writer.u32(*rank);
-        }
-        AdminRequest::RemoveNode { node } => {
-            writer.u8(3);
-            writer.u32(node.0);
-        }
-        AdminRequest::SetRank { node, rank } => {
-            writer.u8(4);
-            writer.u32(node.0);
-            writer.u32(*rank);
-        }
-        AdminRequest::SetAddress { node, addr } => {
-            writer.u8(5);
-            writer.u32(node.0);
-            writer.str(addr);
-        }
-        AdminRequest::TransferLeadership { to } => {
-            writer.u8(6);
-            writer.u32(to.0);
-        }
-        AdminRequest::Recover => writer.u8(7),
-    }
+    request.encode(writer);
 }
 
 /// Reads a request that fills `bytes`.
@@ -49,18 +33,7 @@ pub fn encode_admin_request(request: &AdminRequest, writer: &mut Writer) {
 /// [`Malformed`]: no operator's program sends this.
 pub fn decode_admin_request(bytes: &[u8]) -> Result<AdminRequest, Malformed> {
     let mut reader = Reader::new(bytes);
-    let request = match reader.u8()? {
-        1 => AdminRequest::Status,
-        2 => AdminRequest::AddNode { addr: short_text(&mut reader)?, rank: reader.u32()? },
-        3 => AdminRequest::RemoveNode { node: NodeId(reader.u32()?) },
-        4 => AdminRequest::SetRank { node: NodeId(reader.u32()?), rank: reader.u32()? },
-        5 => {
-            AdminRequest::SetAddress { node: NodeId(reader.u32()?), addr: short_text(&mut reader)? }
-        }
-        6 => AdminRequest::TransferLeadership { to: NodeId(reader.u32()?) },
-        7 => AdminRequest::Recover,
-        _ => return Err(reader.malformed("no such admin request")),
-    };
+    let request = AdminRequest::decode(&mut reader)?;
     reader.finish()?;
     Ok(request)
 }

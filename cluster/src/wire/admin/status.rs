@@ -3,72 +3,80 @@
 use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
-use quorate_engine::Index;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
-use super::{decode_node, encode_node, flag, text};
+use super::text;
+use crate::codec::{Wire, decode_list, wire_enum, wire_struct};
 use crate::counters::Counters;
 use crate::event::NodeInfo;
 use crate::limits::NODES_MAX;
 use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
-use crate::wire::handshake::{decode_epoch, decode_reject, encode_epoch, encode_reject};
-use crate::wire::health::{
-    decode_health, decode_maybe, encode_health, encode_maybe, encode_number,
-};
 
-/// Appends a status, but for `insecure`, which the first release does not read.
+wire_enum!(Phase, "no such phase", {
+    1 => Forming,
+    2 => Joining,
+    3 => Member,
+    4 => Stopping,
+    5 => Ended,
+});
+
+wire_enum!(Role, "no such role", {
+    1 => Follower,
+    2 => PreCandidate,
+    3 => Candidate,
+    4 => Leader,
+});
+
+wire_struct!(NodeInfo { node_id, addr: text, qrank });
+
+/// Appends the fields of a status that the first release reads.
 pub(super) fn encode_status(status: &ClusterStatus, writer: &mut Writer) {
-    writer.str(&status.version);
-    writer.u128(status.cluster_id);
-    encode_epoch(status.epoch, writer);
-    writer.u32(status.node_id.0);
-    writer.u8(phase_code(status.phase));
-    writer.u8(role_code(status.role));
-    writer.u64(status.term);
-    encode_node(status.leader, writer);
-    writer.u8(status.quorum.into());
-    writer.u8(status.ready.into());
-    writer.u32(status.waiting_for.len() as u32);
-    for (node, why) in &status.waiting_for {
-        writer.u32(node.0);
-        writer.str(why);
-    }
-    writer.u64(status.index.0);
+    status.version.encode(writer);
+    status.cluster_id.encode(writer);
+    status.epoch.encode(writer);
+    status.node_id.encode(writer);
+    status.phase.encode(writer);
+    status.role.encode(writer);
+    status.term.encode(writer);
+    status.leader.encode(writer);
+    status.quorum.encode(writer);
+    status.ready.encode(writer);
+    status.waiting_for.encode(writer);
+    status.index.encode(writer);
     writer.u32(status.members.len() as u32);
     for member in &status.members {
         encode_member(member, writer);
     }
-    writer.u64(status.log_entries.0);
-    writer.u64(status.log_entries.1);
+    status.log_entries.encode(writer);
     let counters = status.counters.named();
     writer.u32(counters.len() as u32);
     for (name, count) in counters {
         writer.str(name);
         writer.u64(count);
     }
-    writer.u64(status.callback_panics);
+    status.callback_panics.encode(writer);
 }
 
-/// Reads it back.
+/// Reads the fields that [`encode_status`] wrote.
 pub(super) fn decode_status(reader: &mut Reader<'_>) -> Result<ClusterStatus, Malformed> {
     Ok(ClusterStatus {
         version: text(reader)?,
-        cluster_id: reader.u128()?,
-        epoch: decode_epoch(reader)?,
-        node_id: NodeId(reader.u32()?),
-        phase: decode_phase(reader)?,
-        role: decode_role(reader)?,
-        term: reader.u64()?,
-        leader: decode_node(reader)?,
-        quorum: flag(reader)?,
-        ready: flag(reader)?,
-        waiting_for: list(reader, |reader| Ok((NodeId(reader.u32()?), text(reader)?)))?,
-        index: Index(reader.u64()?),
+        cluster_id: Wire::decode(reader)?,
+        epoch: Wire::decode(reader)?,
+        node_id: Wire::decode(reader)?,
+        phase: Wire::decode(reader)?,
+        role: Wire::decode(reader)?,
+        term: Wire::decode(reader)?,
+        leader: Wire::decode(reader)?,
+        quorum: Wire::decode(reader)?,
+        ready: Wire::decode(reader)?,
+        waiting_for: list(reader, |reader| Ok((NodeId::decode(reader)?, text(reader)?)))?,
+        index: Wire::decode(reader)?,
         members: list(reader, decode_member)?,
-        log_entries: (reader.u64()?, reader.u64()?),
+        log_entries: Wire::decode(reader)?,
         counters: decode_counters(reader)?,
-        callback_panics: reader.u64()?,
+        callback_panics: Wire::decode(reader)?,
         insecure: false,
         guests: 0,
     })
@@ -86,103 +94,53 @@ fn decode_counters(reader: &mut Reader<'_>) -> Result<Counters, Malformed> {
 }
 
 fn encode_member(member: &ClusterMember, writer: &mut Writer) {
-    writer.u32(member.info.node_id.0);
-    writer.str(&member.info.addr);
-    writer.u32(member.info.qrank);
-    writer.u32(member.rank);
-    writer.u8(member.joined.into());
-    writer.u8(member.connected.into());
-    writer.u8(member.refusal.is_some().into());
-    if let Some(reason) = &member.refusal {
-        encode_reject(reason, writer);
-    }
+    member.info.encode(writer);
+    member.rank.encode(writer);
+    member.joined.encode(writer);
+    member.connected.encode(writer);
+    member.refusal.encode(writer);
 }
 
 fn decode_member(reader: &mut Reader<'_>) -> Result<ClusterMember, Malformed> {
-    let node_id = NodeId(reader.u32()?);
-    let info = NodeInfo { node_id, addr: text(reader)?, qrank: reader.u32()? };
+    let info = NodeInfo::decode(reader)?;
     Ok(ClusterMember {
-        rank: reader.u32()?,
-        joined: flag(reader)?,
-        connected: flag(reader)?,
-        refusal: if flag(reader)? { Some(decode_reject(reader)?) } else { None },
+        rank: Wire::decode(reader)?,
+        joined: Wire::decode(reader)?,
+        connected: Wire::decode(reader)?,
+        refusal: Wire::decode(reader)?,
         ..ClusterMember::unknown(info)
     })
 }
 
-/// Appends the figures of a member that the first release does not read.
+/// Appends a member's health and measurements, which the first release does not read.
 pub(super) fn encode_checked(member: &ClusterMember, writer: &mut Writer) {
     let us = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    encode_maybe(member.health.as_ref(), writer, encode_health);
-    for figure in [member.lag, member.round_trip.map(us), member.silent_for.map(us)] {
-        encode_maybe(figure, writer, encode_number);
-    }
-    writer.u64(us(member.behind_for));
+    member.health.encode(writer);
+    member.lag.encode(writer);
+    member.round_trip.map(us).encode(writer);
+    member.silent_for.map(us).encode(writer);
+    us(member.behind_for).encode(writer);
 }
 
-/// Reads them back.
+/// Reads the fields that [`encode_checked`] wrote.
 pub(super) fn decode_checked(
     member: &mut ClusterMember,
     reader: &mut Reader<'_>,
 ) -> Result<(), Malformed> {
-    member.health = decode_maybe(reader, decode_health)?;
-    member.lag = decode_maybe(reader, Reader::u64)?;
-    member.round_trip = decode_maybe(reader, Reader::u64)?.map(Duration::from_micros);
-    member.silent_for = decode_maybe(reader, Reader::u64)?.map(Duration::from_micros);
+    member.health = Wire::decode(reader)?;
+    member.lag = Wire::decode(reader)?;
+    member.round_trip = Option::decode(reader)?.map(Duration::from_micros);
+    member.silent_for = Option::decode(reader)?.map(Duration::from_micros);
     member.behind_for = Duration::from_micros(reader.u64()?);
     Ok(())
 }
 
-pub(in super::super) fn phase_code(phase: Phase) -> u8 {
-    match phase {
-        Phase::Forming => 1,
-        Phase::Joining => 2,
-        Phase::Member => 3,
-        Phase::Stopping => 4,
-        Phase::Ended => 5,
-    }
-}
-
-pub(in super::super) fn decode_phase(reader: &mut Reader<'_>) -> Result<Phase, Malformed> {
-    Ok(match reader.u8()? {
-        1 => Phase::Forming,
-        2 => Phase::Joining,
-        3 => Phase::Member,
-        4 => Phase::Stopping,
-        5 => Phase::Ended,
-        _ => return Err(reader.malformed("no such phase")),
-    })
-}
-
-pub(in super::super) fn role_code(role: Role) -> u8 {
-    match role {
-        Role::Follower => 1,
-        Role::PreCandidate => 2,
-        Role::Candidate => 3,
-        Role::Leader => 4,
-    }
-}
-
-pub(in super::super) fn decode_role(reader: &mut Reader<'_>) -> Result<Role, Malformed> {
-    Ok(match reader.u8()? {
-        1 => Role::Follower,
-        2 => Role::PreCandidate,
-        3 => Role::Candidate,
-        4 => Role::Leader,
-        _ => return Err(reader.malformed("no such role")),
-    })
-}
-
-/// Reads a list, which in a status has few more items than the cluster has nodes.
-fn list<T>(
-    reader: &mut Reader<'_>,
-    mut item: impl FnMut(&mut Reader<'_>) -> Result<T, Malformed>,
+/// Reads a list. No list in a status is much longer than the cluster's node list.
+fn list<'a, T>(
+    reader: &mut Reader<'a>,
+    item: impl FnMut(&mut Reader<'a>) -> Result<T, Malformed>,
 ) -> Result<Vec<T>, Malformed> {
-    let count = reader.count(8)?;
-    if count > 4 * NODES_MAX {
-        return Err(reader.malformed("more than a cluster can have"));
-    }
-    (0..count).map(|_| item(reader)).collect()
+    decode_list(reader, 4 * NODES_MAX, "more than a cluster can have", item)
 }
 
 #[cfg(test)]

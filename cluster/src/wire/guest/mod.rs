@@ -21,9 +21,10 @@ pub(super) mod tests;
 use std::sync::Arc;
 
 use quorate_engine::{Index, TransactionId};
-use quorate_schema::bytes::{Malformed, Reader, Writer};
+use quorate_schema::bytes::{Malformed, Reader};
 
 use super::FrameWriter;
+use crate::codec::{Wire, decode_list, decode_option, wire_cases, wire_enum, wire_struct};
 use crate::text::printable;
 
 pub(crate) use answer::Answer;
@@ -123,193 +124,79 @@ pub(crate) struct Standing {
 
 impl FromGuest {
     pub(crate) fn encode(&self) -> FrameWriter {
-        let mut frame = FrameWriter::new();
-        let to = frame.writer();
-        match self {
-            Self::Visit(Visit { classes, holds, needs_current }) => {
-                to.u8(1);
-                put_option(to, classes.as_deref(), put_names);
-                put_option(to, *holds, |to, (cluster_id, index)| {
-                    to.u128(cluster_id);
-                    to.u64(index.0);
-                });
-                to.u8((*needs_current).into());
-            }
-            Self::Ping(at_ms) => put_tagged(to, 2, *at_ms),
-            Self::Heard(id) => {
-                to.u8(3);
-                put_id(to, *id);
-            }
-            Self::Ask(token, Request::Reserve) => put_tagged(to, 4, *token),
-            Self::Ask(token, Request::Submit { submission, limit_ms, everywhere }) => {
-                put_tagged(to, 5, *token);
-                put_option(to, *limit_ms, Writer::u64);
-                to.u8((*everywhere).into());
-                frame.shared(submission);
-            }
-            Self::Ask(token, Request::Fresh { limit_ms }) => {
-                put_tagged(to, 6, *token);
-                to.u64(*limit_ms);
-            }
-            Self::Ask(token, Request::Outcome(id)) => {
-                put_tagged(to, 7, *token);
-                put_id(to, *id);
-            }
-        }
-        frame
+        framed(self)
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader::new(payload);
-        let from = &mut reader;
-        let message = match from.u8()? {
-            1 => Self::Visit(Visit {
-                classes: option(from, names)?,
-                holds: option(from, |from| Ok((from.u128()?, index(from)?)))?,
-                needs_current: flag(from)?,
-            }),
-            2 => Self::Ping(from.u64()?),
-            3 => Self::Heard(id(from)?),
-            4 => Self::Ask(from.u64()?, Request::Reserve),
-            5 => {
-                let (token, limit_ms) = (from.u64()?, option(from, Reader::u64)?);
-                let (everywhere, submission) = (flag(from)?, from.bytes()?.into());
-                Self::Ask(token, Request::Submit { submission, limit_ms, everywhere })
-            }
-            6 => Self::Ask(from.u64()?, Request::Fresh { limit_ms: from.u64()? }),
-            7 => Self::Ask(from.u64()?, Request::Outcome(id(from)?)),
-            _ => return Err(from.malformed("no message of a guest")),
-        };
-        reader.finish().map(|()| message)
+        whole(payload)
     }
 }
 
 impl FromNode {
     pub(crate) fn encode(&self) -> FrameWriter {
-        let mut frame = FrameWriter::new();
-        let to = frame.writer();
-        match self {
-            Self::Admitted(Admitted { cluster_id, name, ddl, classes, standing }) => {
-                to.u8(1);
-                to.u128(*cluster_id);
-                to.str(name);
-                to.str(ddl);
-                put_option(to, classes.as_deref(), put_names);
-                standing.encode(to);
-            }
-            Self::UnknownClass { name, known } => {
-                put_text(to, 2, name);
-                put_names(to, known);
-            }
-            Self::Unable(why) => put_text(to, 3, why),
-            Self::Image(ddl) => put_text(to, 4, ddl),
-            Self::Piece(piece) => {
-                to.u8(5);
-                frame.shared(piece);
-            }
-            Self::Commit(index, write_set) => {
-                put_tagged(to, 6, index.0);
-                frame.shared(write_set);
-            }
-            Self::Reached(index) => put_tagged(to, 7, index.0),
-            Self::Receiving => to.u8(10),
-            Self::Pong(at_ms, standing) => {
-                put_tagged(to, 8, *at_ms);
-                standing.encode(to);
-            }
-            Self::Answer { token, after, answer } => {
-                put_tagged(to, 9, *token);
-                to.u64(after.0);
-                answer.encode(to);
-            }
-        }
-        frame
+        framed(self)
     }
 
     pub(crate) fn decode(payload: &[u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader::new(payload);
-        let from = &mut reader;
-        let message = match from.u8()? {
-            1 => Self::Admitted(Admitted {
-                cluster_id: from.u128()?,
-                name: text(from)?,
-                ddl: from.str()?.to_owned(),
-                classes: option(from, names)?,
-                standing: Standing::decode(from)?,
-            }),
-            2 => Self::UnknownClass { name: text(from)?, known: names(from)? },
-            3 => Self::Unable(text(from)?),
-            4 => Self::Image(from.str()?.to_owned()),
-            5 => Self::Piece(from.bytes()?.into()),
-            6 => Self::Commit(index(from)?, from.bytes()?.into()),
-            7 => Self::Reached(index(from)?),
-            10 => Self::Receiving,
-            8 => Self::Pong(from.u64()?, Standing::decode(from)?),
-            9 => {
-                let (token, after) = (from.u64()?, index(from)?);
-                Self::Answer { token, after, answer: Answer::decode(from)? }
-            }
-            _ => return Err(from.malformed("no message of a node to a guest")),
-        };
-        reader.finish().map(|()| message)
+        whole(payload)
     }
 }
 
-impl Standing {
-    fn encode(&self, to: &mut Writer) {
-        to.u64(self.index.0);
-        put_option(to, self.trouble.as_deref(), Writer::str);
-        put_names(to, &self.addresses);
-    }
+wire_cases!(FromGuest, "no message of a guest", {
+    1 (visit) => [Self::Visit(visit)],
+    2 (at_ms) => [Self::Ping(at_ms)],
+    3 (id: transaction_id) => [Self::Heard(id)],
+    4 (token) => [Self::Ask(token, Request::Reserve)],
+    5 (token, limit_ms, everywhere, submission)
+        => [Self::Ask(token, Request::Submit { submission, limit_ms, everywhere })],
+    6 (token, limit_ms) => [Self::Ask(token, Request::Fresh { limit_ms })],
+    7 (token, id: transaction_id) => [Self::Ask(token, Request::Outcome(id))],
+});
 
-    fn decode(from: &mut Reader<'_>) -> Result<Self, Malformed> {
-        Ok(Self { index: index(from)?, trouble: option(from, text)?, addresses: names(from)? })
-    }
+wire_enum!(FromNode, "no message of a node to a guest", {
+    1 => Admitted(admitted),
+    2 => UnknownClass { name: text, known: names },
+    3 => Unable(why: text),
+    4 => Image(ddl),
+    5 => Piece(bytes),
+    6 => Commit(index: log_index, write_set),
+    7 => Reached(index: log_index),
+    8 => Pong(at_ms, standing),
+    9 => Answer { token, after: log_index, answer },
+    10 => Receiving,
+});
+
+wire_struct!(Visit { classes: classes, holds: holds, needs_current });
+wire_struct!(Admitted { cluster_id, name: text, ddl, classes: classes, standing });
+wire_struct!(Standing { index: log_index, trouble: trouble, addresses: names });
+
+fn framed(message: &impl Wire) -> FrameWriter {
+    let mut frame = FrameWriter::new();
+    message.encode(&mut frame);
+    frame
 }
 
-fn put_tagged(to: &mut Writer, tag: u8, number: u64) {
-    to.u8(tag);
-    to.u64(number);
+/// Reads a message that fills the payload.
+fn whole<T: Wire>(payload: &[u8]) -> Result<T, Malformed> {
+    let mut reader = Reader::new(payload);
+    let message = T::decode(&mut reader)?;
+    reader.finish().map(|()| message)
 }
 
-fn put_text(to: &mut Writer, tag: u8, text: &str) {
-    to.u8(tag);
-    to.str(text);
+fn classes(from: &mut Reader<'_>) -> Result<Option<Vec<String>>, Malformed> {
+    decode_option(from, names)
 }
 
-fn put_option<T>(to: &mut Writer, value: Option<T>, put: impl FnOnce(&mut Writer, T)) {
-    to.u8(value.is_some().into());
-    if let Some(value) = value {
-        put(to, value);
-    }
+fn holds(from: &mut Reader<'_>) -> Result<Option<(u128, Index)>, Malformed> {
+    decode_option(from, |from| Ok((from.u128()?, log_index(from)?)))
 }
 
-fn option<'a, T>(
-    from: &mut Reader<'a>,
-    read: impl FnOnce(&mut Reader<'a>) -> Result<T, Malformed>,
-) -> Result<Option<T>, Malformed> {
-    flag(from)?.then(|| read(from)).transpose()
-}
-
-fn flag(from: &mut Reader<'_>) -> Result<bool, Malformed> {
-    match from.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(from.malformed("neither yes nor no")),
-    }
-}
-
-fn put_names(to: &mut Writer, names: &[String]) {
-    to.u32(u32::try_from(names.len()).unwrap_or(u32::MAX));
-    names.iter().for_each(|name| to.str(name));
+fn trouble(from: &mut Reader<'_>) -> Result<Option<String>, Malformed> {
+    decode_option(from, text)
 }
 
 fn names(from: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {
-    let count = from.count(4)?;
-    if count > NAMES_MAX {
-        return Err(from.malformed("too many names"));
-    }
-    (0..count).map(|_| text(from)).collect()
+    decode_list(from, NAMES_MAX, "too many names", text)
 }
 
 /// Text that programs print and write to logs.
@@ -322,20 +209,15 @@ fn text(from: &mut Reader<'_>) -> Result<String, Malformed> {
     Ok(printable(text).into_owned())
 }
 
-fn index(from: &mut Reader<'_>) -> Result<Index, Malformed> {
-    let index = Index(from.u64()?);
-    if index > INDEX_MAX { Err(from.malformed("an index that cannot be")) } else { Ok(index) }
+fn log_index(from: &mut Reader<'_>) -> Result<Index, Malformed> {
+    let index = Index::decode(from)?;
+    if index > INDEX_MAX { Err(from.malformed("a log index out of range")) } else { Ok(index) }
 }
 
-fn put_id(to: &mut Writer, id: TransactionId) {
-    to.u128(id.origin);
-    to.u64(id.sequence);
-}
-
-fn id(from: &mut Reader<'_>) -> Result<TransactionId, Malformed> {
-    let id = TransactionId { origin: from.u128()?, sequence: from.u64()? };
+fn transaction_id(from: &mut Reader<'_>) -> Result<TransactionId, Malformed> {
+    let id = TransactionId::decode(from)?;
     if !(1..u64::MAX).contains(&id.sequence) {
-        return Err(from.malformed("a sequence that cannot be"));
+        return Err(from.malformed("a sequence number out of range"));
     }
     Ok(id)
 }

@@ -1,0 +1,280 @@
+//! The sending side: builds frames, and queues them until the socket takes them.
+//!
+//! Large payloads are shared between frames, never copied into each of them.
+
+use std::io::IoSlice;
+use std::sync::Arc;
+
+use quorate_schema::bytes::Writer;
+
+use super::{
+    CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Kind, PAYLOAD_BYTES_MAX, Stamp, VERSION,
+};
+use crate::codec::{Sink, Wire};
+use crate::wire::compression;
+
+/// From this size on bytes that are shared are not copied into the frame.
+const SHARE_FROM_BYTES: usize = 16 << 10;
+
+/// Bytes of a frame, or of several: either its own or shared with other frames.
+#[derive(Clone, Debug)]
+pub enum Part {
+    /// Belongs to this frame alone.
+    Own(Vec<u8>),
+    /// Shared: a window is encoded once, whomever it goes to.
+    Shared(Arc<[u8]>),
+}
+
+impl Part {
+    /// The bytes.
+    pub fn as_slice(&self) -> &[u8] {
+        match self {
+            Part::Own(bytes) => bytes,
+            Part::Shared(bytes) => bytes,
+        }
+    }
+}
+
+/// Builds one frame; big shared byte strings are referred to, not copied.
+#[derive(Debug)]
+pub struct FrameWriter {
+    done: Vec<Part>,
+    done_bytes: usize,
+    open: Writer,
+    flags: u8,
+}
+
+impl Default for FrameWriter {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl FrameWriter {
+    /// A frame with nothing in it yet.
+    pub fn new() -> Self {
+        let mut open = Writer::with_capacity(HEADER_BYTES + 128);
+        open.raw(&[0; HEADER_BYTES]);
+        Self { done: Vec::new(), done_bytes: 0, open, flags: 0 }
+    }
+
+    /// Where small values are written.
+    pub fn writer(&mut self) -> &mut Writer {
+        &mut self.open
+    }
+
+    /// Appends a length of four bytes and the bytes, shared if they are many.
+    pub fn shared(&mut self, bytes: &Arc<[u8]>) {
+        if bytes.len() < SHARE_FROM_BYTES {
+            self.open.bytes(bytes);
+            return;
+        }
+        let length = u32::try_from(bytes.len()).expect("byte strings are limited below 4 GiB");
+        self.open.u32(length);
+        let own = std::mem::take(&mut self.open).finish();
+        self.done_bytes += own.len() + bytes.len();
+        self.done.push(Part::Own(own));
+        self.done.push(Part::Shared(Arc::clone(bytes)));
+    }
+
+    /// The payload so far, of a frame in which nothing is shared.
+    pub fn short_payload(&self) -> &[u8] {
+        debug_assert!(self.done.is_empty(), "a part of it is elsewhere");
+        &self.open.as_slice()[HEADER_BYTES..]
+    }
+
+    /// Length of the payload so far, bytes.
+    pub fn payload_bytes(&self) -> usize {
+        self.done_bytes + self.open.len() - HEADER_BYTES
+    }
+
+    /// Compresses what was written so far, and must be all, if that makes it shorter: for a message
+    /// to a peer that said that it reads such frames.
+    pub fn compress(&mut self) {
+        let mut plain = Vec::with_capacity(HEADER_BYTES + self.payload_bytes());
+        self.done.iter().for_each(|part| plain.extend_from_slice(part.as_slice()));
+        plain.extend_from_slice(self.open.as_slice());
+        if let Some(short) = compression::compress(&plain[HEADER_BYTES..], HEADER_BYTES) {
+            (self.done_bytes, self.open, self.flags) = (short.len(), Writer::new(), COMPRESSED);
+            self.done = vec![Part::Own(short)];
+        }
+    }
+
+    /// Writes header and checksum: the frame, in pieces to be sent one after another.
+    ///
+    /// # Errors
+    ///
+    /// [`FrameError::TooLong`] if no receiver would take it.
+    pub fn finish(mut self, kind: Kind, stamp: Stamp) -> Result<Vec<Part>, FrameError> {
+        let length = self.payload_bytes();
+        if length > PAYLOAD_BYTES_MAX {
+            return Err(FrameError::TooLong { length, limit: PAYLOAD_BYTES_MAX });
+        }
+        let mut header = Writer::with_capacity(HEADER_BYTES);
+        header.u32(length as u32);
+        kind.encode(&mut header);
+        header.u8(self.flags);
+        header.u16(VERSION);
+        stamp.encode(&mut header);
+        debug_assert_eq!(header.len(), CHECKSUM_AT);
+        if !self.open.is_empty() {
+            self.done.push(Part::Own(self.open.finish()));
+        }
+        let own_checksum = crc32c::crc32c(header.as_slice());
+        let mut checksum = own_checksum;
+        for (at, part) in self.done.iter().enumerate() {
+            let skip = if at == 0 { HEADER_BYTES } else { 0 };
+            checksum = crc32c::crc32c_append(checksum, &part.as_slice()[skip..]);
+        }
+        header.u32(own_checksum);
+        header.u32(checksum);
+        match self.done.first_mut() {
+            Some(Part::Own(first)) => first[..HEADER_BYTES].copy_from_slice(header.as_slice()),
+            other => unreachable!("a frame starts with its own header, not {other:?}"),
+        }
+        Ok(self.done)
+    }
+}
+
+impl Sink for FrameWriter {
+    fn writer(&mut self) -> &mut Writer {
+        &mut self.open
+    }
+
+    fn shared(&mut self, bytes: &Arc<[u8]>) {
+        FrameWriter::shared(self, bytes);
+    }
+}
+
+/// Frames that wait to be sent.
+///
+/// Invariants: `sent` is less than the length of the first part; `bytes` is the length of all
+/// parts less `sent`.
+#[derive(Debug, Default)]
+pub struct Outgoing {
+    parts: std::collections::VecDeque<Part>,
+    sent: usize,
+    bytes: usize,
+    /// The largest frame since nothing waited.
+    largest: usize,
+}
+
+/// Small frames are put together up to this size, so that one system call carries many.
+const COALESCE_BYTES: usize = 64 << 10;
+
+impl Outgoing {
+    /// Nothing waits.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// How many bytes wait.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// How many bytes wait besides the largest frame: one frame of any size may always be sent, and
+    /// what is queued behind it says whether the other side keeps up.
+    pub fn backlog_bytes(&self) -> usize {
+        self.bytes.saturating_sub(self.largest)
+    }
+
+    /// True if nothing waits.
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    /// Adds a frame at the end.
+    pub fn push(&mut self, frame: Vec<Part>) {
+        if self.parts.is_empty() {
+            self.largest = 0;
+        }
+        let length = frame.iter().map(|part| part.as_slice().len()).sum();
+        self.largest = self.largest.max(length);
+        for part in frame {
+            self.bytes += part.as_slice().len();
+            match (self.parts.back_mut(), part) {
+                (Some(Part::Own(last)), Part::Own(own))
+                    if last.len() + own.len() <= COALESCE_BYTES =>
+                {
+                    last.extend_from_slice(&own);
+                }
+                (_, part) => self.parts.push_back(part),
+            }
+        }
+    }
+
+    /// The first bytes that wait, for one vectored write.
+    pub fn slices(&self) -> Vec<IoSlice<'_>> {
+        const SLICES_MAX: usize = 64;
+        let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_MAX));
+        let mut skip = self.sent;
+        for part in self.parts.iter().take(SLICES_MAX) {
+            slices.push(IoSlice::new(&part.as_slice()[skip..]));
+            skip = 0;
+        }
+        slices
+    }
+
+    /// Forgets the first `count` bytes: they were sent.
+    ///
+    /// # Panics
+    ///
+    /// If fewer were waiting.
+    pub fn advance(&mut self, count: usize) {
+        assert!(count <= self.bytes, "sent {count} bytes of {}", self.bytes);
+        self.bytes -= count;
+        self.sent += count;
+        while let Some(first) = self.parts.front() {
+            let length = first.as_slice().len();
+            if self.sent < length {
+                break;
+            }
+            self.sent -= length;
+            self.parts.pop_front();
+        }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::super::tests::{STAMP, frame, joined};
+    use super::*;
+
+    #[test]
+    fn what_is_shared_is_sent_in_place_and_what_is_small_is_put_together() {
+        let big: Arc<[u8]> = (0..100_000u32).map(|i| i as u8).collect();
+        let mut outgoing = Outgoing::new();
+        let mut expected = Vec::new();
+        for _ in 0..3 {
+            let mut frame = FrameWriter::new();
+            frame.writer().u8(1);
+            frame.shared(&big);
+            frame.writer().u8(2);
+            frame.shared(&big);
+            let parts = frame.finish(Kind::Message, STAMP).unwrap();
+            expected.extend(joined(&parts));
+            outgoing.push(parts);
+        }
+        // Of each frame: head, shared, middle, shared; no tail.
+        assert_eq!(outgoing.slices().len(), 12);
+        for step in [1, HEADER_BYTES - 1, HEADER_BYTES, HEADER_BYTES + 1, 99_999] {
+            let mut rest = Outgoing { parts: outgoing.parts.clone(), ..Outgoing::new() };
+            rest.bytes = outgoing.bytes;
+            let mut sent = Vec::new();
+            while !rest.is_empty() {
+                let all: Vec<u8> = rest.slices().iter().flat_map(|slice| slice.to_vec()).collect();
+                let count = step.max(rest.bytes() / 7).min(all.len());
+                sent.extend_from_slice(&all[..count]);
+                rest.advance(count);
+            }
+            assert!(sent == expected, "step {step}");
+            assert_eq!(rest.bytes(), 0);
+        }
+        for _ in 0..10 {
+            outgoing.push(vec![Part::Own(frame(b"small"))]);
+        }
+        assert_eq!(outgoing.slices().len(), 13);
+    }
+}
