@@ -13,15 +13,16 @@ use mio::Token;
 use quorate_consensus::Ticks;
 use tracing::info;
 
-use super::connection::{Connection, Ended, State};
+use super::connection::{Connection, Ended};
 use super::room::Caller;
+use super::state::State;
 use super::{LinkEvent, NEVER, Transport};
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
     AdminHello, AdminWelcome, FrameWriter, Kind, READS_GUESTS, VERSION, VERSION_MIN,
-    encode_admin_answer_for, encode_reject,
+    encode_admin_answer_for,
 };
 
 /// How many admin connections may be open.
@@ -57,7 +58,7 @@ impl Transport {
     pub(crate) fn answer_admin(&mut self, token: Token, answer: &AdminAnswer) {
         let now = self.now;
         let Some(connection) = self.connections.get_mut(&token) else { return };
-        if connection.state != State::Admin(AdminState::Busy) {
+        if !matches!(connection.state, State::Admin(AdminState::Busy)) {
             return;
         }
         connection.state = State::Admin(AdminState::Idle { since: now });
@@ -75,8 +76,7 @@ impl Transport {
             return self.refuse_admin(token, RejectReason::NoOperator);
         }
         if hello.reads & READS_GUESTS != 0 {
-            let connection = self.connections.get_mut(&token).expect("it said hello");
-            connection.state = State::Admin(AdminState::Busy);
+            self.connection(token).state = State::Admin(AdminState::Busy);
             return self.events.push_back(LinkEvent::Guest { token, version });
         }
         if let Err(limit) = self.make_admin_room(token) {
@@ -88,15 +88,16 @@ impl Transport {
         let mut frame = FrameWriter::new();
         welcome.encode(frame.writer());
         self.queue(token, Kind::AdminWelcome, frame);
-        let connection = self.connections.get_mut(&token).expect("it said hello");
-        connection.state = State::Admin(AdminState::Idle { since: self.now });
+        let since = self.now;
+        let connection = self.connection(token);
+        connection.state = State::Admin(AdminState::Idle { since });
         connection.epoch = connection_epoch;
         connection.reads = hello.reads;
         connection.called = None;
     }
 
     pub(super) fn admin_request(&mut self, token: Token, request: AdminRequest) {
-        let connection = self.connections.get_mut(&token).expect("it asks");
+        let connection = self.connection(token);
         connection.state = State::Admin(AdminState::Busy);
         if request != AdminRequest::Status {
             let from = connection.socket.whence();
@@ -134,13 +135,9 @@ impl Transport {
     }
 
     pub(super) fn refuse_admin(&mut self, token: Token, reason: RejectReason) {
-        if self.complaints.may_say(self.now) {
+        if self.stranger_log.allows(self.now) {
             info!(%reason, "refused an admin connection");
         }
-        let connection = self.connections.get_mut(&token).expect("it said hello");
-        connection.state = State::Refused;
-        let mut frame = FrameWriter::new();
-        encode_reject(&reason, frame.writer());
-        self.queue(token, Kind::Reject, frame);
+        self.refuse(token, reason);
     }
 }

@@ -4,11 +4,12 @@
 //! that it reached whom it dialled. Nothing here reads or writes a socket.
 
 use mio::Token;
-use quorate_consensus::Identity;
+use quorate_consensus::{Identity, NodeId};
 use tracing::{info, warn};
 
-use super::connection::{Ended, State};
+use super::connection::Ended;
 use super::link::slot;
+use super::state::{Peer, Route, State};
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
@@ -34,20 +35,24 @@ impl Transport {
                     if news {
                         link.refusal = Some(reason);
                     }
-                    if news && self.complaints.may_say(self.now) {
+                    if news && self.stranger_log.allows(self.now) {
                         warn!(node = node.0, %reason, "refused a connection");
                     }
                     if news {
                         self.events.push_back(LinkEvent::Refused { node, reason, by_us: true });
                     }
                 }
-                let connection = self.connections.get_mut(&token).expect("it said hello");
-                connection.state = State::Refused;
-                let mut frame = FrameWriter::new();
-                encode_reject(&told, frame.writer());
-                self.queue(token, Kind::Reject, frame);
+                self.refuse(token, told);
             }
         }
+    }
+
+    /// Queues a refusal. The connection closes once the refusal is sent.
+    pub(super) fn refuse(&mut self, token: Token, reason: RejectReason) {
+        self.connection(token).state = State::Refused;
+        let mut frame = FrameWriter::new();
+        encode_reject(&reason, frame.writer());
+        self.queue(token, Kind::Reject, frame);
     }
 
     /// Whether, and in which version, to speak with who says this hello.
@@ -105,83 +110,71 @@ impl Transport {
         let mut frame = FrameWriter::new();
         welcome.encode(frame.writer());
         self.queue(token, Kind::Welcome, frame);
-        let connection = self.connections.get_mut(&token).expect("it said hello");
-        connection.state = State::AwaitProof;
-        connection.channel = Some(hello.channel);
-        connection.reads = hello.reads;
-        connection.provenance = hello.provenance;
-        connection.segment_bytes = hello.segment_bytes;
-        connection.epoch = epoch;
-        connection.claims = Some((hello.card.identity, hello.card.nonce));
+        let Hello {
+            card: Card { identity, nonce, .. }, channel, provenance, segment_bytes, ..
+        } = *hello;
+        let peer = Peer { identity, nonce, channel, provenance, segment_bytes };
+        let connection = self.connection(token);
+        connection.state = State::AwaitProof(peer);
+        (connection.reads, connection.epoch) = (hello.reads, epoch);
     }
 
-    /// The caller heard the welcome: it is who it said, and alive.
-    pub(super) fn proved(&mut self, token: Token) {
-        let connection = &self.connections[&token];
-        let peer = connection.claims.expect("known since its hello");
-        let channel = connection.channel.expect("known since its hello");
-        let epoch = connection.epoch;
-        // Much may have happened since the hello.
-        if let Err(reason) = self.judge_duplicate(peer) {
+    /// The caller received the welcome, so its hello was no replay: adds the connection to a link.
+    pub(super) fn proved(&mut self, token: Token, peer: Peer) {
+        // Another process may have connected since the hello.
+        if let Err(reason) = self.judge_duplicate(peer.process()) {
             return self.end(token, &Ended::Refused(reason));
         }
-        let node = peer.0.node;
+        let node = peer.identity.node;
         let link = &self.links[node.0 as usize];
-        let other = link.peer.is_some_and(|known| known != peer);
-        if other || link.tokens[slot(channel)].is_some() {
-            // Another life; or the process dials again although its first connection looks alive
-            // from here: it knows better.
+        let other = link.peer.is_some_and(|known| known != peer.process());
+        if other || link.tokens[slot(peer.channel)].is_some() {
+            // A new process, or the same process dials again. Its first connection may still look
+            // alive from here, but the caller knows better.
             self.break_link(node, &Ended::Replaced);
         }
         let link = &mut self.links[node.0 as usize];
         if link.is_idle() {
             link.since = self.now;
         }
-        link.tokens[slot(channel)] = Some(token);
-        let connection = self.connections.get_mut(&token).expect("it is not of the broken link");
-        connection.node = Some(node);
-        self.open(token, epoch, peer);
+        link.tokens[slot(peer.channel)] = Some(token);
+        self.open(token, peer);
     }
 
-    pub(super) fn welcomed(&mut self, token: Token, welcome: &Welcome) {
-        let connection = &self.connections[&token];
-        let node = connection.node.expect("a dialled connection knows whom it dials");
-        let Card { identity, nonce, .. } = welcome.card;
-        let known = self.links[node.0 as usize].peer;
-        let same = known.is_none_or(|known| known == (identity, nonce));
-        if identity.node != node || !same {
+    /// Handles the welcome on a dialled connection.
+    pub(super) fn welcomed(&mut self, token: Token, route: Route, welcome: &Welcome) {
+        let Welcome { card: Card { identity, nonce, .. }, provenance, segment_bytes, .. } =
+            *welcome;
+        let peer = Peer { identity, nonce, channel: route.channel, provenance, segment_bytes };
+        let known = self.links[route.node.0 as usize].peer;
+        if identity.node != route.node || known.is_some_and(|known| known != peer.process()) {
             return self.end(token, &Ended::OtherNode);
         }
-        // It welcomed what this node said before it belonged where it does now.
+        // This node may have changed its cluster or epoch since it sent the hello.
         if self.judge_cluster(&welcome.card).is_err() {
             return self.end(token, &Ended::OtherLife);
         }
-        let connection = self.connections.get_mut(&token).expect("it was welcomed");
-        (connection.reads, connection.provenance) = (welcome.reads, welcome.provenance);
-        connection.segment_bytes = welcome.segment_bytes;
-        self.open(token, welcome.connection_epoch, (identity, nonce));
-        self.queue(token, Kind::Ping, FrameWriter::new()); // the proof that this side heard it
+        let connection = self.connection(token);
+        (connection.reads, connection.epoch) = (welcome.reads, welcome.connection_epoch);
+        self.open(token, peer);
+        self.queue(token, Kind::Ping, FrameWriter::new()); // proves that the welcome arrived
     }
 
-    fn open(&mut self, token: Token, epoch: u64, peer: (Identity, u128)) {
-        let connection = self.connections.get_mut(&token).expect("open is for the living");
-        (connection.calling, connection.called) = (None, None); // nothing depends on it any more
-        connection.state = State::Open;
-        connection.epoch = epoch;
-        let channel = connection.channel.expect("set before it opens");
-        let (identity, _) = peer;
-        let (provenance, segment_bytes) = (connection.provenance, connection.segment_bytes);
+    fn open(&mut self, token: Token, peer: Peer) {
+        let connection = self.connection(token);
+        (connection.state, connection.called) = (State::Open(peer), None);
+        let identity = peer.identity;
         let link = &mut self.links[identity.node.0 as usize];
-        (link.provenance, link.segment_bytes) = (provenance, Some(segment_bytes));
-        if link.opened(channel, peer) {
+        (link.provenance, link.segment_bytes) = (peer.provenance, Some(peer.segment_bytes));
+        if link.opened(peer.channel, peer.process()) {
             self.unread.extend(link.tokens.into_iter().flatten());
             info!(node = identity.node.0, ?identity, "link is up");
             self.events.push_back(LinkEvent::Up(identity));
         }
     }
 
-    pub(super) fn refused(&mut self, token: Token, reason: RejectReason) {
-        let node = self.connections[&token].node.expect("a dialled connection knows whom it dials");
+    /// Handles a refusal by the dialled node.
+    pub(super) fn refused(&mut self, token: Token, node: NodeId, reason: RejectReason) {
         match reason {
             RejectReason::OtherEpoch { epoch } | RejectReason::ForkedEpoch { epoch } => {
                 self.note_epoch(node, epoch);
@@ -240,8 +233,6 @@ fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
 
 #[cfg(test)]
 mod tests {
-    use quorate_consensus::NodeId;
-
     use super::*;
     use crate::epoch::Epoch;
     use crate::replica::Channel;

@@ -14,41 +14,17 @@ use super::admin::AdminState;
 use super::room::Caller;
 use super::secrets::Visitor;
 use super::socket::Socket;
+use super::state::{Peer, Route, State};
 use crate::admin::AdminRequest;
 use crate::error::RejectReason;
-use crate::replica::{Channel, PeerMessage, Provenance};
-use crate::secret::{Called, Calling};
+use crate::replica::{Channel, PeerMessage};
+use crate::secret::Called;
 use crate::wire::{
     self, ADMIN_REQUEST_BYTES_MAX, AdminHello, FrameError, HANDSHAKE_BYTES_MAX, Hello, Incoming,
     Kind, Misplaced, Outgoing, PAYLOAD_BYTES_MAX, Proof, Stamp, Welcome,
 };
 
-/// How far a connection has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
-    /// Dialled; not there yet.
-    Connecting,
-    /// Dialled and said hello.
-    AwaitWelcome,
-    /// Accepted; the other side has said nothing yet.
-    AwaitHello,
-    /// Accepted and greeted; the other side has to show that it knows the secret.
-    AwaitSecret,
-    /// Accepted and welcomed; the other side has yet to show that it heard that.
-    AwaitProof,
-    /// Welcomed: messages flow.
-    Open,
-    /// Refused; closes when the refusal is sent.
-    Refused,
-    /// Of a node that was removed: closes when what waits is sent and the other side closed.
-    Parting,
-    /// An operator's, welcomed.
-    Admin(AdminState),
-}
-
 /// One connection.
-///
-/// Invariant: once `Open`, `node` and `channel` are known.
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) token: Token,
@@ -58,21 +34,10 @@ pub(super) struct Connection {
     pub(super) state: State,
     /// Where it comes from, if it was accepted.
     pub(super) caller: Caller,
-    /// Who is at the other end: known to the dialer, said by the dialled.
-    pub(super) node: Option<NodeId>,
-    pub(super) channel: Option<Channel>,
-    /// Who an accepted connection's hello said is there: identity and nonce.
-    pub(super) claims: Option<(Identity, u128)>,
-    /// What the other side can read, as it said.
+    /// The other side's capabilities, from its handshake.
     pub(super) reads: u8,
-    /// Proves on a dialled connection that this node knows the secret.
-    pub(super) calling: Option<Box<Calling>>,
-    /// The caller of an accepted connection that has to prove it, and the judge of its proof.
-    pub(super) called: Option<(Visitor, Box<Called>)>,
-    /// What it said of the state that it began with.
-    pub(super) provenance: Option<Provenance>,
-    /// How large its segment may become, bytes; 0 if it does not say.
-    pub(super) segment_bytes: u64,
+    /// The challenge sent on an accepted connection: checks the proofs, then seals the answer.
+    pub(super) called: Option<Box<Called>>,
     /// The bits agreed on in the handshake, 0 before.
     pub(super) epoch: u64,
     pub(super) born: Ticks,
@@ -90,21 +55,21 @@ pub(super) struct Connection {
 pub(super) enum Received {
     /// A hello, and its bytes.
     Hello(Visitor, Vec<u8>),
-    /// The other side asks for the secret.
-    Challenge(u128),
-    /// It answers the question for it.
-    Proofs(Vec<Proof>),
-    Welcome(Welcome),
-    Reject(RejectReason),
-    /// A welcome or a refusal, without the secret that is demanded.
-    Unproven,
+    /// The dialled node sent a challenge, and these proofs answer it.
+    Challenge(Vec<Proof>),
+    /// A visitor's answer to this node's challenge.
+    Proofs(Visitor, Vec<Proof>),
+    Welcome(Route, Welcome),
+    Reject(NodeId, RejectReason),
+    /// A welcome or a refusal that lacks the required proof of the secret.
+    Unproven(NodeId),
     Ping,
-    /// The other side heard the welcome.
-    Proof,
+    /// The peer received the welcome.
+    Proof(Peer),
     /// Another process claims the receiver's id.
     Duplicate,
-    Message(PeerMessage),
-    Checkup(wire::Checkup),
+    Message(Identity, Channel, PeerMessage),
+    Checkup(NodeId, wire::Checkup),
     AdminRequest(AdminRequest),
 }
 
@@ -161,14 +126,8 @@ impl Connection {
             socket,
             state,
             caller: Caller::Neighbour(None),
-            node: None,
-            channel: None,
-            claims: None,
             reads: 0,
-            calling: None,
             called: None,
-            provenance: None,
-            segment_bytes: 0,
             epoch: 0,
             born: now,
             heard: now,
@@ -218,49 +177,54 @@ impl Connection {
         ours: Stamp,
         left: &mut usize,
     ) -> Result<Option<Received>, Ended> {
-        let open = self.state == State::Open;
+        let open = self.state.is_open();
         let limit = match self.state {
-            State::Open => PAYLOAD_BYTES_MAX,
+            State::Open(_) => PAYLOAD_BYTES_MAX,
             State::Admin(_) => ADMIN_REQUEST_BYTES_MAX,
             _ => HANDSHAKE_BYTES_MAX,
         };
         let Some((header, payload)) = self.incoming.next_frame(limit)? else { return Ok(None) };
         *left = left.saturating_sub(payload.len());
         header.stamp.check(Stamp { connection_epoch: self.epoch, ..ours }, open)?;
-        let (payload, is_believed) = match &self.calling {
-            Some(calling) => calling.open(payload),
-            None => (payload, true),
+        let (payload, is_believed) = match &self.state {
+            State::AwaitWelcome(_, calling) => calling.open(payload),
+            _ => (payload, true),
         };
-        let mut reader = Reader::new(payload);
-        let received = match (self.state, header.kind) {
+        let reader = &mut Reader::new(payload);
+        let received = match (&mut self.state, header.kind) {
             (State::AwaitHello, Kind::Hello) => {
-                Received::Hello(Visitor::Node(Hello::decode(&mut reader)?), payload.to_vec())
+                Received::Hello(Visitor::Node(Hello::decode(reader)?), payload.to_vec())
             }
             (State::AwaitHello, Kind::AdminHello) => {
-                let hello = AdminHello::decode(&mut reader)?;
-                Received::Hello(Visitor::Operator(hello), payload.to_vec())
+                Received::Hello(Visitor::Operator(AdminHello::decode(reader)?), payload.to_vec())
             }
-            (State::AwaitSecret, Kind::Proof) => {
-                Received::Proofs(wire::decode_proofs(&mut reader)?)
+            (State::AwaitSecret(visitor), Kind::Proof) => {
+                Received::Proofs(**visitor, wire::decode_proofs(reader)?)
             }
-            (State::AwaitWelcome, Kind::Challenge) => Received::Challenge(reader.u128()?),
-            (State::AwaitWelcome, Kind::Welcome | Kind::Reject) if !is_believed => {
-                Received::Unproven
+            (State::AwaitWelcome(_, calling), Kind::Challenge) => {
+                Received::Challenge(calling.prove(reader.u128()?).ok_or(Ended::OutOfPlace)?)
+            }
+            (State::AwaitWelcome(route, _), Kind::Welcome | Kind::Reject) if !is_believed => {
+                Received::Unproven(route.node)
+            }
+            (State::AwaitWelcome(route, _), Kind::Welcome) => {
+                Received::Welcome(*route, Welcome::decode(reader)?)
+            }
+            (State::AwaitWelcome(route, _), Kind::Reject) => {
+                Received::Reject(route.node, wire::decode_reject(reader)?)
             }
             (State::Admin(AdminState::Idle { .. }), Kind::AdminRequest) => {
                 Received::AdminRequest(wire::decode_admin_request(payload)?)
             }
-            (State::AwaitWelcome, Kind::Welcome) => {
-                Received::Welcome(Welcome::decode(&mut reader)?)
+            (State::AwaitProof(peer), Kind::Ping) => Received::Proof(*peer),
+            (State::Open(_), Kind::Ping) => Received::Ping,
+            (State::Open(_), Kind::Duplicate) => Received::Duplicate,
+            (State::Open(peer), Kind::Health) => {
+                Received::Checkup(peer.identity.node, wire::Checkup::decode(reader)?)
             }
-            (State::AwaitWelcome, Kind::Reject) => {
-                Received::Reject(wire::decode_reject(&mut reader)?)
+            (State::Open(peer), Kind::Message) => {
+                Received::Message(peer.identity, peer.channel, wire::decode(payload)?)
             }
-            (State::AwaitProof, Kind::Ping) => Received::Proof,
-            (State::Open, Kind::Ping) => Received::Ping,
-            (State::Open, Kind::Duplicate) => Received::Duplicate,
-            (State::Open, Kind::Health) => Received::Checkup(wire::Checkup::decode(&mut reader)?),
-            (State::Open, Kind::Message) => Received::Message(wire::decode(payload)?),
             _ => return Err(Ended::OutOfPlace),
         };
         Ok(Some(received))

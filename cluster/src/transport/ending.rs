@@ -7,8 +7,9 @@ use mio::Token;
 use quorate_consensus::{NodeId, Ticks};
 use tracing::{debug, info, warn};
 
-use super::connection::{Ended, State};
+use super::connection::Ended;
 use super::socket::Socket;
+use super::state::{Route, State};
 use super::users::why_closed;
 use super::{HANDSHAKE_MS, LinkEvent, Transport};
 
@@ -18,7 +19,7 @@ impl Transport {
     pub(super) fn end_overdue(&mut self) {
         let (now, silence_ms) = (self.now, self.settings.silence_ms);
         let overdue = self.connections.values().filter(|connection| match connection.state {
-            State::Open => now >= connection.heard + silence_ms,
+            State::Open(_) => now >= connection.heard + silence_ms,
             State::Admin(admin) => now >= admin.deadline(),
             _ => now >= connection.born + HANDSHAKE_MS,
         });
@@ -36,25 +37,22 @@ impl Transport {
     /// Closes a connection, and the link it belongs to.
     pub(super) fn end(&mut self, token: Token, ended: &Ended) {
         let Some(connection) = self.connections.get(&token) else { return };
-        let link = connection
-            .node
-            .filter(|node| self.links[node.0 as usize].tokens.contains(&Some(token)));
-        match link {
-            Some(node) => {
-                let why = match (&connection.socket, ended, connection.state) {
-                    (Socket::Unix(stream), Ended::Closed | Ended::Io(_), State::AwaitWelcome)
-                        if !self.settings.takes_all_users =>
-                    {
-                        why_closed(stream).map(Ended::from)
-                    }
+        match connection.state.route() {
+            Some(Route { node, .. }) => {
+                let why = match (&connection.socket, ended, &connection.state) {
+                    (
+                        Socket::Unix(stream),
+                        Ended::Closed | Ended::Io(_),
+                        State::AwaitWelcome(..),
+                    ) if !self.settings.takes_all_users => why_closed(stream).map(Ended::from),
                     _ => None,
                 };
                 self.note_distrust(node, ended);
                 self.break_link(node, why.as_ref().unwrap_or(ended));
             }
             None => {
-                let state = connection.state;
-                if state == State::AwaitHello {
+                let state = &connection.state;
+                if matches!(state, State::AwaitHello) {
                     self.stranger = Some(ended.to_string());
                 }
                 match ended {
@@ -63,7 +61,7 @@ impl Transport {
                         debug!(%ended, "closed")
                     }
                     Ended::Closed if matches!(state, State::Admin(_)) => debug!(%ended, "closed"),
-                    _ if self.complaints.may_say(self.now) => {
+                    _ if self.stranger_log.allows(self.now) => {
                         warn!(%ended, ?state, "closed a connection of a stranger");
                     }
                     _ => {}

@@ -32,6 +32,7 @@ mod admin;
 mod admission;
 mod connection;
 mod ending;
+mod invariants;
 mod line;
 mod link;
 mod listener;
@@ -48,6 +49,7 @@ mod room;
 mod secrets;
 mod sending;
 mod socket;
+mod state;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -73,12 +75,13 @@ use crate::replica::{PeerMessage, Provenance};
 use crate::secret::Secrets;
 use crate::tls::Tls;
 use crate::wire::{Card, Checkup};
-use connection::{Connection, State};
+use connection::Connection;
 use link::Link;
 use listener::Listener;
 use nodes::Claim;
 use poller::{Poller, Ready};
-use room::{Complaints, Names};
+use room::{Names, StrangerLogLimit};
+use state::State;
 
 pub(crate) use line::{Dialled, Line, Watch};
 pub(crate) use link::Place;
@@ -195,7 +198,7 @@ pub(crate) struct Transport {
     /// When to accept: now if somebody waits, later if accepting failed for lack of resources.
     accept_at: Ticks,
     names: Names,
-    complaints: Complaints,
+    stranger_log: StrangerLogLimit,
     /// Why the newest connection was closed that came and did not say, or not prove, whose it is.
     stranger: Option<String>,
     scratch: Vec<u8>,
@@ -238,7 +241,7 @@ impl Transport {
             unsent: Vec::new(),
             accept_at: NEVER,
             names: Names::default(),
-            complaints: Complaints::default(),
+            stranger_log: StrangerLogLimit::default(),
             stranger: None,
             scratch: vec![0; settings.turn_bytes.min(1 << 18)],
             events: VecDeque::new(),
@@ -268,6 +271,11 @@ impl Transport {
     /// True if streams over MPI are watched, which only the listener's thread may do.
     pub(crate) fn has_mpi(&mut self) -> bool {
         self.poller().has_mpi()
+    }
+
+    /// The connection that the caller is handling, and knows to be alive.
+    fn connection(&mut self, token: Token) -> &mut Connection {
+        self.connections.get_mut(&token).expect("the connection being handled is alive")
     }
 
     fn poller(&mut self) -> &mut Poller {
@@ -326,6 +334,7 @@ impl Transport {
         if now >= self.accept_at {
             self.accept();
         }
+        self.assert_invariants();
     }
 
     /// How long another node may wait before it dials again, if its parameters are the same.
@@ -339,6 +348,7 @@ impl Transport {
         self.end_overdue();
         self.ping_idle();
         for node in 0..self.links.len() {
+            self.links[node].assert_invariants(NodeId(node as u32));
             let target = self.links[node].target(now);
             if let Some(target) = target {
                 self.dial(NodeId(node as u32), &target);
@@ -347,6 +357,7 @@ impl Transport {
         if now >= self.accept_at {
             self.accept();
         }
+        self.assert_invariants();
     }
 
     /// When [`Transport::tick`] is wanted next.
@@ -356,11 +367,11 @@ impl Transport {
         let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at);
         for connection in self.connections.values() {
             next = next.min(match connection.state {
-                State::Open if connection.outgoing.is_empty() => {
+                State::Open(_) if connection.outgoing.is_empty() => {
                     let silent = connection.heard + settings.silence_ms;
                     silent.min(connection.sent + settings.ping_ms)
                 }
-                State::Open => connection.heard + settings.silence_ms,
+                State::Open(_) => connection.heard + settings.silence_ms,
                 State::Admin(admin) => admin.deadline(),
                 _ => connection.born + HANDSHAKE_MS,
             });

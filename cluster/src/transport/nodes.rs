@@ -14,8 +14,9 @@ use mio::Token;
 use quorate_consensus::{Identity, NodeId, Ticks};
 use tracing::{debug, error, info, warn};
 
-use super::connection::{Connection, Ended, Heard, State};
+use super::connection::{Connection, Ended, Heard};
 use super::link::{Link, Place};
+use super::state::State;
 use super::{LinkEvent, Transport};
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
@@ -84,6 +85,7 @@ impl Transport {
         for node in (count..self.links.len() as u32).map(NodeId) {
             self.links[node.0 as usize].move_to(Place::Unlisted, self.now);
         }
+        self.assert_invariants();
     }
 
     /// From now on the node belongs to this cluster and epoch, or with 0 to none: frames and
@@ -96,11 +98,7 @@ impl Transport {
             return;
         }
         self.has_roster = false; // that was another one's
-        for node in (0..self.links.len() as u32).map(NodeId) {
-            if !self.links[node.0 as usize].is_idle() {
-                self.break_link(node, &Ended::OtherLife);
-            }
-        }
+        self.break_all_links();
     }
 
     /// The last refusal in the handshake with each node that is not connected.
@@ -160,16 +158,21 @@ impl Transport {
     /// Closes all links: they are made anew. Callers who were told who this node is, and did not
     /// answer yet, have to ask again.
     pub(crate) fn relink(&mut self) {
-        let told = |connection: &&Connection| connection.state == State::AwaitProof;
+        let told = |connection: &&Connection| matches!(connection.state, State::AwaitProof(_));
         let told = self.connections.values().filter(told).map(|connection| connection.token);
         for token in told.collect::<Vec<Token>>() {
             self.end(token, &Ended::OtherLife);
         }
+        self.break_all_links();
+    }
+
+    fn break_all_links(&mut self) {
         for node in (0..self.links.len() as u32).map(NodeId) {
             if !self.links[node.0 as usize].is_idle() {
                 self.break_link(node, &Ended::OtherLife);
             }
         }
+        self.assert_invariants();
     }
 
     /// Makes room for a link.
@@ -285,12 +288,11 @@ impl Transport {
         let down = link.peer.filter(|_| link.up);
         for token in link.reset(self.now, self.settings.connect_interval_ms).into_iter().flatten() {
             let connection = self.connections.get_mut(&token).expect("a link's tokens are alive");
-            if connection.state != State::Open {
+            if !connection.state.is_open() {
                 self.close(token);
                 continue;
             }
             connection.state = State::Parting;
-            connection.node = None;
             connection.born = self.now;
             connection.finish();
             self.unread.push_back(token);
@@ -304,11 +306,9 @@ impl Transport {
     /// A connection of a link was closed by the other side, in order: what it said on the others
     /// before has arrived, and counts. `Part` if that takes another turn.
     pub(super) fn read_last_words(&mut self, closed: Token) -> Heard {
-        let node = self.connections.get(&closed).and_then(|connection| connection.node);
-        let link = node.and_then(|node| self.links.get(node.0 as usize));
-        let Some(link) = link.filter(|link| link.up && link.tokens.contains(&Some(closed))) else {
-            return Heard::All;
-        };
+        let route = self.connections.get(&closed).and_then(|connection| connection.state.route());
+        let link = route.map(|route| &self.links[route.node.0 as usize]);
+        let Some(link) = link.filter(|link| link.up) else { return Heard::All };
         let mut all = Heard::All;
         for token in link.tokens.into_iter().flatten().filter(|token| *token != closed) {
             let turn_bytes = self.settings.turn_bytes;

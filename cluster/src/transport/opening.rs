@@ -9,10 +9,11 @@ use mio::Token;
 use quorate_consensus::{NodeId, Ticks};
 use tracing::{debug, warn};
 
-use super::connection::{Connection, Ended, State};
+use super::connection::{Connection, Ended};
 use super::link::slot;
 use super::room::Caller;
 use super::socket::{Socket, Target};
+use super::state::{Route, State};
 use super::users::check_peer;
 use super::{NEVER, Transport};
 use crate::replica::Channel;
@@ -53,14 +54,14 @@ impl Transport {
     /// Takes an accepted connection in, if there is room for it. The cheapest check comes first.
     fn admit(&mut self, socket: Socket, caller: Caller) {
         if !self.has_room(caller) {
-            if self.complaints.may_say(self.now) {
+            if self.stranger_log.allows(self.now) {
                 warn!(?caller, "too many connections from there, closed at once");
             }
             return;
         }
         if let Err(error) = self.check_user(&socket) {
             self.stranger = Some(error.to_string());
-            if self.complaints.may_say(self.now) {
+            if self.stranger_log.allows(self.now) {
                 warn!(%error, "refused a connection");
             }
             return;
@@ -71,7 +72,7 @@ impl Transport {
             Err(error) => return debug!(%error, ?caller, "closed a connection at once"),
         };
         if let Some(token) = self.adopt(socket, State::AwaitHello) {
-            self.connections.get_mut(&token).expect("adopted just now").caller = caller;
+            self.connection(token).caller = caller;
             self.make_room(caller);
         }
     }
@@ -107,17 +108,15 @@ impl Transport {
                 .dial(target, channel, &self.settings.options)
                 .and_then(|socket| self.check_user(&socket).map(|()| socket))
                 .and_then(|socket| self.secure(socket, Some(node)));
+            let state = State::Connecting(Route { node, channel });
             let token = match dialled {
-                Ok(socket) => self.adopt(socket, State::Connecting).ok_or(Ended::Closed),
+                Ok(socket) => self.adopt(socket, state).ok_or(Ended::Closed),
                 Err(error) => Err(error.into()),
             };
             let token = match token {
                 Ok(token) => token,
                 Err(ended) => return self.break_link(node, &ended),
             };
-            let connection = self.connections.get_mut(&token).expect("adopted just now");
-            connection.node = Some(node);
-            connection.channel = Some(channel);
             self.links[node.0 as usize].tokens[slot(channel)] = Some(token);
         }
         // A unix socket is connected already, without any event to come.
@@ -126,19 +125,17 @@ impl Transport {
         }
     }
 
-    pub(super) fn say_hello(&mut self, token: Token) {
-        let connection = self.connections.get_mut(&token).expect("looked up by the caller");
-        connection.state = State::AwaitWelcome;
-        let to = connection.node.expect("a dialled connection knows whom it dials");
-        let channel = connection.channel.expect("a dialled connection knows its channel");
+    /// Queues the hello on a dialled socket that has just connected.
+    pub(super) fn say_hello(&mut self, token: Token, route: Route) {
         let secrets = &self.settings.secrets;
         let (offer, provenance) = (secrets.offer(), Some(self.provenance));
-        let hello = Hello::new(self.settings.card, to, channel);
+        let hello = Hello::new(self.settings.card, route.node, route.channel);
         let segment_bytes = self.segment_bytes;
         let hello = Hello { offer, provenance, segment_bytes, ..hello };
         let mut frame = FrameWriter::new();
         hello.encode(frame.writer());
-        connection.calling = Some(Box::new(Calling::new(secrets, frame.short_payload())));
+        let calling = Box::new(Calling::new(secrets, frame.short_payload()));
+        self.connection(token).state = State::AwaitWelcome(route, calling);
         self.queue(token, Kind::Hello, frame);
     }
 }

@@ -6,14 +6,15 @@ use mio::Token;
 use tracing::warn;
 
 use super::admin::AdminState;
-use super::connection::{Ended, Heard, Received, State};
+use super::connection::{Ended, Heard, Received};
+use super::state::State;
 use super::{LinkEvent, Transport, protocol};
 use crate::wire::{Card, Stamp};
 
 impl Transport {
     /// Reads a connection for one turn. Bytes of an earlier turn may still wait to be taken apart.
     pub(super) fn read(&mut self, token: Token) {
-        if self.connections.get(&token).is_some_and(|c| c.state == State::Parting) {
+        if self.connections.get(&token).is_some_and(|c| matches!(c.state, State::Parting)) {
             return self.part(token);
         }
         let (mut left, mut payload_left) = (self.settings.turn_bytes, self.settings.turn_bytes);
@@ -54,13 +55,10 @@ impl Transport {
         let ours = self.stamp_of(0);
         loop {
             let Some(connection) = self.connections.get_mut(&token) else { return Heard::Blocked };
-            match connection.state {
-                State::Connecting => return Heard::Blocked,
-                State::Open => {
-                    let node = connection.node.expect("known once open");
-                    if !self.links[node.0 as usize].up {
-                        return Heard::Blocked;
-                    }
+            match &connection.state {
+                State::Connecting(_) => return Heard::Blocked,
+                State::Open(peer) if !self.links[peer.identity.node.0 as usize].up => {
+                    return Heard::Blocked;
                 }
                 // One request at a time: the next is read when this one's answer is sent.
                 State::Admin(AdminState::Busy) => return Heard::Blocked,
@@ -84,29 +82,24 @@ impl Transport {
     fn received(&mut self, token: Token, received: Received) {
         match received {
             Received::Hello(visitor, said) => self.greet(token, visitor, &said),
-            Received::Challenge(random) => self.prove(token, random),
-            Received::Proofs(proofs) => self.hear_proofs(token, &proofs),
-            Received::Unproven => self.disbelieve(token),
+            Received::Challenge(proofs) => self.prove(token, &proofs),
+            Received::Proofs(visitor, proofs) => self.hear_proofs(token, &visitor, &proofs),
+            Received::Unproven(node) => self.disbelieve(token, node),
             Received::AdminRequest(request) => self.admin_request(token, request),
-            Received::Welcome(welcome) => self.welcomed(token, &welcome),
-            Received::Reject(reason) => self.refused(token, reason),
+            Received::Welcome(route, welcome) => self.welcomed(token, route, &welcome),
+            Received::Reject(node, reason) => self.refused(token, node, reason),
             Received::Ping => {}
-            Received::Proof => self.proved(token),
+            Received::Proof(peer) => self.proved(token, peer),
             Received::Duplicate => {
                 let node = self.settings.card.identity.node;
                 warn!("a node says that another process claims the id of this one; stop one");
                 self.events.push_back(LinkEvent::Duplicate { node });
             }
-            Received::Checkup(checkup) => {
-                let node = self.connections[&token].node.expect("known once open");
+            Received::Checkup(node, checkup) => {
                 self.events.push_back(LinkEvent::Checkup(node, checkup));
             }
-            Received::Message(message) => {
-                let connection = &self.connections[&token];
-                let node = connection.node.expect("known once open");
-                let link = &mut self.links[node.0 as usize];
-                link.heard_on = connection.channel.expect("known once open");
-                let (identity, _) = link.peer.expect("known while a channel is open");
+            Received::Message(identity, channel, message) => {
+                self.links[identity.node.0 as usize].heard_on = channel;
                 if self.settings.traces_messages {
                     protocol::received(identity, &message);
                 }

@@ -24,9 +24,10 @@ use quorate_consensus::Ticks;
 use tracing::warn;
 
 use super::Transport;
-use super::connection::{Connection, Ended, State};
+use super::connection::{Connection, Ended};
 use super::link::Place;
 use super::socket::{Target, resolve};
+use super::state::State;
 use crate::address::Address;
 
 /// How many connections of neighbours may be in their handshake: three for each of 32 nodes.
@@ -41,11 +42,11 @@ const STRANGER_MAX: usize = 12;
 /// How old an answer of the name servers may be before they are asked again, ms.
 const NAMES_MS: Ticks = 10_000;
 
-/// How often a line about strangers is traced: so many within [`COMPLAINTS_MS`].
-const COMPLAINTS_MAX: u32 = 20;
+/// How often a line about strangers is traced: so many within [`LOG_PERIOD_MS`].
+const LOG_LINES_MAX: u32 = 20;
 
-/// See [`COMPLAINTS_MAX`], ms.
-const COMPLAINTS_MS: Ticks = 10_000;
+/// See [`LOG_LINES_MAX`], ms.
+const LOG_PERIOD_MS: Ticks = 10_000;
 
 /// Where an accepted connection comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,28 +103,28 @@ impl Names {
 
 /// Bounds what is traced about strangers: a flood of connections must not become one of lines.
 #[derive(Debug, Default)]
-pub(super) struct Complaints {
+pub(super) struct StrangerLogLimit {
     since: Ticks,
-    said: u32,
-    unsaid: u64,
+    logged: u32,
+    suppressed: u64,
 }
 
-impl Complaints {
+impl StrangerLogLimit {
     /// Whether one more line may be traced now.
-    pub(super) fn may_say(&mut self, now: Ticks) -> bool {
-        if now >= self.since + COMPLAINTS_MS {
-            if self.unsaid > 0 {
-                warn!(connections = self.unsaid, "closed more connections of strangers");
+    pub(super) fn allows(&mut self, now: Ticks) -> bool {
+        if now >= self.since + LOG_PERIOD_MS {
+            if self.suppressed > 0 {
+                warn!(connections = self.suppressed, "closed more connections of strangers");
             }
-            *self = Self { since: now, said: 0, unsaid: 0 };
+            *self = Self { since: now, logged: 0, suppressed: 0 };
         }
-        let may = self.said < COMPLAINTS_MAX;
-        if may {
-            self.said += 1;
+        let is_allowed = self.logged < LOG_LINES_MAX;
+        if is_allowed {
+            self.logged += 1;
         } else {
-            self.unsaid += 1;
+            self.suppressed += 1;
         }
-        may
+        is_allowed
     }
 }
 
@@ -184,8 +185,10 @@ impl Transport {
 
 /// Whether an accepted connection has yet to show who is there, or was refused a moment ago.
 fn is_pending(connection: &Connection) -> bool {
-    let state = connection.state;
-    matches!(state, State::AwaitHello | State::AwaitSecret | State::AwaitProof | State::Refused)
+    matches!(
+        connection.state,
+        State::AwaitHello | State::AwaitSecret(_) | State::AwaitProof(_) | State::Refused
+    )
 }
 
 fn addresses(names: &[Address]) -> BTreeSet<IpAddr> {

@@ -5,15 +5,15 @@
 //! node without it for no answer. How the two prove it is in [`crate::secret`].
 
 use mio::Token;
+use quorate_consensus::NodeId;
 use tracing::{info, warn};
 
-use super::connection::{Ended, State};
+use super::connection::Ended;
+use super::state::State;
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::secret::Greeting;
-use crate::wire::{
-    AdminHello, FrameWriter, Hello, Kind, Proof, READS_SECRETS, encode_proofs, encode_reject,
-};
+use crate::wire::{AdminHello, FrameWriter, Hello, Kind, Proof, READS_SECRETS, encode_proofs};
 
 /// Somebody who said hello.
 #[derive(Clone, Copy, Debug)]
@@ -33,9 +33,9 @@ impl Transport {
             Greeting::Welcome => self.meet(token, &visitor),
             Greeting::Refuse => self.refuse_without_secret(token, &visitor),
             Greeting::Challenge(random, called) => {
-                let connection = self.connections.get_mut(&token).expect("it said hello");
-                connection.state = State::AwaitSecret;
-                connection.called = Some((visitor, called));
+                let connection = self.connection(token);
+                connection.state = State::AwaitSecret(Box::new(visitor));
+                connection.called = Some(called);
                 let mut frame = FrameWriter::new();
                 frame.writer().u128(random);
                 self.queue(token, Kind::Challenge, frame);
@@ -44,14 +44,12 @@ impl Transport {
     }
 
     /// The caller answers the challenge.
-    pub(super) fn hear_proofs(&mut self, token: Token, proofs: &[Proof]) {
-        let connection = self.connections.get_mut(&token).expect("it proves");
-        let (visitor, called) = connection.called.as_mut().expect("it was asked for a proof");
-        let visitor = *visitor;
-        if called.is_convinced(proofs) {
-            self.meet(token, &visitor);
+    pub(super) fn hear_proofs(&mut self, token: Token, visitor: &Visitor, proofs: &[Proof]) {
+        let called = self.connection(token).called.as_mut();
+        if called.is_some_and(|called| called.is_convinced(proofs)) {
+            self.meet(token, visitor);
         } else {
-            self.refuse_without_secret(token, &visitor);
+            self.refuse_without_secret(token, visitor);
         }
     }
 
@@ -66,27 +64,22 @@ impl Transport {
         let reason = RejectReason::NoSecret;
         let reads = match visitor {
             Visitor::Operator(hello) => {
-                if self.complaints.may_say(self.now) {
+                if self.stranger_log.allows(self.now) {
                     info!(%reason, "refused an admin connection");
                 }
                 hello.reads
             }
             Visitor::Node(hello) => {
                 let node = hello.card.identity.node;
-                if self.is_news_of(node.0, reason) && self.complaints.may_say(self.now) {
+                if self.is_news_of(node.0, reason) && self.stranger_log.allows(self.now) {
                     warn!(node = node.0, %reason, "refused a connection");
                 }
                 hello.reads
             }
         };
-        let connection = self.connections.get_mut(&token).expect("it said hello");
-        connection.state = State::Refused;
         // The first release does not know the reason; the one that it is told points to the log.
         let knows = reads & READS_SECRETS != 0;
-        let told = if knows { reason } else { RejectReason::NoTls };
-        let mut frame = FrameWriter::new();
-        encode_reject(&told, frame.writer());
-        self.queue(token, Kind::Reject, frame);
+        self.refuse(token, if knows { reason } else { RejectReason::NoTls });
     }
 
     /// Notes for people why the node that it says it is cannot be reached, if it is not. True
@@ -99,19 +92,14 @@ impl Transport {
     }
 
     /// The dialled node asks for the secret.
-    pub(super) fn prove(&mut self, token: Token, challenge: u128) {
-        let connection = self.connections.get_mut(&token).expect("it was asked");
-        let Some(proofs) = connection.calling.as_mut().and_then(|one| one.prove(challenge)) else {
-            return self.end(token, &Ended::OutOfPlace);
-        };
+    pub(super) fn prove(&mut self, token: Token, proofs: &[Proof]) {
         let mut frame = FrameWriter::new();
-        encode_proofs(&proofs, frame.writer());
+        encode_proofs(proofs, frame.writer());
         self.queue(token, Kind::Proof, frame);
     }
 
     /// The dialled node answered, and did not show that it knows the secret.
-    pub(super) fn disbelieve(&mut self, token: Token) {
-        let node = self.connections[&token].node.expect("a dialled connection knows whom it dials");
+    pub(super) fn disbelieve(&mut self, token: Token, node: NodeId) {
         let reason = RejectReason::NoSecret;
         let link = &mut self.links[node.0 as usize];
         if link.refusal.replace(reason) != Some(reason) {

@@ -7,8 +7,9 @@ use quorate_consensus::{Identity, NodeId};
 use tracing::warn;
 
 use super::admin::AdminState;
-use super::connection::{Ended, State};
+use super::connection::Ended;
 use super::link::slot;
+use super::state::State;
 use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
@@ -90,7 +91,7 @@ impl Transport {
     /// Queues a frame; it leaves at the next flush. The caller has checked its length.
     pub(super) fn queue(&mut self, token: Token, kind: Kind, mut frame: FrameWriter) {
         let connection = self.connections.get_mut(&token).expect("queued for the living");
-        if let Some((_, called)) = &connection.called
+        if let Some(called) = &connection.called
             && matches!(kind, Kind::Welcome | Kind::Reject | Kind::AdminWelcome)
             && let Some(seal) = called.seal(frame.short_payload())
         {
@@ -110,14 +111,15 @@ impl Transport {
         while let Some(token) = self.unsent.pop() {
             self.write(token);
         }
+        self.assert_invariants();
     }
 
     /// Uses a socket that takes bytes. If it was being dialled, it says hello first.
     pub(super) fn writable(&mut self, token: Token) {
         let Some(connection) = self.connections.get(&token) else { return };
-        if connection.state == State::Connecting {
+        if let State::Connecting(route) = connection.state {
             match connection.socket.connected() {
-                Ok(true) => self.say_hello(token),
+                Ok(true) => self.say_hello(token, route),
                 Ok(false) => return,
                 Err(error) => return self.end(token, &error.into()),
             }
@@ -128,7 +130,7 @@ impl Transport {
     /// Writes one connection's queued frames, as far as its socket takes them.
     pub(super) fn write(&mut self, token: Token) {
         let Some(connection) = self.connections.get_mut(&token) else { return };
-        if connection.state == State::Parting {
+        if matches!(connection.state, State::Parting) {
             return self.part(token);
         }
         if let Err(ended) = connection.write(self.now) {
@@ -149,7 +151,7 @@ impl Transport {
     pub(super) fn ping_idle(&mut self) {
         let (now, ping_ms) = (self.now, self.settings.ping_ms);
         let idle = self.connections.values().filter(|connection| {
-            connection.state == State::Open
+            connection.state.is_open()
                 && connection.outgoing.is_empty()
                 && now >= connection.sent + ping_ms
         });

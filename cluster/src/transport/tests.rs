@@ -550,6 +550,18 @@ fn what_an_ending_connection_brings_is_thrown_away_turn_by_turn() {
     assert_eq!([turn(), turn(), turn()], [Heard::Part, Heard::Part, Heard::All]);
 }
 
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "is None")]
+fn a_link_that_names_a_closed_connection_breaks_the_invariants() {
+    let mut net = Net::new();
+    let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
+    net.until_linked(zero, one);
+    let transport = &mut net.ends[zero].transport;
+    transport.close(transport.links[1].tokens[slot(Channel::Bulk)].unwrap());
+    transport.flush();
+}
+
 impl Transport {
     /// As if a connected node had said this in its handshake.
     pub(crate) fn pretend_reads(&mut self, node: NodeId, reads: u8) {

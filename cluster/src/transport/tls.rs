@@ -256,7 +256,8 @@ mod tests {
         RootCertStore, ServerConfig, ServerConnection,
     };
 
-    use super::super::connection::{Connection, State};
+    use super::super::connection::Connection;
+    use super::super::state::State;
     use super::*;
 
     /// A node's connection and who is at the other end, after their handshake.

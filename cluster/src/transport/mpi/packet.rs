@@ -4,6 +4,8 @@
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
+use crate::codec::{Wire, wire_enum};
+
 /// How long a head is, bytes.
 pub(super) const HEAD_BYTES: usize = 17;
 
@@ -24,6 +26,15 @@ pub(super) enum Kind {
     Closed,
 }
 
+wire_enum!(Kind, "an unknown kind of message", {
+    0 => Call,
+    1 => Answer,
+    2 => Data,
+    3 => Read,
+    4 => Finished,
+    5 => Closed,
+});
+
 /// The head of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
@@ -36,7 +47,7 @@ impl Head {
     /// The head's bytes, with room for what follows.
     pub(super) fn encode(self, payload_bytes: usize) -> Vec<u8> {
         let mut writer = Writer::with_capacity(HEAD_BYTES + payload_bytes);
-        writer.u8(self.kind as u8);
+        self.kind.encode(&mut writer);
         writer.u64(self.to);
         writer.u64(self.value);
         writer.finish()
@@ -49,11 +60,7 @@ impl Head {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes);
-        let kinds =
-            [Kind::Call, Kind::Answer, Kind::Data, Kind::Read, Kind::Finished, Kind::Closed];
-        let kind = kinds.get(usize::from(reader.u8()?)).copied();
-        let kind = kind.ok_or_else(|| reader.malformed("an unknown kind of message"))?;
-        Ok(Self { kind, to: reader.u64()?, value: reader.u64()? })
+        Ok(Self { kind: Kind::decode(&mut reader)?, to: reader.u64()?, value: reader.u64()? })
     }
 }
 
