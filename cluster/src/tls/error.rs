@@ -1,6 +1,7 @@
-//! Why there is no TLS connection, in words that say what to do.
+//! TLS failures, with messages that suggest a remedy.
 //!
-//! The library below has precise errors for those who know TLS; here they become sentences.
+//! The TLS library's errors are precise but assume knowledge of TLS. This module turns them into
+//! plain sentences.
 
 use std::io;
 
@@ -10,7 +11,7 @@ use thiserror::Error as ThisError;
 /// Why a TLS session did not begin, or broke.
 #[derive(Debug, ThisError)]
 pub(crate) enum TlsError {
-    /// The session says so.
+    /// The TLS library reported an error.
     #[error("TLS: {}", told(.0))]
     Session(#[from] Error),
     /// The connection ended before the session began.
@@ -19,7 +20,7 @@ pub(crate) enum TlsError {
          TLS at all"
     )]
     CutOff,
-    /// Records, but nothing in them.
+    /// The peer keeps sending records without application data.
     #[error("TLS: the other side sends much and says nothing")]
     Wordless,
 }
@@ -37,7 +38,7 @@ impl From<TlsError> for io::Error {
     }
 }
 
-/// What an error of a session means here.
+/// Explains an error of the TLS library in the cluster's terms.
 pub(crate) fn told(error: &Error) -> String {
     match error {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {

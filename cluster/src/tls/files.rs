@@ -1,9 +1,9 @@
-//! What sessions are made with, kept as new as the files it comes from.
+//! The configuration of TLS sessions, reloaded when its files change.
 //!
-//! Reading them takes well under a millisecond, and looking whether they changed some microseconds,
-//! so the listener does both itself. What cannot be used is never taken over, and read again after
-//! [`RETRY_S`]: a certificate may become valid, and descriptors free, while the files stay as they
-//! are.
+//! Reading the files takes well under a millisecond, and checking them for changes a few
+//! microseconds, so the listener does both itself. Unusable files never replace the current
+//! configuration. They are read again after [`RETRY_S`] even if unchanged, because a certificate
+//! may become valid or descriptors may become free.
 
 use std::fs;
 use std::io;
@@ -34,22 +34,22 @@ const RETRY_S: u64 = 10;
 pub(crate) struct Tls {
     params: TlsParams,
     own: Who,
-    /// The files as they were when they were read last, whatever came of it.
+    /// The files' metadata at the last attempt to read them, successful or not.
     seen: [Option<Seen>; 3],
-    /// If nothing good came of it: when that was, and why.
+    /// The time and the reason, if that attempt failed.
     failure: Option<(UnixTime, String)>,
     configs: Configs,
 }
 
 #[derive(Clone, Debug)]
 struct Configs {
-    /// None for an operator, whom nobody dials.
+    /// `None` for an operator, which is never dialled.
     server: Option<Arc<ServerConfig>>,
     client: Arc<ClientConfig>,
 }
 
-/// How a file is told from what it was: when anything of it was changed, owner and permissions too
-/// (seconds, nanoseconds), length, inode.
+/// The metadata that reveals a change to a file: its ctime (seconds, nanoseconds), which also
+/// covers owner and permissions, its length and its inode.
 type Seen = (i64, i64, u64, u64);
 
 impl Tls {
@@ -60,7 +60,7 @@ impl Tls {
         Ok(Self { params: independent(params), own, seen, failure: None, configs })
     }
 
-    /// Whether the other side has to show who it is.
+    /// Whether the other side has to prove its identity.
     pub(crate) fn is_mutual(&self) -> bool {
         self.params.verify_mode == VerifyMode::Mutual
     }
@@ -72,14 +72,14 @@ impl Tls {
         ServerConnection::new(Arc::clone(config)).map_err(|error| TlsError::from(error).into())
     }
 
-    /// The session of a connection to `whom`.
+    /// The session of a dialled connection, whose certificate must name the given owner.
     pub(crate) fn dial(&mut self, whom: Who) -> io::Result<ClientConnection> {
         self.refresh(UnixTime::now());
         ClientConnection::new(Arc::clone(&self.configs.client), whom.to_name())
             .map_err(|error| TlsError::from(error).into())
     }
 
-    /// Takes the files over if they changed, or if it is time to try again.
+    /// Reloads the files if they changed, or if a retry is due.
     fn refresh(&mut self, now: UnixTime) {
         let seen = look(&self.params);
         let is_due = |(at, _): &(UnixTime, String)| now.as_secs().abs_diff(at.as_secs()) >= RETRY_S;
@@ -97,8 +97,8 @@ impl Tls {
                 if self.failure.as_ref().is_none_or(|(_, known)| *known != why) {
                     warn!(
                         %error,
-                        "the TLS files changed and cannot be used; new connections use what was \
-                         there before"
+                        "the TLS files changed and cannot be used; new connections use the previous \
+                         ones"
                     );
                 }
                 self.failure = Some((now, why));
@@ -107,8 +107,8 @@ impl Tls {
     }
 }
 
-/// The same files by names that mean the same after the program changed its working directory.
-/// Links in them are followed anew each time: certificates are often renewed by changing one.
+/// The same files by absolute paths, which survive a change of the working directory. Symbolic
+/// links are not resolved here, because certificates are often renewed by changing a link.
 fn independent(params: &TlsParams) -> TlsParams {
     let mut params = params.clone();
     let values = [&mut params.cert_file_pem, &mut params.pkey_file_pem, &mut params.ca_file_pem];
@@ -157,10 +157,10 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     let client = ClientConfig::builder_with_provider(Arc::clone(&suites.provider))
         .with_protocol_versions(&suites.versions)
         .map_err(no_suites)?
-        .dangerous() // so is called whatever judges certificates itself
+        .dangerous() // rustls's name for any custom verifier
         .with_custom_certificate_verifier(Arc::clone(&verifier) as _);
     let mut client = client.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(unfit)?;
-    client.enable_sni = false; // the name says which node it is to whoever listens
+    client.enable_sni = false; // the name would reveal the node's id to an eavesdropper
     client.resumption = Resumption::disabled(); // certificates are judged on each connection
     if own == Who::Operator {
         return Ok(Configs { server: None, client: Arc::new(client) });
@@ -178,7 +178,7 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     Ok(Configs { server: Some(Arc::new(server)), client: Arc::new(client) })
 }
 
-/// What the others will find wrong with this certificate is better found here.
+/// Verifies this side's own certificate, to report problems here before peers refuse it.
 fn check_own(
     verifier: &Verifier,
     chain: &[CertificateDer<'_>],
@@ -294,9 +294,9 @@ mod tests {
         }
     }
 
-    /// The first as `openssl req -x509` makes it, for all three files.
+    /// The first case is the output of `openssl req -x509`, used as both certificate and CA.
     #[test]
-    fn a_certificate_of_the_wrong_kind_is_refused_in_words_that_name_the_way_out() {
+    fn a_certificate_of_the_wrong_kind_is_refused_with_advice() {
         let ca = Ca::new((2020, 3000));
         let tls = ca.issue((2020, 3000));
         let refused = |tls: &TlsParams| Tls::load(tls, Who::Operator).err().unwrap().to_string();
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_ca_issued_counts_as_long_as_the_ca_itself_is_valid() {
+    fn a_certificate_is_accepted_only_while_its_ca_is_valid() {
         let ca = Ca::new((2020, 2900));
         let params = ca.issue((2020, 3000));
         read(&params, Who::Operator, begin_of(2899)).unwrap();
@@ -410,12 +410,12 @@ mod tests {
         }
         let error = read(&params, Who::Operator, begin_of(2901)).unwrap_err().to_string();
         assert!(error.contains("the CA that issued the certificate expired"), "{error}");
-        // It may be renewed with the same key.
+        // The CA may be renewed with the same key.
         let longer = ca_params((2020, 3000));
         let longer = longer.self_signed(ca.1.key()).unwrap().pem();
         fs::write(&params.ca_file_pem, ca.1.pem() + &longer).unwrap();
         read(&params, Who::Operator, begin_of(2901)).unwrap();
-        // Beside its successor it does no harm.
+        // An expired CA beside its successor does no harm.
         let new = Ca::new((2020, 3000));
         let renewed = new.issue((2020, 3000));
         let both = fs::read_to_string(&params.ca_file_pem).unwrap() + &new.1.pem();

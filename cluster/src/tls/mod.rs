@@ -6,10 +6,10 @@
 //!                         +-- who: may the other side show this certificate?
 //! ```
 //!
-//! A certificate says who its owner is by a DNS name in it, which no name server ever sees:
-//! `node-<id>.quorate` for a node, `operator.quorate` for an operator. What it says must be what
-//! the handshake behind it claims, so that one node's key is of no use under another's id. Here are
-//! parameters, files and the judgement of certificates; no socket.
+//! A certificate identifies its owner by a DNS name, which is never sent to a name server:
+//! `node-<id>.quorate` for a node, `operator.quorate` for an operator. The name must match the
+//! claim in the hello that follows, so that one node's key is useless under another node's id. This
+//! module holds the parameters, the files and the verification of certificates. It uses no socket.
 
 mod error;
 mod files;
@@ -24,39 +24,40 @@ pub(crate) use error::TlsError;
 pub(crate) use files::Tls;
 pub(crate) use who::{Who, described};
 
-/// The longest chain that can be allowed, certificates.
+/// The upper bound of `verify_depth`, certificates.
 const DEPTH_MAX: u64 = 8;
 
-/// The most bytes of certificates that can be allowed: no longer handshake message is read.
+/// The upper bound of `max_cert_list_bytes`: the TLS library reads no longer handshake message.
 const CERT_LIST_BYTES_MAX: u64 = 65_536;
 
-/// How the connections of a cluster are encrypted, and whom they trust. `docs/tls.md` shows how to
-/// set it up.
+/// How the connections of a cluster are encrypted, and which certificates they trust. `docs/tls.md`
+/// shows how to set it up.
 ///
 /// The three files are read when the database is opened, and again for a new connection whenever
-/// one of them has changed: to renew a certificate, replace the files. If they are no good then,
-/// that is traced, and connections are made with what was read before.
+/// one of them has changed: to renew a certificate, replace the files. If the new files are
+/// unusable, the node logs a warning and keeps using the previous ones.
 ///
-/// In place of a file's path the text in it can be given, from `-----BEGIN` to the end: for keys in
-/// variables and stores of secrets. No error and no `Debug` shows such a text.
+/// Instead of a path, a field may hold the PEM text itself, from `-----BEGIN` to the end. That
+/// suits keys in environment variables and secret stores. Errors and `Debug` never show such a
+/// text.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsParams {
-    /// The node's certificate, in PEM, with those between it and the CA behind it. It must name the
+    /// The node's certificate, in PEM, followed by any intermediate certificates. It must name the
     /// node: `node-<id>.quorate`.
     pub cert_file_pem: PathBuf,
     /// The key of that certificate, in PEM. Only the node's user should be able to read it.
     pub pkey_file_pem: PathBuf,
-    /// The CAs whose certificates count, in PEM. One that issues for the cluster alone is best.
+    /// The trusted CAs, in PEM. A CA that issues certificates only for this cluster is best.
     pub ca_file_pem: PathBuf,
     /// The ciphers that may be used, the best first, separated by colons and named as OpenSSL names
-    /// them; default: all of TLS 1.3. TLS 1.2 is spoken only if one of its ciphers is listed,
-    /// anything older never.
+    /// them; default: all of TLS 1.3. TLS 1.2 is spoken only if one of its ciphers is listed, and
+    /// older versions never are.
     pub cipher_list: Option<String>,
-    /// Who must show a certificate; default: both sides.
+    /// Which sides must present a certificate; default: both.
     pub verify_mode: VerifyMode,
-    /// The longest chain, certificates, that of the peer and that of the CA included; default 3. 2
-    /// is enough if the CA itself issues the nodes' certificates.
+    /// The most certificates in a chain, including the peer's and the CA's; default 3. A depth of 2
+    /// is enough if the CA issues the nodes' certificates directly.
     pub verify_depth: u32,
     /// The most bytes of certificates that a peer may show; default 16 KiB.
     pub max_cert_list_bytes: u64,
@@ -77,18 +78,18 @@ impl fmt::Debug for TlsParams {
     }
 }
 
-/// Who must show a certificate.
+/// Which sides of a connection must present a certificate.
 ///
-/// There is nothing between the two. A cluster in which only one side of a connection shows who it
-/// is would let anybody take part as the other.
+/// There is no one-sided mode: if only one side of a connection proved its identity, any host could
+/// take part as the other side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum VerifyMode {
-    /// Both sides, each its own, issued by a CA of `ca_file_pem`.
+    /// Each side presents its own certificate, issued by a CA in `ca_file_pem`.
     #[default]
     Mutual,
-    /// Nobody: connections are encrypted, and open to anyone who can reach the address. Refused
-    /// unless `ClusterParams::insecure` says that the network is trusted.
+    /// No certificate is verified: connections are encrypted, but open to any host that can reach
+    /// the address. Refused unless `ClusterParams::insecure` declares the network trusted.
     None,
 }
 
@@ -116,13 +117,13 @@ impl TlsParams {
         self
     }
 
-    /// Who must show a certificate.
+    /// Which sides of a connection must present a certificate.
     pub fn with_verify_mode(mut self, mode: VerifyMode) -> Self {
         self.verify_mode = mode;
         self
     }
 
-    /// The longest chain, certificates, and the most bytes of them that a peer may show.
+    /// Limits the number of certificates in a peer's chain, and their total size in bytes.
     pub fn with_verify_limits(mut self, depth: u32, max_cert_list_bytes: u64) -> Self {
         self.verify_depth = depth;
         self.max_cert_list_bytes = max_cert_list_bytes;

@@ -1,9 +1,9 @@
 //! Keys and certificates in PEM, from a file or given as text, and errors that quote none of it.
 //!
-//! Programs have keys in variables and stores of secrets, and give the text where the path of a
-//! file is asked for; errors end up in logs. So that text is taken, and a value is shown only if it
-//! looks like a path and like nothing else. The library's errors hold whole lines of the text, so
-//! these have words of their own.
+//! Programs keep keys in environment variables and secret stores, and pass the text where a path is
+//! expected; errors end up in logs. So such text is accepted, and a value is shown only if it is
+//! clearly a path. The library's errors quote whole lines of the text, so this module has its own
+//! messages.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -12,14 +12,13 @@ use std::path::Path;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Every section in PEM begins so.
+/// The start of every PEM section.
 const BEGIN: &str = "-----BEGIN";
 
 /// The longest file that is read, bytes: all public CAs together take less than a tenth.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// The usual names of files with keys and certificates end so: a path that leads nowhere is known
-/// by that.
+/// The usual extensions of key and certificate files. They identify a path that does not exist.
 const EXTENSIONS: [&str; 8] = [".pem", ".key", ".crt", ".cer", ".cert", ".der", ".p8", ".txt"];
 
 /// The longest word in the name of a cipher, bytes: `CHACHA20` in `ECDHE-RSA-CHACHA20-POLY1305`.
@@ -49,7 +48,7 @@ pub(super) fn shown_names(names: &str) -> &str {
     if names.split(|char| ":-_, +!@=.".contains(char)).all(is_word) { names } else { "(not shown)" }
 }
 
-/// The certificates that a value leads to, at least one. The error says what is wrong there.
+/// The certificates in a file or a text, at least one. The error describes the problem.
 pub(super) fn certificates(value: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let pem = read(value)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
@@ -61,11 +60,11 @@ pub(super) fn certificates(value: &Path) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// The key that a value leads to. The error says what is wrong there.
+/// The key in a file or a text. The error describes the problem.
 pub(super) fn key(value: &Path) -> Result<PrivateKeyDer<'static>, String> {
     let pem = read(value)?;
     if has(&pem, "ENCRYPTED") {
-        return Err("the key in it is encrypted, and nobody is there to type its password; write \
+        return Err("the key in it is encrypted, and a node cannot ask for its password; write \
                     it without one: openssl pkey -in OLD -out NEW"
             .into());
     }
@@ -79,7 +78,8 @@ pub(super) fn key(value: &Path) -> Result<PrivateKeyDer<'static>, String> {
 
 const DAMAGED: &str = "it is no whole text in PEM: a line of it is missing or damaged";
 
-/// Reads the file at a path, or the text itself with the line breaks and margins it should have.
+/// Reads the file at a path, or returns the text itself with its line breaks and indentation
+/// repaired.
 fn read(value: &Path) -> Result<Vec<u8>, String> {
     if is_text(value) {
         // Variables often carry line breaks as two characters, and programs indent their texts.
@@ -103,8 +103,8 @@ fn has(pem: &[u8], what: &str) -> bool {
     String::from_utf8_lossy(pem).contains(what)
 }
 
-/// Whether a value is a path and nothing else, though it may lead nowhere: whoever mistyped it
-/// wants to see it. Keys without their first line, passwords and the like look otherwise.
+/// Whether a value is clearly a path, even if it does not exist: a user wants to see a mistyped
+/// path. Passwords and keys without their first line look different.
 fn is_path(value: &Path) -> bool {
     let folder = value.parent().filter(|folder| !folder.as_os_str().is_empty());
     if value.exists() || folder.is_some_and(Path::is_dir) {
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_taken_however_it_came_into_the_program() {
+    fn pem_text_is_accepted_with_any_line_breaks_and_indentation() {
         let pair = KeyPair::generate().unwrap();
         let expected = PrivateKeyDer::from(KeyPair::from_pem(&pair.serialize_pem()).unwrap());
         let text = pair.serialize_pem();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_key_is_said() {
+    fn the_error_names_the_problem_with_a_key() {
         let folder = tempfile::tempdir().unwrap();
         let pair = KeyPair::generate().unwrap();
         let text = pair.serialize_pem();
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_shown_and_what_may_be_a_secret_is_not() {
+    fn a_path_is_shown_and_a_possible_secret_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let beside = folder.path().join("missing").display().to_string();
         let paths =

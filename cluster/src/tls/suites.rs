@@ -1,6 +1,6 @@
 //! Ciphers by the names that OpenSSL gives them.
 //!
-//! Only those are here that are good today; a name that is not is no parameter.
+//! Only ciphers that are considered secure are listed; other names are rejected.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use rustls::{ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::pem;
 
-/// Every cipher there is, those of TLS 1.3 first.
+/// All supported ciphers, TLS 1.3 first.
 static SUITES: [(&str, &SupportedCipherSuite); 9] = [
     ("TLS_AES_256_GCM_SHA384", &cipher_suite::TLS13_AES_256_GCM_SHA384),
     ("TLS_AES_128_GCM_SHA256", &cipher_suite::TLS13_AES_128_GCM_SHA256),
@@ -24,7 +24,7 @@ static SUITES: [(&str, &SupportedCipherSuite); 9] = [
     ("ECDHE-RSA-CHACHA20-POLY1305", &cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256),
 ];
 
-/// What sessions may use: the cryptography, and the versions that its ciphers belong to.
+/// The cryptography that sessions may use, and the TLS versions of its ciphers.
 #[derive(Clone, Debug)]
 pub(super) struct Suites {
     pub(super) provider: Arc<CryptoProvider>,
@@ -32,7 +32,7 @@ pub(super) struct Suites {
 }
 
 impl Suites {
-    /// Takes a list apart; without one it is TLS 1.3. The error names what is not known.
+    /// Parses a list of ciphers; the default is all of TLS 1.3. The error names the unknown cipher.
     pub(super) fn parse(list: Option<&str>) -> Result<Self, String> {
         let is_new = |suite: &SupportedCipherSuite| suite.version().version == TLS13.version;
         let cipher_suites: Vec<SupportedCipherSuite> = match list {
@@ -43,7 +43,7 @@ impl Suites {
             cipher_suites.iter().any(|suite| suite.version().version == version)
         };
         let versions = [&TLS13, &TLS12].into_iter().filter(|known| has(known.version)).collect();
-        // For want of post-quantum key exchange, which docs/tls.md says; ARCHITECTURE.md why ring.
+        // Deprecated because ring lacks post-quantum key exchange; see docs/tls.md.
         #[expect(deprecated)]
         let provider = CryptoProvider { cipher_suites, ..ring::default_provider() };
         Ok(Self { provider: Arc::new(provider), versions })
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_allows_what_it_names_and_no_older_version_unasked() {
+    fn a_list_allows_only_its_ciphers_and_their_versions() {
         let versions = |list| -> Vec<ProtocolVersion> {
             let suites = Suites::parse(list).unwrap();
             suites.versions.iter().map(|version| version.version).collect()
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_name_is_named_beside_those_that_are_known() {
+    fn the_error_for_an_unknown_cipher_lists_the_known_ones() {
         for list in ["", "RC4-SHA", "TLS_AES_128_GCM_SHA256:", "tls_aes_128_gcm_sha256"] {
             let error = Suites::parse(Some(list)).unwrap_err();
             let unknown = list.rsplit(':').next().unwrap();

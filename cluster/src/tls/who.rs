@@ -1,7 +1,7 @@
-//! Whose certificate it is, and whether it counts.
+//! The owner of a certificate, and the verification of its chain.
 //!
-//! Signatures and dates are checked by a library for that; decided here is how long a chain may be,
-//! and which name must be in it. Names are compared whole: `*.quorate` is nobody's.
+//! A library checks signatures and dates. This module limits the length of a chain, and decides
+//! which name a certificate must have. Names are compared whole, so `*.quorate` matches no owner.
 
 use std::cell::Cell;
 use std::fmt;
@@ -23,12 +23,12 @@ use super::VerifyMode;
 /// The end of every name.
 const DOMAIN: &str = ".quorate";
 
-/// Somebody with a certificate.
+/// The owner of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Who {
-    /// That node.
+    /// The node with this id.
     Node(NodeId),
-    /// Any node; this is no name of its own.
+    /// Any node. No certificate needs this name.
     AnyNode,
     /// An operator.
     Operator,
@@ -45,12 +45,12 @@ impl fmt::Display for Who {
 }
 
 impl Who {
-    /// What a session is told to expect; [`Verifier`] alone reads it.
+    /// The server name for a session to expect. Only [`Verifier`] reads it.
     pub(super) fn to_name(self) -> ServerName<'static> {
         ServerName::try_from(self.to_string()).expect("letters, digits, dots and a hyphen")
     }
 
-    /// Whether this certificate is theirs.
+    /// Whether the certificate names this owner.
     pub(crate) fn is_named_by(self, certificate: &CertificateDer<'_>) -> bool {
         names(certificate).iter().any(|name| match self {
             Who::AnyNode => is_node(name),
@@ -59,12 +59,12 @@ impl Who {
     }
 }
 
-/// A certificate as people find it again: its names, and its number as `openssl x509 -serial` has
-/// it.
+/// Describes a certificate for the log: its names, and its serial number as `openssl x509 -serial`
+/// prints it.
 pub(crate) fn described(certificate: &CertificateDer<'_>) -> String {
     let serial = EndEntityCert::try_from(certificate).map(|end| end.serial().to_vec());
     let serial: String = serial.iter().flatten().map(|byte| format!("{byte:02X}")).collect();
-    let serial = serial.strip_prefix("00").unwrap_or(&serial); // a sign for numbers that begin so
+    let serial = serial.strip_prefix("00").unwrap_or(&serial); // DER's sign byte
     format!("{}, serial {serial}", names(certificate).join(" "))
 }
 
@@ -73,21 +73,21 @@ fn is_node(name: &str) -> bool {
     id.is_some_and(|id| id.parse::<u32>().is_ok())
 }
 
-/// The names in a certificate that are valid ones.
+/// The valid DNS names in a certificate.
 fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
     EndEntityCert::try_from(certificate)
         .map(|end| end.valid_dns_names().map(str::to_owned).collect())
         .unwrap_or_default()
 }
 
-/// The CAs whose certificates count, while they are valid.
+/// The trusted CAs, with their periods of validity.
 ///
-/// The library takes what is an anchor for good at any time. But `--days` of `quorate cert ca` says
-/// how long a CA may be used, so their dates are checked here.
+/// The library treats a trust anchor as valid forever. But `--days` of `quorate cert ca` limits how
+/// long a CA may be used, so this type checks the dates.
 #[derive(Debug)]
 pub(super) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
-    /// From when to when each is valid.
+    /// The period of validity of each anchor.
     dates: Vec<(UnixTime, UnixTime)>,
 }
 
@@ -100,8 +100,8 @@ impl Authorities {
         })
     }
 
-    /// Why this one of them does not count now, if it does not. One that was renewed with its key
-    /// is there twice, and counts if either does.
+    /// Why a CA is not valid now; `None` if it is valid. A CA that was renewed with the same key
+    /// appears twice, and is valid if either entry is.
     fn outdated(&self, anchor: &TrustAnchor<'_>, now: UnixTime) -> Option<&'static str> {
         let all = self.anchors.iter().zip(&self.dates);
         let mut dates = all.filter(|(one, _)| *one == anchor).map(|(_, dates)| dates);
@@ -115,7 +115,7 @@ impl Authorities {
     }
 }
 
-/// From when to when a certificate is valid. The library says so only in errors.
+/// A certificate's period of validity. The library reveals it only in errors.
 fn dates(certificate: &CertificateDer<'_>) -> Result<(UnixTime, UnixTime), webpki::Error> {
     let end = EndEntityCert::try_from(certificate)?;
     let at = |seconds| {
@@ -134,7 +134,7 @@ fn dates(certificate: &CertificateDer<'_>) -> Result<(UnixTime, UnixTime), webpk
     }
 }
 
-/// Judges the certificates of others.
+/// Verifies the certificates of peers.
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) mode: VerifyMode,
@@ -169,7 +169,7 @@ impl Verifier {
                 self.list_bytes
             )));
         }
-        // The end and the CA are no part of what is between them.
+        // The intermediates include neither the end certificate nor the CA.
         let outdated = Cell::new(None);
         let is_good = |path: &VerifiedPath<'_>| {
             if path.intermediate_certificates().count() + 2 > self.depth {
@@ -195,7 +195,7 @@ fn refusal(why: String) -> Error {
     CertificateError::Other(OtherError(Arc::from(why))).into()
 }
 
-/// Keeps the kinds that the other side is told by an alert of their own.
+/// Converts a verification error. Kinds that have their own TLS alert are preserved.
 fn explained(error: webpki::Error) -> Error {
     match error {
         webpki::Error::CertExpired { time, not_after } => {
@@ -204,7 +204,8 @@ fn explained(error: webpki::Error) -> Error {
         webpki::Error::CertNotValidYet { time, not_before } => {
             CertificateError::NotValidYetContext { time, not_before }.into()
         }
-        // The second is another CA of the same name, as all have that one program makes.
+        // The second error comes from another CA with the same name, which is usual when one
+        // program made both.
         webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey => {
             CertificateError::UnknownIssuer.into()
         }
@@ -215,7 +216,7 @@ fn explained(error: webpki::Error) -> Error {
     }
 }
 
-/// Why a certificate can never be used, in words that its maker understands.
+/// Why a certificate can never be used, explained for its issuer.
 fn no_good(error: &webpki::Error) -> String {
     let why = match error {
         webpki::Error::CaUsedAsEndEntity => {
@@ -244,7 +245,7 @@ fn no_good(error: &webpki::Error) -> String {
 
 impl ClientCertVerifier for Verifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[] // everybody has one certificate, so there is nothing to choose by
+        &[] // a client has one certificate, so it needs no hints
     }
 
     fn verify_client_cert(
@@ -253,7 +254,7 @@ impl ClientCertVerifier for Verifier {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // Who it is counts once it says so; see `admission` and `admin` of the transport.
+        // The name is checked against the hello; see the transport's `admission` and `admin`.
         self.judge(end, between, now, KeyUsage::client_auth())?;
         Ok(ClientCertVerified::assertion())
     }

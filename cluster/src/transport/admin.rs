@@ -1,13 +1,13 @@
-//! Admin connections: programs that are no node, and what they may cost.
+//! Admin connections, from programs that are not nodes, and the limits on them.
 //!
-//! Such a connection belongs to no link. It may ask one thing at a time: while a request is under
-//! way, or its answer is not sent, nothing more is read from it. At most [`ADMIN_MAX`] are open, an
-//! idle one giving way to a newcomer, and one that asks nothing for [`ADMIN_IDLE_MS`] is closed. At
-//! most [`ADMIN_STRANGERS_MAX`] of them may come from addresses of [strangers](super::room): an
-//! operator on a node's machine always gets through.
-//! With TLS they need an operator's certificate, with a secret they have to know it; without either
-//! whoever can reach the address may ask, as whoever can could take part as a node. The log says of
-//! each change where it was asked for, and with which certificate.
+//! An admin connection belongs to no link, and has one request at a time: it is not read while a
+//! request is in progress or its answer is unsent. At most [`ADMIN_MAX`] are open, and an idle
+//! connection gives way to a new one. A connection without a request for [`ADMIN_IDLE_MS`] is
+//! closed. At most [`ADMIN_STRANGERS_MAX`] may come from addresses of [strangers](super::room), so
+//! strangers cannot lock out an operator on a node's machine. With TLS the caller needs an
+//! operator's certificate, and with a secret it has to know the secret. Without either, any program
+//! that can reach the address may send requests, just as it could join as a node. Each requested
+//! change is logged with the caller's address and certificate.
 
 use mio::Token;
 use quorate_consensus::Ticks;
@@ -28,16 +28,16 @@ use crate::wire::{
 /// How many admin connections may be open.
 const ADMIN_MAX: usize = 8;
 
-/// How many of them may come from strangers' addresses.
+/// How many admin connections may come from strangers' addresses.
 const ADMIN_STRANGERS_MAX: usize = 4;
 
-/// How long an admin connection may ask nothing, ms.
+/// How long an admin connection may stay idle, ms.
 const ADMIN_IDLE_MS: Ticks = 60_000;
 
-/// Where the admin side of a connection stands.
+/// The state of an admin connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AdminState {
-    /// Nothing asked since then.
+    /// No request has been in progress since this time.
     Idle { since: Ticks },
     /// A request is under way.
     Busy,
@@ -54,7 +54,7 @@ impl AdminState {
 }
 
 impl Transport {
-    /// Answers a request of an admin connection; nothing happens if it is gone.
+    /// Answers a request of an admin connection; does nothing if the connection has ended.
     pub(crate) fn answer_admin(&mut self, token: Token, answer: &AdminAnswer) {
         let now = self.now;
         let Some(connection) = self.connections.get_mut(&token) else { return };
@@ -111,8 +111,9 @@ impl Transport {
         self.events.push_back(LinkEvent::Admin { token, request });
     }
 
-    /// Makes room for one more: the one that asked nothing for the longest time gives way, and to a
-    /// stranger only another stranger's. The error is the limit, if all have something to do.
+    /// Makes room for a new admin connection by closing the one that has been idle longest. A
+    /// stranger displaces only another stranger. If no connection can go, the error is the limit
+    /// that was reached.
     fn make_admin_room(&mut self, newcomer: Token) -> Result<(), u32> {
         let is_stranger =
             |connection: &Connection| matches!(connection.caller, Caller::Stranger(_));

@@ -1,7 +1,7 @@
-//! Who is welcome: the transport's side of the handshake.
+//! The transport's side of the handshake: which nodes are welcome.
 //!
 //! The dialled side judges a hello by the rules of the [module above](super); the dialler checks
-//! that it reached whom it dialled. Nothing here reads or writes a socket.
+//! that it reached the node that it dialled. Nothing here reads or writes a socket.
 
 use mio::Token;
 use quorate_consensus::{Identity, NodeId};
@@ -23,7 +23,7 @@ impl Transport {
         let judged = if self.is_certified(token, Who::Node(node)) {
             self.judge(hello)
         } else {
-            Err(RejectReason::OtherCertificate) // and nothing else that it says counts
+            Err(RejectReason::OtherCertificate) // the rest of the hello is not trusted
         };
         match judged {
             Ok(version) => self.welcome(token, hello, version),
@@ -55,7 +55,7 @@ impl Transport {
         self.queue(token, Kind::Reject, frame);
     }
 
-    /// Whether, and in which version, to speak with who says this hello.
+    /// Decides whether to accept a hello, and returns the protocol version to speak.
     fn judge(&mut self, hello: &Hello) -> Result<u16, RejectReason> {
         let ours = &self.settings.card;
         let theirs = &hello.card;
@@ -83,7 +83,7 @@ impl Transport {
         Ok(version)
     }
 
-    /// Another process under the id of a node that is heard from has to wait until it is gone.
+    /// A second process under the id of a live node has to wait until the first is gone.
     fn judge_duplicate(&mut self, theirs: (Identity, u128)) -> Result<(), RejectReason> {
         let node = theirs.0.node;
         let link = &self.links[node.0 as usize];
@@ -99,8 +99,8 @@ impl Transport {
         Ok(())
     }
 
-    /// A hello may be the bytes of an earlier one, sent again by anybody. So it changes nothing
-    /// yet: the caller has to answer with what only this welcome tells, the connection epoch.
+    /// A hello may be a replay of an earlier one, so it changes no link yet. The caller must first
+    /// answer with the connection epoch, which only this welcome reveals.
     fn welcome(&mut self, token: Token, hello: &Hello, version: u16) {
         let epoch = self.next_random();
         let card = self.settings.card;
@@ -201,7 +201,8 @@ impl Transport {
     }
 }
 
-/// What a refusal that tells the caller of this node says here of the caller.
+/// Converts a refusal for the caller, which describes this node, into the reason to record here,
+/// which describes the caller.
 fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
     let Card { cluster_id, epoch, node_count, .. } = hello.card;
     match told {
@@ -211,7 +212,7 @@ fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
         RejectReason::OtherCluster { .. } => RejectReason::OtherCluster { cluster_id },
         RejectReason::OtherEpoch { .. } => RejectReason::OtherEpoch { epoch },
         RejectReason::ForkedEpoch { .. } => RejectReason::ForkedEpoch { epoch },
-        // Its own list has room for it.
+        // The caller's own list includes the caller, so the two lists differ.
         RejectReason::UnknownNode { .. } | RejectReason::NodesDiffer { .. } => {
             RejectReason::NodesDiffer { nodes: node_count }
         }
@@ -221,11 +222,11 @@ fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
         | RejectReason::SelfConnection
         | RejectReason::WrongDirection
         | RejectReason::Removed
-        | RejectReason::OtherDictionary { .. } // is found out behind the handshake
+        | RejectReason::OtherDictionary { .. } // detected after the handshake
         | RejectReason::OtherCertificate
         | RejectReason::NoOperator
         | RejectReason::NoSecret
-        | RejectReason::NoTls // is found out before it
+        | RejectReason::NoTls // detected before the handshake
         | RejectReason::ShuttingDown
         | RejectReason::TooManyConnections { .. } => told,
     }
@@ -238,7 +239,7 @@ mod tests {
     use crate::replica::Channel;
 
     #[test]
-    fn what_is_kept_of_a_refusal_tells_of_the_caller() {
+    fn the_recorded_reason_of_a_refusal_describes_the_caller() {
         let epoch = |counter| Epoch { counter, bits: 0 };
         let card = Card {
             identity: Identity::new(1, 2),

@@ -1,6 +1,7 @@
-//! One connection: a socket, what arrived on it, what waits to be sent.
+//! One connection: a socket, its received bytes and its send queue.
 //!
-//! It knows frames and the handshake's words, not whom to welcome.
+//! A connection decodes frames and handshake messages. It does not decide which callers are
+//! welcome.
 
 use std::io;
 
@@ -32,25 +33,25 @@ pub(super) struct Connection {
     _unshared: Option<Unshared>,
     pub(super) socket: Socket,
     pub(super) state: State,
-    /// Where it comes from, if it was accepted.
+    /// The caller's address, if the connection was accepted.
     pub(super) caller: Caller,
     /// The other side's capabilities, from its handshake.
     pub(super) reads: u8,
     /// The challenge sent on an accepted connection: checks the proofs, then seals the answer.
     pub(super) called: Option<Box<Called>>,
-    /// The bits agreed on in the handshake, 0 before.
+    /// The connection epoch agreed in the handshake; 0 before.
     pub(super) epoch: u64,
     pub(super) born: Ticks,
     pub(super) heard: Ticks,
     pub(super) sent: Ticks,
-    /// The operating system said that the other side sends no more, or that it failed.
+    /// The operating system reported an error, or that the other side sends no more.
     pub(super) is_ending: bool,
     pub(super) outgoing: Outgoing,
     incoming: Incoming,
     finishing: bool,
 }
 
-/// What a frame said.
+/// A decoded frame, with the facts from the connection's state that its handler needs.
 #[derive(Debug)]
 pub(super) enum Received {
     /// A hello, and its bytes.
@@ -73,15 +74,15 @@ pub(super) enum Received {
     AdminRequest(AdminRequest),
 }
 
-/// How far what arrived on a connection was handled.
+/// How much of a connection's received data was handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Heard {
-    /// All whole frames were.
+    /// All whole frames were handled.
     All,
     /// The turn is over; there may be more.
     Part,
-    /// It must not be read now: it ended, is still being dialled, another of its link is not
-    /// welcomed yet, or an operator has to wait for an answer.
+    /// The connection must not be read now: it has ended or is still connecting, its link is not up
+    /// yet, or an operator has to wait for an answer.
     Blocked,
 }
 
@@ -100,7 +101,7 @@ pub(super) enum Ended {
     OutOfPlace,
     #[error(transparent)]
     Misplaced(#[from] Misplaced),
-    #[error("a welcome by somebody else than dialled")]
+    #[error("a welcome from another node than the one dialled")]
     OtherNode,
     #[error("nothing was heard for too long")]
     Silence,
@@ -139,13 +140,13 @@ impl Connection {
         }
     }
 
-    /// The socket, what arrived on it and what waits to be sent.
+    /// The socket, the received bytes and the send queue.
     pub(super) fn into_parts(self) -> (Socket, Incoming, Outgoing) {
         (self.socket, self.incoming, self.outgoing)
     }
 
-    /// Reads once into `scratch` and keeps what came. `Ok(0)` if nothing is there now, else how
-    /// many bytes of a turn that took.
+    /// Reads once into `scratch` and buffers the bytes. Returns their cost against the turn's
+    /// budget, or `Ok(0)` if nothing is available.
     pub(super) fn read(&mut self, scratch: &mut [u8], now: Ticks) -> Result<usize, Ended> {
         loop {
             return match self.socket.read(scratch) {
@@ -162,16 +163,16 @@ impl Connection {
         }
     }
 
-    /// True if a read of so many bytes, where there was `room` for more, took all that was there:
-    /// the operating system tells when more arrives, and asking it again would cost a call for each
-    /// message (epoll(7), on streams). An end that it has told of already still has to be found,
-    /// and of TLS only whole records come out of what was taken.
+    /// True if a read of `count` bytes into a buffer of `room` bytes emptied the socket. The
+    /// operating system reports new data, so another read would only cost a system call per message
+    /// (epoll(7), on streams). There are two exceptions: an end that was already reported must
+    /// still be read, and a short TLS read proves nothing, because TLS returns only whole records.
     pub(super) fn is_drained(&self, count: usize, room: usize) -> bool {
         count < room && !self.is_ending && !matches!(self.socket, Socket::Tls(_))
     }
 
-    /// The next thing the other side said, if a whole frame is there; `ours` is what this node
-    /// would stamp. The length of its payload, plain, is taken from `left`, as far as it goes.
+    /// Decodes the next frame, if a whole one has arrived. `ours` is this node's stamp. The
+    /// uncompressed length of the payload is subtracted from `left`, down to 0.
     pub(super) fn next(
         &mut self,
         ours: Stamp,
@@ -230,7 +231,7 @@ impl Connection {
         Ok(Some(received))
     }
 
-    /// Writes as much of what waits as fits.
+    /// Writes as much of the queue as the socket takes.
     pub(super) fn write(&mut self, now: Ticks) -> Result<(), Ended> {
         while !self.outgoing.is_empty() {
             match self.socket.write(&self.outgoing.slices()) {
@@ -255,7 +256,7 @@ impl Connection {
         !self.outgoing.is_empty() || self.socket.is_full()
     }
 
-    /// Says that nothing more will be sent after what waits.
+    /// Closes the sending side once the queue is sent.
     pub(super) fn finish(&mut self) {
         self.finishing = true;
         if self.outgoing.is_empty() {
@@ -263,7 +264,8 @@ impl Connection {
         }
     }
 
-    /// While finishing: sends what waits, throws away what arrived, for one turn of `left` bytes.
+    /// For a finishing connection: sends the queue and discards input, for one turn of `left`
+    /// bytes.
     pub(super) fn discard(
         &mut self,
         scratch: &mut [u8],

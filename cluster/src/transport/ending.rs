@@ -1,4 +1,4 @@
-//! How connections and links end: in silence, by an error, or with the whole transport.
+//! How connections and links end: by a timeout, by an error, or with the whole transport.
 //!
 //! If a connection belongs to a link, the link ends with it. Nothing here dials again: each link
 //! plans that itself.
@@ -56,7 +56,7 @@ impl Transport {
                     self.stranger = Some(ended.to_string());
                 }
                 match ended {
-                    // A stranger's connection is worth a line; a refused one has had its line.
+                    // Log a stranger's connection; a refusal was logged already.
                     _ if matches!(state, State::Refused | State::Parting) => {
                         debug!(%ended, "closed")
                     }
@@ -101,7 +101,7 @@ impl Transport {
     }
 
     /// Ends every connection after its queued frames are sent: flushes and closes the sending side
-    /// only, so that the other side reads the last words before it finds the connection gone.
+    /// only, so that the other side reads the last messages before it finds the connection gone.
     pub(crate) fn say_goodbye(&mut self) {
         self.flush();
         for connection in self.connections.values_mut() {
@@ -109,14 +109,14 @@ impl Transport {
         }
     }
 
-    /// Sends frames that are still queued and throws away all that arrives; connections that the
-    /// other side closed go.
+    /// Sends the remaining frames and discards all input. Drops connections that the other side has
+    /// closed.
     pub(crate) fn discard(&mut self, now: Ticks) {
         self.now = now;
         let poller = self.poller();
-        poller.ready().for_each(drop); // all are looked at
+        poller.ready().for_each(drop); // every connection is visited below
         poller.clear();
-        self.unread.clear(); // all get their turn
+        self.unread.clear(); // likewise
         let tokens: Vec<Token> = self.connections.keys().copied().collect();
         tokens.into_iter().for_each(|token| self.part(token));
     }

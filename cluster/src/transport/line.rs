@@ -1,8 +1,8 @@
 //! A guest's connection, at either end, once the handshake of an admin connection is over.
 //!
-//! The node's transport gives the connection away, so nothing that a guest does takes time of the
-//! listener. A thread owns the [`Line`] and waits for it with a [`Watch`]. Nothing here blocks but
-//! that wait, and nothing here knows what a payload means.
+//! The node's transport hands the connection over, so a guest never takes time from the listener. A
+//! thread owns the [`Line`] and waits on it with a [`Watch`]. Only that wait blocks. This module
+//! does not interpret payloads.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use crate::wire::{
 /// How much is read at once, bytes.
 const READ_BYTES: usize = 256 << 10;
 
-/// Either end gives up a line on which nothing arrives for this long. Guests ask twice a second.
+/// Either end closes a line on which nothing arrives for this long. Guests ping twice a second.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// One end of a guest's connection.
 #[derive(Debug)]
 pub(crate) struct Line {
     _unshared: Option<Unshared>,
@@ -47,7 +47,7 @@ pub(crate) enum Dialled {
     Unix(std::os::unix::net::UnixStream),
 }
 
-/// Where a thread waits for its line, or to be woken.
+/// Lets a thread wait until its line is ready or another thread wakes it.
 pub(crate) struct Watch {
     _unshared: Unshared,
     registry: Registry,
@@ -55,7 +55,7 @@ pub(crate) struct Watch {
 }
 
 impl Line {
-    /// The guest's end. `incoming` has what arrived behind the handshake.
+    /// The guest's end. `incoming` holds the bytes that arrived after the handshake.
     pub(crate) fn dialled(
         socket: Dialled,
         session: Option<ClientConnection>,
@@ -84,7 +84,7 @@ impl Line {
         Self { _unshared, socket, connection_epoch, incoming, outgoing, scratch, heard }
     }
 
-    /// Reads once. False if nothing is there now: the watch tells when there is.
+    /// Reads once. False if nothing is available; the watch reports when that changes.
     pub(crate) fn read(&mut self) -> io::Result<bool> {
         self.scratch.resize(READ_BYTES, 0);
         match self.socket.read(&mut self.scratch) {
@@ -145,7 +145,7 @@ impl Line {
         self.heard.elapsed()
     }
 
-    /// The address or user at the other end, for people.
+    /// The address or user at the other end, described for the log.
     pub(crate) fn whence(&self) -> String {
         self.socket.whence()
     }
@@ -158,7 +158,7 @@ impl Drop for Line {
 }
 
 impl Watch {
-    /// A watch without a line, and what ends its waits from other threads.
+    /// Creates a watch without a line, and the waker by which other threads end its waits.
     pub(crate) fn new() -> io::Result<(Self, Arc<Waker>)> {
         let poll = Poll::new()?;
         let waker = Arc::new(Waker::new(poll.registry(), WAKER)?);
@@ -179,8 +179,8 @@ impl Watch {
 }
 
 impl Transport {
-    /// Welcomes the guest of a [`LinkEvent::Guest`](super::LinkEvent::Guest), and gives its
-    /// connection away; `None` if that has ended meanwhile.
+    /// Welcomes the guest of a [`LinkEvent::Guest`](super::LinkEvent::Guest), and hands its
+    /// connection over; `None` if the connection is refused or has ended meanwhile.
     pub(crate) fn release_guest(&mut self, token: Token, version: u16) -> Option<Line> {
         let socket = &self.connections.get(&token)?.socket;
         if socket.unshared().is_none() {
@@ -201,7 +201,7 @@ impl Transport {
         Some(Line::new(socket, connection_epoch, incoming, outgoing))
     }
 
-    /// Tells a guest that the node has as many as it takes.
+    /// Refuses a guest because the node has reached its `limit` of guests.
     pub(crate) fn refuse_guest(&mut self, token: Token, limit: u32) {
         if self.connections.contains_key(&token) {
             self.refuse_admin(token, RejectReason::TooManyConnections { limit });

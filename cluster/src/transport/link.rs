@@ -1,8 +1,8 @@
-//! The link to one peer: connections, one a channel, that live and die together.
+//! The link to one peer: one connection per channel, which live and die together.
 //!
-//! A link is *up* from the moment all channels are welcomed by the same life of the same process
-//! until any breaks. Of two nodes the one with the higher id dials; so there is never a choice
-//! between two links.
+//! A link is *up* from the moment that one process, in one incarnation, has welcomed all channels
+//! until any channel breaks. Only the node with the higher id dials, so two nodes never have to
+//! choose between two links.
 
 use std::io;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
@@ -20,13 +20,14 @@ use crate::replica::{Channel, Provenance};
 /// The pause before the first attempt after a break, ms; it doubles up to the configured interval.
 const FIRST_PAUSE_MS: Ticks = 20;
 
-/// How often a pending name resolution is looked at, ms.
+/// How often a pending name resolution is polled, ms.
 const RESOLVE_POLL_MS: Ticks = 10;
 
-/// What a slow line carries in a millisecond, bytes: so long what was sent counts as on its way.
+/// The assumed throughput of a slow network, bytes per ms. It estimates how long sent bytes stay in
+/// flight.
 const SLOW_LINE_BYTES: u64 = 1_000;
 
-/// What operating systems keep of a connection at most, bytes: no more is on its way.
+/// The most that operating systems buffer for a connection, bytes. No more can be in flight.
 const UNDER_WAY_BYTES_MAX: u64 = 4 << 20;
 
 /// How many connections make a link.
@@ -35,17 +36,18 @@ const CHANNELS: usize = Channel::ALL.len();
 /// Whether a node is listed, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// It is not: nothing is known of it.
+    /// The node is not in the list.
     Unlisted,
-    /// It listens there.
+    /// The node listens at this address.
     At(Address),
-    /// It was removed.
+    /// The node was removed from the cluster.
     Removed,
 }
 
 /// The link to one peer.
 ///
-/// Invariants: `up` only with all channels `open`; `peer` is known while any channel is open.
+/// Invariants: `up` exactly if all channels are `open`; `peer` is known exactly while any channel
+/// is open; an open channel has a token.
 #[derive(Debug)]
 pub(super) struct Link {
     /// Whether this side dials.
@@ -54,37 +56,37 @@ pub(super) struct Link {
     pub(super) place: Place,
     /// The connections, by channel, from the moment they belong to the link.
     pub(super) tokens: [Option<Token>; CHANNELS],
-    /// Which of them are welcomed.
+    /// The channels whose handshake is complete.
     pub(super) open: [bool; CHANNELS],
-    /// Who is at the other end: identity and nonce.
+    /// The process at the other end: identity and nonce.
     pub(super) peer: Option<(Identity, u128)>,
-    /// What the peer said of the state that it began with.
+    /// The state that the peer started with, from its handshake.
     pub(super) provenance: Option<Provenance>,
-    /// How large the node's segment may become, bytes, as it said when it was connected last; 0 if
-    /// it did not say.
+    /// The size limit of the node's segment from its last handshake, bytes; 0 if it sent none.
     pub(super) segment_bytes: Option<u64>,
     /// Whether messages flow.
     pub(super) up: bool,
-    /// Where the peer spoke last.
+    /// The channel of the peer's latest message.
     pub(super) heard_on: Channel,
-    /// Windows and submissions that were on their way on the bulk connection, bytes, and when.
+    /// The bytes of windows and submissions in flight on the bulk connection, and the time of that
+    /// estimate.
     under_way: (u64, Ticks),
-    /// When its first connection came.
+    /// When the link's first connection was made.
     pub(super) since: Ticks,
     /// The last refusal, by either side; forgotten when the link comes up.
     pub(super) refusal: Option<RejectReason>,
-    /// Where it was dialled last.
+    /// The address that was dialled last.
     pub(super) dialled: Option<Target>,
     /// How the last attempt failed; forgotten when the link comes up.
     pub(super) failure: Option<String>,
-    /// Who else claims the node's id.
+    /// Another process's claim to the node's id.
     pub(super) claim: Claim,
     /// When to dial next, if this side dials and no connection is there.
     pub(super) dial_at: Ticks,
     pause_ms: Ticks,
     attempts: usize,
     resolving: Option<Receiver<io::Result<Vec<Target>>>>,
-    /// Where an address leads; tests have names that lead elsewhere the next time.
+    /// Resolves an address. Tests replace it to make a name resolve differently over time.
     pub(super) resolve: fn(&Address) -> io::Result<Vec<Target>>,
 }
 
@@ -123,8 +125,8 @@ impl Link {
         }
     }
 
-    /// The node is somewhere else from now on. What is known of the old place is forgotten, but for
-    /// the connections.
+    /// Moves the node to another place. Forgets everything about the old place, but keeps the
+    /// connections.
     pub(super) fn move_to(&mut self, place: Place, now: Ticks) {
         if self.place == place {
             return;
@@ -148,7 +150,7 @@ impl Link {
         self.tokens == [None; CHANNELS]
     }
 
-    /// A channel was welcomed by `peer`. True if the link came up by it.
+    /// Marks a channel as open to `peer`. True if that brought the link up.
     pub(super) fn opened(&mut self, channel: Channel, peer: (Identity, u128)) -> bool {
         assert!(self.peer.is_none_or(|known| known == peer), "a link to two processes");
         self.peer = Some(peer);
@@ -162,21 +164,21 @@ impl Link {
         self.up
     }
 
-    /// Whether acknowledgements go by the bulk connection now: if the peer spoke there last, a
-    /// window most likely, and nothing of this side is known to be on its way there. Then they
-    /// carry what TCP has to acknowledge too, which is a packet of its own otherwise: a third of
-    /// those of a lone commit.
+    /// Whether acknowledgements should use the bulk connection now. They do if the peer's latest
+    /// message came on it (most likely a window) and nothing from this side is known to be in
+    /// flight on it. They then carry TCP's own acknowledgement, which would otherwise be a separate
+    /// packet: a third of the packets of a lone commit.
     pub(super) fn acknowledges_by_bulk(&self, now: Ticks) -> bool {
         self.heard_on == Channel::Bulk && self.bytes_under_way(now) == 0
     }
 
-    /// What acknowledgements must not wait for leaves on the bulk connection.
+    /// Records bytes sent on the bulk connection. Acknowledgements must not queue behind them.
     pub(super) fn bulk_sent(&mut self, bytes: usize, now: Ticks) {
         let bytes = self.bytes_under_way(now).saturating_add(bytes as u64);
         self.under_way = (bytes.min(UNDER_WAY_BYTES_MAX), now);
     }
 
-    /// It is known that the bytes of [`Link::bulk_sent`] have arrived, or are few.
+    /// Records that the bytes of [`Link::bulk_sent`] have arrived, or are few.
     pub(super) fn bulk_is_free(&mut self) {
         self.under_way.0 = 0;
     }
@@ -216,7 +218,7 @@ impl Link {
             let ask = move || {
                 let _ = sender.send(resolve(&address)); // the link may be gone
             };
-            // Without a thread the sender is gone, which the next look takes for a failure.
+            // Without a thread the sender is gone, which the next poll treats as a failure.
             let _ = thread::Builder::new().name("quorate-resolve".into()).spawn(ask);
             self.resolving = Some(receiver);
             self.dial_at = now + RESOLVE_POLL_MS;

@@ -1,9 +1,9 @@
-//! Where other nodes connect to: every address that the node's name has, a unix socket, or MPI.
+//! The listening socket: on every address of the node's name, on a unix socket, or over MPI.
 //!
-//! A name may lead to several addresses, as `localhost` does to `::1` and `127.0.0.1`, and nobody
-//! knows which of them a peer takes. So a node listens at all that this machine has. It is enough
-//! if one of them can be had: the others may belong to other machines, or to a version of IP that
-//! is switched off here.
+//! A name may resolve to several addresses, as `localhost` does to `::1` and `127.0.0.1`, and a
+//! peer may pick any of them. So a node listens on all of them that this machine has. One
+//! successful bind is enough: the other addresses may belong to other machines, or to an IP version
+//! that is disabled here.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -27,15 +27,15 @@ use super::waker::Waker;
 use crate::address::Address;
 use crate::replica::Channel;
 
-/// How many connections may wait to be accepted: what a flood brings between two turns of the loop
-/// must leave room for nodes, whose next attempt would be a second later.
+/// The accept backlog. The connections of a flood between two turns of the loop must leave room for
+/// nodes, which would otherwise retry only a second later.
 pub(super) const BACKLOG: i32 = 1_024;
 
-/// Where others connect to.
+/// Accepts the connections of other nodes and of operators.
 #[derive(Debug)]
 pub(super) struct Listener {
     kind: Kind,
-    /// Which socket is asked first the next time, so that a flood at one does not close the others.
+    /// The socket to try first next time, so that a flood on one socket does not starve the others.
     next: usize,
 }
 
@@ -47,7 +47,7 @@ enum Kind {
     Mpi(mpi::Listener),
 }
 
-/// One of its sockets.
+/// One TCP socket of a listener.
 #[derive(Debug)]
 struct TcpSocket {
     address: SocketAddr,
@@ -73,8 +73,8 @@ impl Listener {
         Ok(Self { kind, next: 0 })
     }
 
-    /// Begins to connect. Whether that worked shows when the socket becomes writable. Who listens
-    /// on one kind of network dials there.
+    /// Begins to connect. Whether that worked shows when the socket becomes writable. A node dials
+    /// over MPI exactly if it listens there.
     pub(super) fn dial(
         &self,
         target: &Target,
@@ -90,7 +90,7 @@ impl Listener {
         }
     }
 
-    /// What waits for streams over MPI, if they come here; `waker` ends its sleep.
+    /// The poller for streams over MPI, if this listener uses MPI; `waker` ends its sleep.
     pub(super) fn mpi_poller(&self, waker: &Arc<Waker>) -> io::Result<Option<mpi::Poller>> {
         match &self.kind {
             Kind::Mpi(listener) => listener.poller(waker).map(Some),
@@ -98,8 +98,8 @@ impl Listener {
         }
     }
 
-    /// Takes the next connection in, as it is, and says where it comes from. `WouldBlock` if none
-    /// waits anywhere.
+    /// Accepts the next connection, without setting options, and returns the caller's address.
+    /// `WouldBlock` if none is waiting.
     pub(super) fn accept(&mut self) -> io::Result<(Socket, Option<IpAddr>)> {
         let listeners = match &self.kind {
             Kind::Tcp(listeners) => listeners,
@@ -124,7 +124,7 @@ impl Listener {
         listeners.iter().map(|listener| listener.address)
     }
 
-    /// Ends it as [`Socket::shut`], so that its address is free.
+    /// Shuts the sockets down like [`Socket::shut`], so that their addresses become free.
     pub(super) fn shut(&self) {
         if let Kind::Tcp(listeners) = &self.kind {
             for listener in listeners {
@@ -134,7 +134,7 @@ impl Listener {
         }
     }
 
-    /// Asks to be told when a connection waits.
+    /// Registers for an event when a connection waits.
     pub(super) fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         let interest = Interest::READABLE;
         match &mut self.kind {
@@ -148,7 +148,7 @@ impl Listener {
 }
 
 impl fmt::Display for Listener {
-    /// Where it listens.
+    /// The addresses that the listener is bound to.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
             Kind::Tcp(_) => {
@@ -161,7 +161,7 @@ impl fmt::Display for Listener {
     }
 }
 
-/// Binds every address that there is on this machine, and at least one.
+/// Binds every address that this machine has, and fails if there is none.
 fn bind_all(
     address: &Address,
     addresses: BTreeSet<SocketAddr>,
@@ -175,7 +175,7 @@ fn bind_all(
         }
     }
     if bound.is_empty() {
-        // A process that is in the way is the reason that somebody can do something about.
+        // Prefer "address in use": an operator can do something about that.
         let is_taken = |(_, error): &(_, io::Error)| error.kind() == io::ErrorKind::AddrInUse;
         let worst = refused.iter().position(is_taken).unwrap_or(0);
         let none = || io::Error::new(io::ErrorKind::NotFound, "the name leads to no address");
@@ -195,7 +195,7 @@ fn bind_all(
 fn bind_tcp(address: SocketAddr, options: &SocketOptions) -> io::Result<TcpSocket> {
     let domain = Domain::for_address(address);
     let (unshared, raw) = unshared(|| RawSocket::new(domain, Type::STREAM, Some(Protocol::TCP)))?;
-    // A restarted node must not wait until the last life's connections are forgotten.
+    // A restarted node must not wait until its previous process's connections are forgotten.
     raw.set_reuse_address(true)?;
     raw.set_nonblocking(true)?;
     options.size_buffers(&raw); // accepted connections inherit them
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_that_can_be_had_is_enough() {
+    fn one_address_that_can_be_bound_is_enough() {
         let [own, taken] = two();
         let elsewhere = SocketAddr::from(([192, 0, 2, 1], own.port()));
         let _other = StdTcpListener::bind(taken).unwrap();
@@ -270,7 +270,7 @@ mod tests {
             assert_eq!(listener.addresses().collect::<Vec<_>>(), [own]);
         }
         let error = listen(&[elsewhere, taken]).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::AddrInUse, "what somebody can mend goes first");
+        assert_eq!(error.kind(), io::ErrorKind::AddrInUse, "the fixable error goes first");
         listen(&[]).unwrap_err();
     }
 

@@ -7,26 +7,27 @@
 //!             vectored writes        queues                 send
 //! ```
 //!
-//! One readiness loop owns it all; nothing here blocks and nothing here decides anything about the
-//! cluster. The one decision made here is who may connect, by these rules:
+//! One readiness loop owns the transport. Nothing in it blocks, and it makes no decision about the
+//! cluster. It only decides which connections to accept, by these rules:
 //!
-//! * of two nodes the higher id dials, one connection per channel; the link is up when all are
-//!   welcomed by the same process, and down when any ends;
-//! * nothing but a valid hello counts on an accepted connection; it must come within
-//!   [`HANDSHAKE_MS`], and only so many connections may wait for theirs, strangers never taking the
-//!   room of nodes; see [`room`];
+//! * the node with the higher id dials, one connection per channel; a link is up when the same
+//!   process has welcomed all its connections, and down when any of them ends;
+//! * an accepted connection must send a valid hello first, within [`HANDSHAKE_MS`]; the number of
+//!   connections in their handshake is limited, and strangers never displace nodes; see [`room`];
 //! * a node listens at all addresses of its name; see [`listener`];
-//! * nodes come and go by the cluster's list; see [`nodes`];
-//! * a hello may be a replay: it counts once the caller has sent a ping with the connection epoch
-//!   of its welcome;
-//! * a second process under the id of a connected node is refused while the first is heard from;
-//! * with a secret, a hello is judged only after a proof that its caller knows it; see [`secrets`];
-//! * a program that is no node may say an admin hello instead, and ask; see [`admin`];
-//!   if it is a guest, its connection is given to another thread; see [`line`](mod@line);
+//! * the cluster's node list decides which nodes exist; see [`nodes`];
+//! * a hello may be a replay: it takes effect once the caller has sent a ping with the connection
+//!   epoch of its welcome;
+//! * a second process under the id of a connected node is refused while the first is still sending;
+//! * with a secret, a hello is judged only after the caller has proved that it knows the secret;
+//!   see [`secrets`];
+//! * a program that is not a node may send an admin hello instead, and then requests; see
+//!   [`admin`]; a guest's connection is handed to another thread; see [`line`](mod@line);
 //! * any other fault on a connection closes that link only;
-//! * a forked child keeps none of the descriptors: a node that is killed is gone at once, although
-//!   workers of its process live on;
-//! * a peer that reads too slowly is disconnected when too much waits for it; nobody else notices.
+//! * a forked child keeps none of the descriptors, so a killed node disappears at once even if its
+//!   worker processes live on;
+//! * a peer that reads too slowly is disconnected when its queue is full; other peers are not
+//!   affected.
 
 mod admin;
 mod admission;
@@ -107,17 +108,17 @@ const FIRST_CONNECTION: usize = 2;
 pub(crate) struct TransportSettings {
     /// This node, as handshakes describe it; `cluster_id` is 0 until [`Transport::stamp`].
     pub(crate) card: Card,
-    /// Where the nodes are, by node id.
+    /// The nodes' addresses, by node id.
     pub(crate) addresses: Vec<Option<Address>>,
     /// Where this node listens, if not at its address in the list.
     pub(crate) listen: Option<Address>,
     pub(crate) options: SocketOptions,
-    /// Lets other users of the machine in at unix sockets. With TLS certificates decide, and with a
-    /// secret that does.
+    /// Admits other users of the machine at unix sockets. With TLS or a secret, the certificates or
+    /// the secret decide instead.
     pub(crate) takes_all_users: bool,
-    /// Speaks TLS on every connection, if there.
+    /// If set, every connection uses TLS.
     pub(crate) tls: Option<Tls>,
-    /// The secrets that this node knows, and whether others have to know one.
+    /// The secrets that this node knows, and whether callers have to know one.
     pub(crate) secrets: Secrets,
     /// The longest pause between attempts to dial.
     pub(crate) connect_interval_ms: Ticks,
@@ -125,15 +126,15 @@ pub(crate) struct TransportSettings {
     pub(crate) silence_ms: Ticks,
     /// A connection on which nothing was sent for this long gets a ping.
     pub(crate) ping_ms: Ticks,
-    /// A process heard from within this time keeps others from taking its place.
+    /// A process that sent something within this time cannot be replaced by another with its node
+    /// id.
     pub(crate) alive_ms: Ticks,
-    /// A peer for which more than this waits on one connection is disconnected.
+    /// A peer is disconnected if more than this is queued on one of its connections.
     pub(crate) send_limit_bytes: usize,
-    /// How much is read from one connection, and how much payload handled that was compressed,
-    /// before the others get their turn.
+    /// A connection's budget for one turn: both for bytes read and for decompressed payload
+    /// handled.
     pub(crate) turn_bytes: usize,
-    /// Messages of at least so many bytes are compressed, but for control messages; `None` for
-    /// never.
+    /// Messages of at least this size are compressed, except control messages; `None` for never.
     pub(crate) compress_from_bytes: Option<usize>,
     /// Whether every message is traced; see [`protocol`].
     pub(crate) traces_messages: bool,
@@ -149,18 +150,18 @@ pub(crate) enum LinkEvent {
     Up(Identity),
     /// Messages no longer flow to and from this process.
     Down(Identity),
-    /// A peer said something.
+    /// A peer sent a message.
     Message(Identity, PeerMessage),
     /// A node asks for this one's health, or answers with its own.
     Checkup(NodeId, Checkup),
-    /// An operator asks; to be answered with [`Transport::answer_admin`].
+    /// An operator's request; answer it with [`Transport::answer_admin`].
     Admin { token: Token, request: AdminRequest },
     /// A guest has shown an operator's credentials, and speaks this version of the protocol; to be
     /// answered with [`Transport::release_guest`] or [`Transport::refuse_guest`].
     Guest { token: Token, version: u16 },
-    /// That node of this cluster is in a greater epoch.
+    /// `node` belongs to this cluster, and is in a later epoch.
     NewerEpoch { node: NodeId, epoch: Epoch },
-    /// Another process claims the id of this node, which is connected, or this node itself.
+    /// Another process claims the id `node`, which belongs to a connected node or to this node.
     Duplicate { node: NodeId },
     /// A handshake was refused: by that node, or (`by_us`) by this one.
     Refused { node: NodeId, reason: RejectReason, by_us: bool },
@@ -168,38 +169,42 @@ pub(crate) enum LinkEvent {
 
 /// All links of a node.
 ///
-/// Invariants: every token in a link names a connection here; a connection that belongs to a link
-/// is named by it.
+/// Invariants, checked by [`Transport::assert_invariants`]: every token in a link names a live
+/// connection of that node and channel; a connection with a route is named by its link; a link's
+/// channel is open exactly if its connection is, and all open connections lead to one process.
 pub(crate) struct Transport {
     settings: TransportSettings,
     /// The state that this node began with, as handshakes describe it.
     provenance: Provenance,
-    /// How large this node's segment may become, bytes: handshakes say that, too.
+    /// The size limit of this node's segment, bytes, which handshakes also carry.
     segment_bytes: u64,
     /// The process that bound this transport; a forked child has another id.
     process: u32,
-    /// Tells which sockets are ready; `None` while a thread waits for them elsewhere.
+    /// Reports ready sockets; `None` while a thread has taken it to wait elsewhere.
     poller: Option<Poller>,
     _unshared: Unshared,
     registry: Registry,
     listener: Listener,
     connections: HashMap<Token, Connection>,
-    /// By node id; the own place is never used.
+    /// By node id; this node's own entry is unused.
     links: Vec<Link>,
-    /// Whether the list is the cluster's, by [`Transport::set_nodes`], or what this node was told.
+    /// Whether the node list came from the cluster, by [`Transport::set_nodes`], and not from this
+    /// node's parameters.
     has_roster: bool,
     /// Another process that claims this node's own id.
     own_claim: Claim,
     next_token: usize,
     /// Connections with more to read than their turn allowed.
     unread: VecDeque<Token>,
-    /// Connections with something to write that have not been told to wait.
+    /// Connections with queued frames whose socket has not reported that it is full.
     unsent: Vec<Token>,
-    /// When to accept: now if somebody waits, later if accepting failed for lack of resources.
+    /// When to accept next: now if a connection waits, later if accepting failed for lack of
+    /// resources.
     accept_at: Ticks,
     names: Names,
     stranger_log: StrangerLogLimit,
-    /// Why the newest connection was closed that came and did not say, or not prove, whose it is.
+    /// Why the latest accepted connection ended that sent no valid hello or belonged to another
+    /// user.
     stranger: Option<String>,
     scratch: Vec<u8>,
     events: VecDeque<LinkEvent>,
@@ -257,7 +262,7 @@ impl Transport {
         self.poller().wait(timeout)
     }
 
-    /// True if there is work that no socket will tell of.
+    /// True if there is work that no readiness event will announce.
     pub(crate) fn is_busy(&self) -> bool {
         let crowded = self.accept_at <= self.now;
         crowded || !self.unread.is_empty() || !self.events.is_empty()
@@ -284,7 +289,7 @@ impl Transport {
             .expect("a thread that took it brings it back before it asks for sockets")
     }
 
-    /// Hands out the poller, to be waited for, until [`Transport::found`].
+    /// Lends the poller to a thread that waits on it, until [`Transport::found`] returns it.
     pub(crate) fn take_poller(&mut self) -> Poller {
         self.poller.take().expect("one waits at a time")
     }
@@ -301,7 +306,7 @@ impl Transport {
         let mut readable: Vec<Token> = Vec::new();
         let mut take_turn = |token| {
             if !readable.contains(&token) {
-                readable.push(token); // one each
+                readable.push(token); // one turn per connection
             }
         };
         self.unread.drain(..).for_each(&mut take_turn);
@@ -342,7 +347,7 @@ impl Transport {
         self.settings.connect_interval_ms
     }
 
-    /// Does the work that is due by the clock: dials, pings, gives up on the silent.
+    /// Does the work that is due by the clock: dials, pings, and closes silent connections.
     pub(crate) fn tick(&mut self, now: Ticks) {
         self.now = now;
         self.end_overdue();
@@ -360,7 +365,7 @@ impl Transport {
         self.assert_invariants();
     }
 
-    /// When [`Transport::tick`] is wanted next.
+    /// When [`Transport::tick`] is due next.
     pub(crate) fn next_deadline(&self) -> Ticks {
         let settings = &self.settings;
         let dials = self.links.iter().filter_map(Link::next_dial);
@@ -384,7 +389,7 @@ impl Transport {
         self.events.pop_front()
     }
 
-    /// Tells the time before a [`Transport::send`] that no [`Transport::receive`] came before.
+    /// Updates the clock for a [`Transport::send`] that does not follow a [`Transport::receive`].
     pub(crate) fn pass_time(&mut self, now: Ticks) {
         self.now = now;
     }

@@ -1,14 +1,14 @@
-//! Which nodes there are: the list that the transport dials and welcomes by, while it changes.
+//! The node list that the transport dials and accepts by, and changes to that list.
 //!
-//! The list is the cluster's: it may grow, addresses in it change, nodes in it are removed. What is
-//! decided here:
+//! The list belongs to the cluster: nodes are added and removed, and addresses change. The rules:
 //!
-//! * a link that is up stays up when its node's address changes; the next one goes to the new one;
-//! * a removed node is told what waits to be told, then its link is ended, and it is refused from
-//!   then on;
-//! * ids beyond the list are refused, unless their node belongs to this node's cluster, or to one
-//!   when this node belongs to none: then it may have been added while this node was away. It may
-//!   even lead, and then nobody else can say so.
+//! * a link that is up stays up when its node's address changes; the next link uses the new
+//!   address;
+//! * a removed node is sent its queued messages, then its link ends, and it is refused from then
+//!   on;
+//! * an id beyond the list is refused, unless the caller belongs to this node's cluster, or belongs
+//!   to some cluster while this node has no list from a cluster. Such a caller may have been added
+//!   while this node was away. It may even be the leader, and then no other node would announce it.
 
 use mio::Token;
 use quorate_consensus::{Identity, NodeId, Ticks};
@@ -27,12 +27,12 @@ use crate::wire::{Card, FrameWriter, Kind};
 /// How soon after one claim of a node's id the next is reported, ms.
 const CLAIM_PAUSE_MS: Ticks = 1_000;
 
-/// Another process claims the id of a node that is heard from.
+/// A second process's claim to the id of a live node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Claim {
-    /// Which process.
+    /// The claiming process.
     nonce: u128,
-    /// When it was refused first.
+    /// When that process was first refused.
     since: Ticks,
     /// Whether, and when, a claim was reported last.
     told: bool,
@@ -40,8 +40,9 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// A claim is refused. True if it is to be reported: the node whose id it is was heard after
-    /// this process was refused before, so both are alive, and neither is the other's ghost.
+    /// Records a refused claim, and returns true if it should be reported. That is the case once
+    /// the id's holder was heard after the claimant's first refusal: then both processes are alive,
+    /// and the holder is not just a stale connection of the claimant's predecessor.
     fn refused(&mut self, nonce: u128, now: Ticks, heard: Ticks) -> bool {
         if self.nonce != nonce {
             *self = Self { nonce, since: now, told: false, ..*self };
@@ -57,8 +58,8 @@ impl Claim {
 }
 
 impl Transport {
-    /// From now on the cluster consists of these nodes. The own place is not looked at: the node
-    /// goes on listening where it does.
+    /// From now on the cluster consists of these nodes. This node's own entry is ignored: the node
+    /// keeps listening at its present address.
     pub(crate) fn set_nodes(&mut self, nodes: Vec<Place>) {
         let count = nodes.len() as u32;
         let own = self.settings.card.identity.node;
@@ -97,11 +98,11 @@ impl Transport {
         if before.0 == 0 || before == (cluster_id, epoch) {
             return;
         }
-        self.has_roster = false; // that was another one's
+        self.has_roster = false; // the list belonged to the previous cluster or epoch
         self.break_all_links();
     }
 
-    /// The last refusal in the handshake with each node that is not connected.
+    /// The last refusal in a handshake with `node`, while that node is not connected.
     pub(crate) fn refusal(&self, node: NodeId) -> Option<RejectReason> {
         self.links.get(node.0 as usize).and_then(|link| link.refusal)
     }
@@ -128,35 +129,36 @@ impl Transport {
         self.relink();
     }
 
-    /// From now on handshakes say this of the state that the node began with.
+    /// Sets the provenance that handshakes carry: the state that this node started with.
     pub(crate) fn say(&mut self, provenance: Provenance) {
         self.provenance = provenance;
     }
 
-    /// What a node that is connected said of the state that it began with.
+    /// The provenance from the last handshake of `node`.
     pub(crate) fn provenance(&self, node: NodeId) -> Option<Provenance> {
         self.links.get(node.0 as usize)?.provenance
     }
 
-    /// From now on handshakes say how large this node's segment may become, bytes.
+    /// Sets the size limit of this node's segment that handshakes carry, bytes.
     pub(crate) fn say_segment(&mut self, segment_bytes: u64) {
         self.segment_bytes = segment_bytes;
     }
 
-    /// The size that a node gave which is or was connected; 0 if it gave none.
+    /// The segment limit from the last handshake of `node`; 0 if it sent none, `None` if it never
+    /// connected.
     pub(crate) fn segment_bytes(&self, node: NodeId) -> Option<u64> {
         self.links.get(node.0 as usize)?.segment_bytes
     }
 
-    /// What a node can read, as its handshake said; nothing while it is not connected.
+    /// The capabilities from a node's handshake; 0 while it is not connected.
     pub(crate) fn reads(&self, node: NodeId) -> u8 {
         let link = self.links.get(node.0 as usize).filter(|link| link.up);
         let token = link.and_then(|link| link.tokens[0]);
         token.map_or(0, |token| self.connections[&token].reads)
     }
 
-    /// Closes all links: they are made anew. Callers who were told who this node is, and did not
-    /// answer yet, have to ask again.
+    /// Closes all links, so that they are made anew. Callers that received a welcome and have not
+    /// confirmed it must dial again too.
     pub(crate) fn relink(&mut self) {
         let told = |connection: &&Connection| matches!(connection.state, State::AwaitProof(_));
         let told = self.connections.values().filter(told).map(|connection| connection.token);
@@ -175,7 +177,7 @@ impl Transport {
         self.assert_invariants();
     }
 
-    /// Makes room for a link.
+    /// Grows the table of links to include `node`.
     pub(super) fn ensure_link(&mut self, node: NodeId) {
         let own = self.settings.card.identity.node.0;
         let now = self.now;
@@ -185,7 +187,7 @@ impl Transport {
         }
     }
 
-    /// Whether there is a place for this node.
+    /// Checks a caller against the node list.
     pub(super) fn judge_place(&self, theirs: &Card) -> Result<(), RejectReason> {
         let ours = &self.settings.card;
         let node = theirs.identity.node;
@@ -201,7 +203,8 @@ impl Transport {
                 }
             }
         }
-        // To form a cluster both must mean the same one. Whoever belongs to one has its list.
+        // Nodes that form a cluster must agree on its size. A member already has the cluster's
+        // list.
         let blank = theirs.cluster_id == 0 && ours.cluster_id == 0;
         if blank && theirs.node_count != ours.node_count {
             return Err(RejectReason::NodesDiffer { nodes: ours.node_count });
@@ -210,7 +213,7 @@ impl Transport {
     }
 
     /// Whether the other side's cluster and epoch allow a link. A greater epoch is reported: the
-    /// cluster has a new life without this node.
+    /// cluster was formed again without this node.
     pub(super) fn judge_cluster(&mut self, theirs: &Card) -> Result<(), RejectReason> {
         let Card { cluster_id, epoch, .. } = self.settings.card;
         if theirs.cluster_id == 0 || cluster_id == 0 {
@@ -229,7 +232,7 @@ impl Transport {
         }
     }
 
-    /// A node of this cluster is in another epoch.
+    /// Handles the news that a node of this cluster is in another epoch.
     pub(super) fn note_epoch(&mut self, node: NodeId, theirs: Epoch) {
         let Card { cluster_id, epoch: ours, .. } = self.settings.card;
         if cluster_id == 0 {
@@ -260,7 +263,7 @@ impl Transport {
         }
         warn!(node = node.0, "another process claims the id of a connected node; stop one of them");
         self.events.push_back(LinkEvent::Duplicate { node });
-        // Who has the id hears of it too.
+        // Notify the id's holder too.
         let token = link.tokens[0].filter(|_| link.up);
         if let Some(token) = token {
             self.queue(token, Kind::Duplicate, FrameWriter::new());
@@ -270,17 +273,17 @@ impl Transport {
     /// A process claims this node's own id.
     pub(super) fn note_own_claim(&mut self, nonce: u128) {
         let own = self.settings.card.identity.node;
-        // This node is alive at this moment, whatever it heard.
+        // This node is certainly alive right now.
         if self.own_claim.refused(nonce, self.now, Ticks::MAX) {
             warn!("another process claims the id of this node; stop one of the two");
             self.events.push_back(LinkEvent::Duplicate { node: own });
         }
     }
 
-    /// Ends a link after what waits on it is sent: the other side is to read its last words.
+    /// Ends a link after its queues are sent, so that the other side reads the last messages.
     fn part_with(&mut self, node: NodeId) {
-        // All is sent before any of the connections closes: the other side takes the first end it
-        // sees for the end of all.
+        // Send everything before any connection closes: the other side ends the whole link as soon
+        // as it sees one connection end.
         for token in self.links[node.0 as usize].tokens.into_iter().flatten() {
             self.write(token);
         }
@@ -303,8 +306,9 @@ impl Transport {
         }
     }
 
-    /// A connection of a link was closed by the other side, in order: what it said on the others
-    /// before has arrived, and counts. `Part` if that takes another turn.
+    /// The other side closed one connection of a link in an orderly way. Its earlier messages on
+    /// the link's other connections have arrived, and are still handled. Returns `Part` if that
+    /// needs another turn.
     pub(super) fn read_last_words(&mut self, closed: Token) -> Heard {
         let route = self.connections.get(&closed).and_then(|connection| connection.state.route());
         let link = route.map(|route| &self.links[route.node.0 as usize]);
@@ -329,7 +333,7 @@ impl Transport {
         all
     }
 
-    /// Goes on ending a connection: sends what waits, throws away what arrives.
+    /// Continues to close a connection: sends its queue and discards its input.
     pub(super) fn part(&mut self, token: Token) {
         let Some(connection) = self.connections.get_mut(&token) else { return };
         match connection.discard(&mut self.scratch, self.settings.turn_bytes, self.now) {
@@ -350,13 +354,13 @@ mod tests {
     #[test]
     fn a_claim_is_reported_once_both_processes_are_known_to_live() {
         let mut claim = Claim::default();
-        // A process just gone was heard shortly before its successor came.
+        // A process that has just died was heard shortly before its successor called.
         assert!(!claim.refused(1, 1_000, 900));
         assert!(!claim.refused(1, 1_200, 900));
-        // It is heard again: two of them.
+        // The holder is heard again, so there are two processes.
         assert!(claim.refused(1, 1_400, 1_300));
         assert!(!claim.refused(1, 5_000, 4_900), "once a process");
-        // Another one, and it again: in turns they are reported once a second.
+        // Two claimants take turns: at most one report per second.
         assert!(!claim.refused(2, 5_100, 5_099));
         assert!(claim.refused(2, 5_200, 5_150));
         assert!(!claim.refused(1, 5_300, 5_250));

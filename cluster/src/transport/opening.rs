@@ -1,6 +1,6 @@
 //! How connections begin: accepted if there is room, or dialled, one for each channel of a link.
 //!
-//! Whether the other side is welcome is for the handshake to judge; see
+//! The handshake then decides whether the other side is welcome; see
 //! [`admission`](super::admission).
 
 use std::io;
@@ -20,15 +20,15 @@ use crate::replica::Channel;
 use crate::secret::Calling;
 use crate::wire::{FrameWriter, Hello, Kind};
 
-/// How many connections are accepted before the open ones get their turn. A caller that says hello
-/// at once is heard before as many others came as would push it out.
+/// How many connections are accepted before the open ones get their turn. A caller that sends its
+/// hello at once is read before enough later callers arrive to displace it.
 const ACCEPTS_A_TURN: usize = 16;
 
 /// How long to wait after accepting failed, ms.
 const ACCEPT_PAUSE_MS: Ticks = 100;
 
 impl Transport {
-    /// Takes in connections that wait at the listener, for one turn.
+    /// Accepts waiting connections, for one turn.
     pub(super) fn accept(&mut self) {
         self.accept_at = NEVER;
         for _ in 0..ACCEPTS_A_TURN {
@@ -51,7 +51,7 @@ impl Transport {
         self.accept_at = self.now; // more may wait
     }
 
-    /// Takes an accepted connection in, if there is room for it. The cheapest check comes first.
+    /// Keeps an accepted connection if there is room for it. The cheapest check comes first.
     fn admit(&mut self, socket: Socket, caller: Caller) {
         if !self.has_room(caller) {
             if self.stranger_log.allows(self.now) {
@@ -85,7 +85,7 @@ impl Transport {
         }
     }
 
-    /// Takes a socket in. `None` if the operating system has no room to watch it.
+    /// Registers a socket as a connection. `None` if the operating system cannot watch it.
     fn adopt(&mut self, mut socket: Socket, state: State) -> Option<Token> {
         let token = Token(self.next_token);
         self.next_token += 1;

@@ -1,7 +1,7 @@
-//! What sockets are set to, and what is said when the operating system does not want that.
+//! Socket options, and the warnings when the operating system refuses them.
 //!
-//! A connection that lacks an option still carries messages. So none is closed for it: the node
-//! warns, once for each option, and goes on.
+//! A connection that lacks an option still carries messages, so it stays open. The node warns once
+//! for each option.
 
 use std::io;
 use std::sync::Arc;
@@ -12,24 +12,24 @@ use mio::net::TcpStream;
 use socket2::{SockRef, Socket as RawSocket, TcpKeepalive};
 use tracing::warn;
 
-/// The longest idle time after which Linux can be told to ask for the peer, seconds.
+/// The longest idle time before a keep-alive probe that Linux accepts, seconds.
 const LINUX_KEEP_ALIVE_S_MAX: u64 = 32_767;
 
-/// What every connection is set to.
+/// The options of every connection.
 #[derive(Clone, Debug)]
 pub(crate) struct SocketOptions {
     /// The operating system's send buffer, bytes.
     pub(crate) send_buffer_bytes: Option<usize>,
     /// The operating system's receive buffer, bytes.
     pub(crate) recv_buffer_bytes: Option<usize>,
-    /// After how much idle time TCP asks whether the peer is there.
+    /// The idle time before TCP sends a keep-alive probe.
     pub(crate) keep_alive: Duration,
-    /// How many such questions may go unanswered.
+    /// How many probes may go unanswered.
     pub(crate) keep_alive_probes: u32,
-    /// How long sent bytes may go unacknowledged, where the operating system can be told.
+    /// How long sent bytes may go unacknowledged, on systems that have this option.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     pub(crate) user_timeout: Duration,
-    /// What was warned of.
+    /// The warnings that were already logged.
     pub(crate) told: Told,
 }
 
@@ -56,8 +56,8 @@ impl Told {
     }
 }
 
-/// After how many idle seconds TCP can ask for the peer, if it should be after so many. Warns if
-/// that is less.
+/// The keep-alive time closest to `wanted_s` seconds that this system supports. Warns if it is
+/// shorter.
 pub(crate) fn possible_keep_alive(wanted_s: u64) -> Duration {
     let can_s = if cfg!(target_os = "linux") { LINUX_KEEP_ALIVE_S_MAX } else { u64::MAX };
     if wanted_s > can_s {
@@ -78,13 +78,13 @@ impl SocketOptions {
     }
 
     /// Warns if a socket got smaller buffers than it should have: the system has a limit of its
-    /// own, and says nothing when it cuts them.
+    /// own, and applies it silently.
     pub(super) fn check_buffers(&self, raw: &RawSocket) {
         let wanted = [self.send_buffer_bytes, self.recv_buffer_bytes];
         let got = [raw.send_buffer_size(), raw.recv_buffer_size()];
         for ((wanted, got), what) in wanted.into_iter().zip(got).zip(["send", "receive"]) {
             let (Some(wanted), Ok(got)) = (wanted, got) else { continue };
-            // Linux doubles what it is told, for what it has to note beside the data (socket(7)).
+            // Linux doubles the requested size, to make room for its bookkeeping (socket(7)).
             let got = if cfg!(target_os = "linux") { got / 2 } else { got };
             if got < wanted && self.told.is_news(Setting::BufferSizes) {
                 warn!(
@@ -98,7 +98,7 @@ impl SocketOptions {
         }
     }
 
-    /// Gives a TCP connection what every one gets.
+    /// Sets the options of a TCP connection.
     pub(super) fn prepare(&self, stream: &TcpStream) {
         let socket = SockRef::from(stream);
         self.attempt(Setting::NoDelay, socket.set_tcp_nodelay(true));

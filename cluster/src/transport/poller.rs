@@ -1,6 +1,7 @@
 //! Which sockets are ready: one wait for all of them, and for streams over MPI if there are any.
 //!
-//! A poller can be waited for while the rest of the transport is used. It knows no connections.
+//! One thread can wait on the poller while another uses the rest of the transport. The poller knows
+//! no connections.
 
 use std::io;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use quorate_forks::Unshared;
 
 use super::mpi;
 
-/// A socket that is ready, and what for.
+/// A readiness event of one socket.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ready {
     pub(super) token: Token,
@@ -27,12 +28,12 @@ impl From<&Event> for Ready {
     }
 }
 
-/// Tells which sockets are ready.
+/// Reports which sockets are ready.
 pub(crate) struct Poller {
     _unshared: Unshared,
     poll: Poll,
     ready: Events,
-    /// Where streams over MPI are watched, if this node has any.
+    /// Watches the streams over MPI, if this node has any.
     mpi: Option<mpi::Poller>,
 }
 

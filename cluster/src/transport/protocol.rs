@@ -1,23 +1,23 @@
 //! The protocol log: one trace event for each message between nodes, if it was asked for.
 //!
-//! Events have the level TRACE and the target [`TARGET`], and tell who, what and how long. They
-//! never hold data of the database.
+//! Events have the level TRACE and the target [`TARGET`], and give the peer, the type of message
+//! and, when sending, its size. They never hold data of the database.
 
 use quorate_consensus::{Identity, MessageBody};
 use tracing::trace;
 
 use crate::replica::PeerMessage;
 
-/// What subscribers choose the log by.
+/// The target by which subscribers select this log.
 pub(super) const TARGET: &str = "quorate::protocol";
 
-/// A message is about to leave: so many bytes, and so many on the wire.
+/// Traces an outgoing message, with its size before and after compression.
 pub(super) fn sent(to: Identity, message: &PeerMessage, plain_bytes: usize, bytes: usize) {
     let (node, what, channel) = (to.node.0, name(message), message.channel());
     trace!(target: TARGET, to = node, what, ?channel, plain_bytes, bytes, "sent");
 }
 
-/// A message arrived.
+/// Traces a received message.
 pub(super) fn received(from: Identity, message: &PeerMessage) {
     let (node, what, channel) = (from.node.0, name(message), message.channel());
     trace!(target: TARGET, from = node, what, ?channel, "received");

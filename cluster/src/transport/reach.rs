@@ -1,8 +1,9 @@
 //! Whether the other nodes can reach this one, as far as addresses tell.
 //!
-//! A machine may know its own name by another address than everybody else: installers of Debian and
-//! Ubuntu write `127.0.1.1` for it into `/etc/hosts`. A node that listens there waits for ever for
-//! nodes on other machines, and all lists look right. So it looks where the others are, and warns.
+//! A machine may resolve its own name differently than other machines do: the installers of Debian
+//! and Ubuntu map it to `127.0.1.1` in `/etc/hosts`. A node that listens there waits forever for
+//! nodes on other machines, although every node list looks right. So the node resolves the other
+//! nodes' addresses, and warns.
 
 use std::net::SocketAddr;
 use std::thread;
@@ -13,7 +14,7 @@ use super::listener::Listener;
 use super::socket::{Target, resolve};
 use crate::address::Address;
 
-/// Warns if this node listens for its own machine only, and one of the others is elsewhere.
+/// Warns if this node listens only on loopback while another node is on another machine.
 pub(super) fn check(listener: &Listener, nodes: &[Option<Address>]) {
     let mut own = listener.addresses().peekable();
     if own.peek().is_none() || !own.all(|address| address.ip().is_loopback()) {
@@ -28,8 +29,8 @@ pub(super) fn check(listener: &Listener, nodes: &[Option<Address>]) {
     look_aside(move || warn_of(&far, &at));
 }
 
-/// Looks names up for a warning, on a thread of its own, and into the log of this one. Without a
-/// thread there is no warning, and nothing else is lost.
+/// Runs a name lookup for a warning on its own thread, which logs to the calling thread's
+/// subscriber. If no thread can be started, only the warning is lost.
 pub(crate) fn look_aside(look: impl FnOnce() + Send + 'static) {
     let log = dispatcher::get_default(Clone::clone);
     let look = move || dispatcher::with_default(&log, look);
@@ -47,7 +48,7 @@ fn warn_of(nodes: &[Address], at: &str) {
             listens = at, %node, %address,
             "this node listens where only its own machine reaches it, and another node is \
              elsewhere; give it an address to listen at, such as 0.0.0.0 and its port \
-             (ClusterParams::with_listen, listen= in Python), or mend what its name leads to"
+             (ClusterParams::with_listen, listen= in Python), or fix the address that its name resolves to"
         );
     }
 }

@@ -12,7 +12,7 @@ use super::{LinkEvent, Transport, protocol};
 use crate::wire::{Card, Stamp};
 
 impl Transport {
-    /// Reads a connection for one turn. Bytes of an earlier turn may still wait to be taken apart.
+    /// Reads a connection for one turn. Bytes of an earlier turn may still wait to be decoded.
     pub(super) fn read(&mut self, token: Token) {
         if self.connections.get(&token).is_some_and(|c| matches!(c.state, State::Parting)) {
             return self.part(token);
@@ -37,7 +37,7 @@ impl Transport {
                 }
                 Err(Ended::Closed) => {
                     if self.read_last_words(token) == Heard::Part {
-                        self.unread.push_back(token); // it is found closed again then
+                        self.unread.push_back(token); // the next turn finds it closed again
                         return;
                     }
                     return self.end(token, &Ended::Closed);
@@ -47,10 +47,10 @@ impl Transport {
         }
     }
 
-    /// Handles whole frames that arrived, until their payloads have used up the bytes `left` of the
-    /// turn. The number of bytes read does not bound them: a few can be a long payload, compressed.
-    /// The accepting side knows that all connections of a link are welcomed before the dialling
-    /// side does, and may speak at once; its messages wait until the link is up here too.
+    /// Handles received frames until their payloads have used up `left`, the turn's budget. The
+    /// number of bytes read is no bound, because a few compressed bytes can be a long payload. The
+    /// accepting side may send on a link before the dialling side has seen all its welcomes; those
+    /// messages wait until the link is up here too.
     pub(super) fn take_apart(&mut self, token: Token, left: &mut usize) -> Heard {
         let ours = self.stamp_of(0);
         loop {

@@ -1,18 +1,19 @@
-//! Room for connections that have not shown who they are: whose they are, and which give way.
+//! Limits on connections that have not identified themselves, and the choice of which to close.
 //!
-//! Whoever reaches the port can open connections, as fast as the network carries them. All that can
-//! be told of them before they speak is where they come from:
+//! Any host that reaches the port can open connections as fast as the network carries them. Before
+//! a caller sends anything, only its address is known:
 //!
-//! * *neighbours* call from this machine or from the address of a listed node. Three handshakes for
-//!   each of 32 nodes have room, and nothing that strangers do takes any of it;
-//! * *strangers* call from anywhere else. All of them together have less room, each address a small
-//!   share of it, and what is beyond that is closed before it has cost more than being counted.
+//! * *neighbours* call from this machine or from the address of a listed node. There is room for
+//!   three handshakes for each of 32 nodes, and strangers never take any of it;
+//! * *strangers* call from anywhere else. Together they have less room, and each address has a
+//!   small share of it. A connection beyond that share is closed as soon as it is counted.
 //!
-//! Where a whole group has no more room, the oldest connection of the address with the most of them
-//! gives way. An address is no proof of anything: who is welcome is decided by the handshake.
+//! When a group is full, the address with the most connections loses its oldest. An address proves
+//! nothing: the handshake decides whether a caller is welcome.
 //!
 //! A node that calls from an address that is not in the list (several networks, a translated
-//! address) is a stranger until its handshake is done. That hinders it only in a crowd.
+//! address) is a stranger until its handshake is done. That matters only during a flood of
+//! connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -33,19 +34,20 @@ use crate::address::Address;
 /// How many connections of neighbours may be in their handshake: three for each of 32 nodes.
 const NEIGHBOURS_MAX: usize = 96;
 
-/// How many connections of all strangers together may be.
+/// How many connections of all strangers together may be in their handshake.
 const STRANGERS_MAX: usize = 48;
 
-/// How many connections of one stranger's address may be: those of four nodes behind it.
+/// How many connections from one stranger's address may be in their handshake: enough for four
+/// nodes behind that address.
 const STRANGER_MAX: usize = 12;
 
 /// How old an answer of the name servers may be before they are asked again, ms.
 const NAMES_MS: Ticks = 10_000;
 
-/// How often a line about strangers is traced: so many within [`LOG_PERIOD_MS`].
+/// The most log lines about strangers within [`LOG_PERIOD_MS`].
 const LOG_LINES_MAX: u32 = 20;
 
-/// See [`LOG_LINES_MAX`], ms.
+/// The period for [`LOG_LINES_MAX`], ms.
 const LOG_PERIOD_MS: Ticks = 10_000;
 
 /// Where an accepted connection comes from.
@@ -53,7 +55,8 @@ const LOG_PERIOD_MS: Ticks = 10_000;
 pub(super) enum Caller {
     /// This machine, or the address of a listed node; `None` is a unix socket or MPI.
     Neighbour(Option<IpAddr>),
-    /// Anywhere else. Of an IPv6 address only the network: whoever has one has 2^64 addresses.
+    /// Any other address. For IPv6 only the network counts, because one host can use all its 2^64
+    /// addresses.
     Stranger(IpAddr),
 }
 
@@ -72,8 +75,8 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Whether one of the names led there when the name servers were asked last. They are asked on
-    /// a thread of their own, at most once in [`NAMES_MS`], and only if somebody unknown calls.
+    /// Whether a listed name resolved to `ip` in the last lookup. Lookups run on their own thread,
+    /// at most once in [`NAMES_MS`], and only when an unknown address calls.
     fn lead_to(&mut self, ip: IpAddr, names: impl Fn() -> Vec<Address>, now: Ticks) -> bool {
         match self.asking.as_ref().map(Receiver::try_recv) {
             Some(Ok(found)) => (self.found, self.asking) = (found, None),
@@ -92,7 +95,7 @@ impl Names {
                 let ask = move || {
                     let _ = sender.send(addresses(&names)); // the transport may be gone
                 };
-                // Without a thread the sender is gone: asked again when it is time.
+                // Without a thread the sender is gone: the lookup is repeated when it is next due.
                 let _ = thread::Builder::new().name("quorate-resolve".into()).spawn(ask);
                 self.asking = Some(receiver);
             }
@@ -101,7 +104,7 @@ impl Names {
     }
 }
 
-/// Bounds what is traced about strangers: a flood of connections must not become one of lines.
+/// Limits log lines about strangers, so that a flood of connections does not flood the log.
 #[derive(Debug, Default)]
 pub(super) struct StrangerLogLimit {
     since: Ticks,
@@ -129,7 +132,7 @@ impl StrangerLogLimit {
 }
 
 impl Transport {
-    /// Who calls from this address; `None` is a unix socket or MPI.
+    /// Classifies a caller by its address; `None` is a unix socket or MPI.
     pub(super) fn caller(&mut self, ip: Option<IpAddr>) -> Caller {
         let Some(ip) = ip.map(|ip| ip.to_canonical()) else { return Caller::Neighbour(None) };
         let here = ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST;
@@ -158,14 +161,14 @@ impl Transport {
         })
     }
 
-    /// Whether a connection of this caller is taken in at all.
+    /// Whether another connection from this caller may be kept at all.
     pub(super) fn has_room(&self, caller: Caller) -> bool {
         let same = |connection: &&Connection| connection.caller == caller && is_pending(connection);
         !caller.is_stranger() || self.connections.values().filter(same).count() < STRANGER_MAX
     }
 
-    /// One more connection of this caller was taken in: if its group is too many now, the oldest
-    /// of the address with the most gives way.
+    /// Called after a connection from `caller` was added. If the caller's group is now over its
+    /// limit, the address with the most connections loses its oldest.
     pub(super) fn make_room(&mut self, caller: Caller) {
         let limit = if caller.is_stranger() { STRANGERS_MAX } else { NEIGHBOURS_MAX };
         let mut pending: BTreeMap<Caller, (usize, Token)> = BTreeMap::new();
@@ -183,7 +186,7 @@ impl Transport {
     }
 }
 
-/// Whether an accepted connection has yet to show who is there, or was refused a moment ago.
+/// Whether an accepted connection has yet to identify its caller, or was refused a moment ago.
 fn is_pending(connection: &Connection) -> bool {
     matches!(
         connection.state,

@@ -1,8 +1,9 @@
-//! The question for the cluster's secret, before a hello is judged.
+//! The challenge for the cluster's secret, which precedes the judgement of a hello.
 //!
-//! A caller without it is told so, and counts for nothing else: it takes no place in the list,
-//! claims nobody's id, and hears nothing of the cluster. The dialling side takes an answer of a
-//! node without it for no answer. How the two prove it is in [`crate::secret`].
+//! A caller without the secret is refused with that reason, and has no other effect: it takes no
+//! place in the list, claims no node's id, and learns nothing about the cluster. The dialling side
+//! likewise rejects an answer from a node without the secret. [`crate::secret`] describes the
+//! proofs.
 
 use mio::Token;
 use quorate_consensus::NodeId;
@@ -15,7 +16,7 @@ use crate::error::RejectReason;
 use crate::secret::Greeting;
 use crate::wire::{AdminHello, FrameWriter, Hello, Kind, Proof, READS_SECRETS, encode_proofs};
 
-/// Somebody who said hello.
+/// A caller, and its hello.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Visitor {
     Node(Hello),
@@ -23,7 +24,7 @@ pub(super) enum Visitor {
 }
 
 impl Transport {
-    /// Asks for the secret if one is demanded; `said` is the hello as it came.
+    /// Challenges the visitor if a secret is required; `said` holds the hello's bytes.
     pub(super) fn greet(&mut self, token: Token, visitor: Visitor, said: &[u8]) {
         let offer = match &visitor {
             Visitor::Node(hello) => hello.offer,
@@ -77,13 +78,13 @@ impl Transport {
                 hello.reads
             }
         };
-        // The first release does not know the reason; the one that it is told points to the log.
+        // The first release does not know this reason. It is sent one whose text points to the log.
         let knows = reads & READS_SECRETS != 0;
         self.refuse(token, if knows { reason } else { RejectReason::NoTls });
     }
 
-    /// Notes for people why the node that it says it is cannot be reached, if it is not. True
-    /// unless that was known.
+    /// Records the reason for the status, if the claimed node is expected to dial and is not
+    /// connected. Returns false if that reason was recorded already.
     fn is_news_of(&mut self, node: u32, reason: RejectReason) -> bool {
         let is_other = node != self.settings.card.identity.node.0;
         let link =
@@ -91,7 +92,7 @@ impl Transport {
         link.is_none_or(|link| link.refusal.replace(reason) != Some(reason))
     }
 
-    /// The dialled node asks for the secret.
+    /// Answers the dialled node's challenge.
     pub(super) fn prove(&mut self, token: Token, proofs: &[Proof]) {
         let mut frame = FrameWriter::new();
         encode_proofs(proofs, frame.writer());

@@ -1,6 +1,6 @@
 //! Frames out: messages are queued on a connection of their link, and written as sockets take them.
 //!
-//! Nothing here waits for a peer. If too much is queued for one, its link ends.
+//! Nothing here waits for a peer. If too much is queued for a peer, its link ends.
 
 use mio::Token;
 use quorate_consensus::{Identity, NodeId};
@@ -57,7 +57,7 @@ impl Transport {
         self.queue(token, Kind::Message, frame);
     }
 
-    /// Next to nothing of this node is on its way to `node` on the bulk connection.
+    /// Records that almost nothing from this node is in flight to `node` on the bulk connection.
     pub(crate) fn bulk_is_free(&mut self, node: NodeId) {
         if let Some(link) = self.links.get_mut(node.0 as usize) {
             link.bulk_is_free();
@@ -73,7 +73,7 @@ impl Transport {
         else {
             return false;
         };
-        // A node that does not read gets no more of them.
+        // Do not pile up health checks for a node that is not reading.
         if self.is_taken_by_socket(token) {
             let mut frame = FrameWriter::new();
             checkup.encode(frame.writer());
@@ -114,7 +114,7 @@ impl Transport {
         self.assert_invariants();
     }
 
-    /// Uses a socket that takes bytes. If it was being dialled, it says hello first.
+    /// Handles a writable socket. A connection that was being dialled sends its hello first.
     pub(super) fn writable(&mut self, token: Token) {
         let Some(connection) = self.connections.get(&token) else { return };
         if let State::Connecting(route) = connection.state {
@@ -147,7 +147,7 @@ impl Transport {
         }
     }
 
-    /// Sends a ping on connections that were quiet, so that the other side hears of this one.
+    /// Pings idle connections, so that the other side knows that this node is alive.
     pub(super) fn ping_idle(&mut self) {
         let (now, ping_ms) = (self.now, self.settings.ping_ms);
         let idle = self.connections.values().filter(|connection| {

@@ -20,7 +20,8 @@ use super::tls::TlsSocket;
 use super::users;
 use crate::address::Address;
 
-/// The operating system's "operation now in progress"; the standard library has no stable word.
+/// The operating system's "operation now in progress"; the standard library has no stable name for
+/// it.
 const EINPROGRESS: i32 = if cfg!(target_os = "linux") { 115 } else { 36 };
 
 /// One connection.
@@ -71,7 +72,7 @@ impl Socket {
         }
     }
 
-    /// Gives an accepted connection what every connection gets.
+    /// Sets the common options on an accepted connection.
     pub(super) fn prepare(&self, options: &SocketOptions) {
         match self {
             Socket::Tcp(stream) => options.prepare(stream),
@@ -80,7 +81,7 @@ impl Socket {
         }
     }
 
-    /// The address or user at the other end, for people.
+    /// The address or user at the other end, described for the log.
     pub(super) fn whence(&self) -> String {
         match self {
             Socket::Tcp(stream) => {
@@ -92,12 +93,12 @@ impl Socket {
         }
     }
 
-    /// The certificate that the other end showed, for people.
+    /// The certificate that the other end showed, described for the log.
     pub(super) fn certificate(&self) -> Option<String> {
         if let Socket::Tls(tls) = self { tls.certificate() } else { None }
     }
 
-    /// Whether the connection attempt came to its end: `Ok(false)` if not yet.
+    /// Whether the connection attempt has succeeded: `Ok(false)` while it is in progress.
     pub(super) fn connected(&self) -> io::Result<bool> {
         let (error, peer) = match self {
             Socket::Tcp(stream) => (stream.take_error()?, stream.peer_addr().map(|_| ())),
@@ -116,7 +117,7 @@ impl Socket {
         }
     }
 
-    /// Reads what has arrived.
+    /// Reads the available bytes.
     pub(super) fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
             Socket::Tcp(stream) => stream.read(bytes),
@@ -126,7 +127,8 @@ impl Socket {
         }
     }
 
-    /// What a read of `count` bytes counts for in a turn: with TLS as much as arrived for it.
+    /// The cost of a read of `count` bytes against a turn's budget. With TLS, all received bytes
+    /// count.
     pub(super) fn cost_bytes(&mut self, count: usize) -> usize {
         if let Socket::Tls(tls) = self { tls.arrived_bytes().max(count) } else { count }
     }
@@ -134,7 +136,7 @@ impl Socket {
     /// Writes as much as fits.
     pub(super) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            // `send` goes straight to the socket; `writev` passes through the layer of files.
+            // `send` goes straight to the socket; `writev` passes through the file layer.
             Socket::Tcp(stream) if slices.len() == 1 => stream.write(&slices[0]),
             Socket::Tcp(stream) => stream.write_vectored(slices),
             Socket::Unix(stream) => stream.write_vectored(slices),
@@ -143,12 +145,12 @@ impl Socket {
         }
     }
 
-    /// Sends what was written and is not sent, which is so with TLS only.
+    /// Sends buffered output, which only a TLS socket has.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         if let Socket::Tls(tls) = self { tls.flush() } else { Ok(()) }
     }
 
-    /// Whether something that was written is not sent.
+    /// Whether buffered output is waiting.
     pub(super) fn is_full(&self) -> bool {
         matches!(self, Socket::Tls(tls) if tls.is_full())
     }
@@ -164,10 +166,10 @@ impl Socket {
         };
     }
 
-    /// Ends the connection, also if a forked process has a copy of it, with which closing alone
-    /// would leave it open.
+    /// Shuts the connection down. Closing alone would leave it open if a forked process has a copy
+    /// of the descriptor.
     pub(super) fn shut(&self) {
-        // One that broke, or was never connected, has ended already.
+        // A connection that broke, or never connected, has ended already.
         let _ = match self {
             Socket::Tcp(stream) => stream.shutdown(Shutdown::Both),
             Socket::Unix(stream) => stream.shutdown(Shutdown::Both),
@@ -176,7 +178,7 @@ impl Socket {
         };
     }
 
-    /// Asks to be told when it can be read or written.
+    /// Registers for read and write readiness.
     pub(super) fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         let interest = Interest::READABLE | Interest::WRITABLE;
         match self {
@@ -187,7 +189,7 @@ impl Socket {
         }
     }
 
-    /// Ends being told.
+    /// Stops the readiness events.
     pub(super) fn deregister(&mut self, registry: &Registry) -> io::Result<()> {
         match self {
             Socket::Tcp(stream) => stream.deregister(registry),
@@ -199,7 +201,7 @@ impl Socket {
 }
 
 impl Target {
-    /// Its place in an IP network, if it has one.
+    /// The target's IP address and port, if it has them.
     pub(super) fn socket_addr(self) -> Option<SocketAddr> {
         if let Target::Tcp(address) = self { Some(address) } else { None }
     }
@@ -215,7 +217,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// Where an address leads. Asks a name server if it is a name, and may block for that.
+/// Resolves an address. For a name this asks a name server, and may block.
 pub(super) fn resolve(address: &Address) -> io::Result<Vec<Target>> {
     match address {
         Address::Unix(path) => Ok(vec![Target::Unix(path.clone())]),
@@ -226,8 +228,7 @@ pub(super) fn resolve(address: &Address) -> io::Result<Vec<Target>> {
     }
 }
 
-/// The addresses in an IP network to which an address leads; none if it is of another network.
-/// Blocks as [`resolve`].
+/// Resolves an address to IP addresses; empty for unix sockets and MPI. Blocks like [`resolve`].
 pub(crate) fn socket_addrs(address: &Address) -> io::Result<Vec<SocketAddr>> {
     match address {
         Address::Ip(ip, port) => Ok(vec![SocketAddr::new(*ip, *port)]),

@@ -25,12 +25,12 @@ use crate::runtime::{Birth, bind};
 /// How many turns a test waits for what must happen.
 const TURNS_MAX: usize = 3_000;
 
-/// Enough turns for whatever would happen: attempts to connect above all.
+/// Enough turns for anything that could happen, connection attempts above all.
 const TURNS_LONG: usize = 100;
 
 const STEP_MS: Ticks = 10;
 
-/// What was traced in this thread.
+/// The log of this thread.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -62,7 +62,7 @@ struct Net {
     now: Ticks,
 }
 
-/// One transport, and what happened to it.
+/// One transport, and its events so far.
 struct End {
     transport: Transport,
     identity: Identity,
@@ -82,7 +82,7 @@ impl Net {
         names.iter().map(|name| Some(self.address(name))).collect()
     }
 
-    /// A node that lists these names; its place among the transports.
+    /// Opens a node that lists these names, and returns its position in `ends`.
     fn open(&mut self, node: u32, nonce: u128, names: &[&str]) -> usize {
         let identity = Identity { node: NodeId(node), incarnation: Incarnation(nonce) };
         let card = Card {
@@ -137,7 +137,7 @@ impl Net {
         self.turn_of(&all);
     }
 
-    /// A turn of these; the others stand still.
+    /// Runs one turn of the given transports; the others stand still.
     fn turn_of(&mut self, ends: &[usize]) {
         self.now += STEP_MS;
         for end in ends {
@@ -184,7 +184,7 @@ impl Net {
 }
 
 impl End {
-    /// What a forked process has of its connections.
+    /// Copies of the connections' descriptors, as a forked process has them.
     fn copies(&self) -> Vec<OwnedFd> {
         let copy = |connection: &Connection| match &connection.socket {
             Socket::Unix(stream) => stream.as_fd().try_clone_to_owned().unwrap(),
@@ -259,13 +259,13 @@ fn a_list_grows_and_the_new_node_is_welcome() {
 }
 
 #[test]
-fn a_newcomer_with_an_old_list_takes_a_members_word_for_more_nodes() {
+fn a_newcomer_with_an_old_list_accepts_a_member_beyond_it() {
     let mut net = Net::new();
     let two = net.open(2, 12, &["a", "b", "c"]);
     net.stamp(two, 7, 0, 0);
     let zero = net.open(0, 10, &["a", "b"]);
     net.until_linked(zero, two);
-    // Once it has the cluster's list it takes a newcomer's word for nothing.
+    // Once the node has the cluster's list, it refuses a blank node beyond that list.
     net.stamp(zero, 7, 0, 0);
     net.set_nodes(zero, &[Some("a"), Some("b"), Some("c")]);
     let three = net.open(3, 13, &["a", "b", "c", "d"]);
@@ -282,7 +282,7 @@ fn a_member_that_was_away_links_to_one_that_was_added_meanwhile() {
     let away = net.open(0, 10, &["a", "b"]);
     net.stamp(away, 7, 0, 0);
     net.set_nodes(away, &[Some("a"), Some("b")]);
-    // The one that was added may lead: who refuses it hears nothing more.
+    // The added node may be the leader: a node that refused it would never catch up.
     let added = net.open(2, 12, &["a", "b", "c"]);
     net.stamp(added, 7, 0, 0);
     net.set_nodes(added, &[Some("a"), Some("b"), Some("c")]);
@@ -303,7 +303,7 @@ fn a_link_outlives_a_change_of_address_and_the_next_one_goes_to_the_new() {
     }
     net.turns(TURNS_LONG);
     assert_eq!(net.ends[one].downs(), 0);
-    // It restarts at the new address; who still has the old one is at no loss for it.
+    // The node restarts at the new address, and the other node dials it there.
     let gone = net.ends.remove(zero);
     drop(gone);
     let zero = net.open(0, 20, &["new", "b"]);
@@ -335,7 +335,7 @@ fn a_closed_link_ends_though_a_forked_process_has_copies_of_its_sockets() {
 }
 
 #[test]
-fn an_address_that_leads_nowhere_is_left_at_once_for_the_new_one() {
+fn an_unreachable_address_is_dropped_at_once_for_the_new_one() {
     let mut net = Net::new();
     let one = net.open(1, 11, &["nowhere", "b"]);
     net.turns(TURNS_LONG);
@@ -346,7 +346,7 @@ fn an_address_that_leads_nowhere_is_left_at_once_for_the_new_one() {
 }
 
 #[test]
-fn a_removed_node_hears_the_last_words_and_is_refused_from_then_on() {
+fn a_removed_node_gets_the_last_messages_and_is_refused_from_then_on() {
     let mut net = Net::new();
     let names = ["a", "b", "c"];
     let (zero, one, two) =
@@ -354,7 +354,7 @@ fn a_removed_node_hears_the_last_words_and_is_refused_from_then_on() {
     for (x, y) in [(zero, one), (one, two), (zero, two)] {
         net.until_linked(x, y);
     }
-    // One removes a node that dials it and one that it dials.
+    // Node 1 removes a node that dials it, and a node that it dials.
     let last_words = PeerMessage::Standing(Standing::Blank);
     for to in [zero, two] {
         let to = net.ends[to].identity;
@@ -380,7 +380,7 @@ fn a_removed_node_hears_the_last_words_and_is_refused_from_then_on() {
 }
 
 #[test]
-fn the_lower_epoch_is_refused_and_learns_of_the_higher_whoever_dials() {
+fn the_lower_epoch_is_refused_and_learns_of_the_higher_in_either_direction() {
     for (dialled, dialler) in [(1, 2), (2, 1)] {
         let mut net = Net::new();
         let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
@@ -393,14 +393,14 @@ fn the_lower_epoch_is_refused_and_learns_of_the_higher_whoever_dials() {
         assert!(told.iter().all(|told| *told == (higher as u32, 2)), "{told:?}");
         assert_eq!(net.ends[higher].newer_epochs(), []);
         assert!(!net.ends[zero].is_linked(&net.ends[one]));
-        // It forgets what it was and takes any.
+        // The node leaves its cluster, and then accepts any epoch.
         net.stamp(lower, 0, 0, 0);
         net.until_linked(zero, one);
     }
 }
 
 #[test]
-fn equal_counts_with_other_bits_never_meet_and_both_are_told() {
+fn forked_epochs_never_link_and_both_sides_are_told() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
     net.stamp(zero, 7, 3, 5);
@@ -431,7 +431,7 @@ fn a_new_epoch_ends_the_links_of_the_old() {
 }
 
 #[test]
-fn a_second_process_under_a_connected_id_is_kept_out_and_both_ends_of_the_link_hear_of_it() {
+fn a_second_process_under_a_connected_id_is_refused_and_reported_at_both_ends() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
     net.until_linked(zero, one);
@@ -442,7 +442,7 @@ fn a_second_process_under_a_connected_id_is_kept_out_and_both_ends_of_the_link_h
     assert_eq!((net.ends[zero].downs(), net.ends[one].downs()), (0, 0));
     let times = [zero, one].map(|end| net.ends[end].duplicates().len());
     assert_eq!(times, [1, 1], "once, however often it tries");
-    // When the first is gone the second has its place.
+    // Once the first process is gone, the second takes its place.
     net.ends.remove(one);
     net.until_linked(zero, other - 1);
 }
@@ -451,7 +451,7 @@ fn a_second_process_under_a_connected_id_is_kept_out_and_both_ends_of_the_link_h
 fn a_second_process_under_the_own_id_is_kept_out_and_reported() {
     let mut net = Net::new();
     let zero = net.open(0, 10, &["a", "b"]);
-    // By its list the own address is another node's, so it dials it.
+    // In the other process's list, this node's address belongs to another id, so it dials it.
     net.open(0, 66, &["elsewhere", "b"]);
     let other = net.open(1, 67, &["a", "b"]);
     net.ends[other].transport.settings.card.identity.node = NodeId(0);
@@ -462,7 +462,7 @@ fn a_second_process_under_the_own_id_is_kept_out_and_reported() {
 }
 
 #[test]
-fn last_words_arrive_although_another_connection_of_the_link_closes_first() {
+fn last_messages_arrive_although_another_connection_of_the_link_closes_first() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
     net.until_linked(zero, one);
@@ -483,7 +483,7 @@ fn last_words_arrive_although_another_connection_of_the_link_closes_first() {
 }
 
 #[test]
-fn acknowledgements_go_back_with_the_windows_unless_something_else_is_on_its_way_there() {
+fn acknowledgements_use_the_bulk_connection_unless_other_data_is_in_flight_on_it() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));
     net.until_linked(zero, one);
@@ -540,7 +540,7 @@ fn acknowledgements_go_back_with_the_windows_unless_something_else_is_on_its_way
 }
 
 #[test]
-fn what_an_ending_connection_brings_is_thrown_away_turn_by_turn() {
+fn the_input_of_a_closing_connection_is_discarded_turn_by_turn() {
     let (mut peer, accepted) = UnixStream::pair().unwrap();
     accepted.set_nonblocking(true).unwrap();
     let socket = Socket::Unix(mio::net::UnixStream::from_std(accepted));
@@ -563,7 +563,7 @@ fn a_link_that_names_a_closed_connection_breaks_the_invariants() {
 }
 
 impl Transport {
-    /// As if a connected node had said this in its handshake.
+    /// Acts as if a connected node had announced these capabilities.
     pub(crate) fn pretend_reads(&mut self, node: NodeId, reads: u8) {
         for token in self.links[node.0 as usize].tokens.iter().flatten() {
             self.connections.get_mut(token).unwrap().reads = reads;

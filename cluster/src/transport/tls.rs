@@ -1,14 +1,14 @@
-//! Sockets on which TLS is spoken, and what their certificates allow.
+//! TLS sockets, and the checks of a peer's claims against its certificate.
 //!
 //! ```text
 //!   Connection <--plain bytes-- session <--records-- socket
 //!              --slices------->         --records-->
 //! ```
 //!
-//! A session waits for nothing: it is given what arrived and asked for what is to be sent. So a
-//! connection is the same state machine with it as without; a hello waits in the session until both
-//! sides have judged the certificates, and [`HANDSHAKE_MS`](super::HANDSHAKE_MS) covers both.
-//! Whatever a peer does, a session holds [`ARRIVED_BYTES`], [`UNSENT_BYTES`] and a record or two.
+//! A session never blocks: it is fed received bytes and asked for bytes to send. So a connection is
+//! the same state machine with or without TLS. A hello waits in the session until both sides have
+//! verified the certificates, and [`HANDSHAKE_MS`](super::HANDSHAKE_MS) covers both handshakes. No
+//! peer can make a session hold more than [`ARRIVED_BYTES`], [`UNSENT_BYTES`] and a record or two.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 
@@ -23,14 +23,14 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::{TlsError, Who, described};
 
-/// How much is taken from the operating system at once: two full records.
+/// How much is read from the operating system at once: two full records.
 const ARRIVED_BYTES: usize = 32 << 10;
 
-/// How much a session takes on to send before the socket has taken it.
+/// How much output a session buffers while the socket is full.
 const UNSENT_BYTES: usize = 128 << 10;
 
-/// How much may arrive without a byte for the user: the longest handshake, or what sessions have to
-/// say to each other. It costs its receiver as much as data does.
+/// How much may arrive without any application data: enough for the longest handshake or for TLS's
+/// own messages. Such bytes cost the receiver as much as data does.
 const WORDLESS_BYTES_MAX: usize = 128 << 10;
 
 /// A socket and the session on it.
@@ -38,19 +38,19 @@ const WORDLESS_BYTES_MAX: usize = 128 << 10;
 pub(super) struct TlsSocket {
     pub(super) raw: Socket,
     session: Session,
-    /// What arrived; the session has `taken` of the first `length` bytes.
+    /// Received bytes; the session has consumed `taken` of the first `length`.
     arrived: Box<[u8]>,
     taken: usize,
     length: usize,
-    /// How much arrived since the user got something.
+    /// Bytes received since the last application data.
     wordless: usize,
-    /// How much arrived that [`TlsSocket::arrived_bytes`] has not told.
+    /// Bytes received that [`TlsSocket::arrived_bytes`] has not reported yet.
     untold: usize,
     /// The sending side is to be closed when all is sent.
     finishing: bool,
 }
 
-/// What a session reads from and writes to.
+/// Lets a session write its records to the socket.
 struct Records<'a>(&'a mut Socket);
 
 impl Write for Records<'_> {
@@ -83,11 +83,11 @@ impl TlsSocket {
         }
     }
 
-    /// Reads what has arrived for the user of the connection. `Ok(0)` at its end.
+    /// Reads application data. `Ok(0)` at the end of the connection.
     ///
-    /// An end that the other side did not announce is one too: so ends a process that was killed.
-    /// Who cuts a connection on the way can make that of it, and gains nothing: frames are whole or
-    /// not there, and a broken link is made anew.
+    /// An end without a close notification is a normal end too, because a killed process ends that
+    /// way. An attacker who cuts the connection gains nothing from this: a frame is either whole or
+    /// ignored, and a broken link is dialled again.
     pub(super) fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         loop {
@@ -116,12 +116,12 @@ impl TlsSocket {
         }
     }
 
-    /// How much arrived since this was asked last, records of the sessions included.
+    /// The bytes received since the last call, including TLS's own records.
     pub(super) fn arrived_bytes(&mut self) -> usize {
         std::mem::take(&mut self.untold)
     }
 
-    /// Sends as much as fits; what a full socket does not take waits in the session.
+    /// Sends as much as fits. Bytes that a full socket does not take wait in the session.
     pub(super) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.flush()?;
         let count = self.session.writer().write_vectored(slices)?;
@@ -132,7 +132,7 @@ impl TlsSocket {
         }
     }
 
-    /// Sends what waits in the session.
+    /// Sends the session's buffered output.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         while self.session.wants_write() {
             match self.session.write_tls(&mut Records(&mut self.raw)) {
@@ -149,7 +149,7 @@ impl TlsSocket {
         Ok(())
     }
 
-    /// Whether something waits in the session that a full socket did not take.
+    /// Whether the session holds output that a full socket did not take.
     pub(super) fn is_full(&self) -> bool {
         self.session.wants_write()
     }
@@ -158,7 +158,7 @@ impl TlsSocket {
     pub(super) fn finish(&mut self) {
         self.session.send_close_notify();
         self.finishing = true;
-        // What does not leave now leaves at the next chance; a broken connection shows when read.
+        // The next flush sends the rest; a broken connection shows on the next read.
         let _ = self.flush();
     }
 
@@ -167,12 +167,12 @@ impl TlsSocket {
         shown.is_some_and(|certificate| who.is_named_by(certificate))
     }
 
-    /// The certificate that the other side showed, for people.
+    /// The certificate that the other side presented, described for the log.
     pub(super) fn certificate(&self) -> Option<String> {
         self.session.peer_certificates()?.first().map(described)
     }
 
-    /// Takes more from the operating system; false at the end.
+    /// Reads more from the operating system; false at the end.
     fn receive(&mut self) -> io::Result<bool> {
         if self.wordless > WORDLESS_BYTES_MAX {
             return Err(TlsError::Wordless.into());
@@ -194,7 +194,7 @@ impl TlsSocket {
         }
     }
 
-    /// Gives the session what arrived, and sends what it has to say to that.
+    /// Feeds the received bytes to the session, and sends its response.
     fn take(&mut self) -> io::Result<()> {
         let mut rest = &self.arrived[self.taken..self.length];
         self.taken += self.session.read_tls(&mut rest)?;
@@ -203,14 +203,14 @@ impl TlsSocket {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
             other => other,
         };
-        // The reason comes first: with one, the answer was an alert that need not arrive.
+        // The session's error takes precedence: the response was then an alert, which may be lost.
         processed.map_err(TlsError::from)?;
         answered
     }
 }
 
 impl Transport {
-    /// Speaks TLS on a socket if this node does: to `dialled`, or to whoever was accepted.
+    /// Wraps a socket in TLS if this node uses it: as a client of `dialled`, or else as a server.
     pub(super) fn secure(&mut self, raw: Socket, dialled: Option<NodeId>) -> io::Result<Socket> {
         let Some(tls) = &mut self.settings.tls else { return Ok(raw) };
         let session = match dialled {
@@ -220,7 +220,7 @@ impl Transport {
         Ok(Socket::Tls(Box::new(TlsSocket::new(raw, session))))
     }
 
-    /// Whether whoever is there may say that it is `who`.
+    /// Whether the peer's certificate entitles it to act as `who`. Always true without mutual TLS.
     pub(super) fn is_certified(&self, token: Token, who: Who) -> bool {
         match (&self.settings.tls, &self.connections[&token].socket) {
             (Some(tls), Socket::Tls(socket)) => !tls.is_mutual() || socket.is_of(who),
@@ -228,7 +228,7 @@ impl Transport {
         }
     }
 
-    /// Makes it known if a connection to a node failed for TLS, once until the link is up.
+    /// Reports a TLS failure on a connection to a node, once until the link comes up.
     pub(super) fn note_distrust(&mut self, node: NodeId, ended: &Ended) {
         let reason = RejectReason::NoTls;
         let link = &mut self.links[node.0 as usize];
@@ -260,7 +260,7 @@ mod tests {
     use super::super::state::State;
     use super::*;
 
-    /// A node's connection and who is at the other end, after their handshake.
+    /// A node's connection and the client at its other end, after the TLS handshake.
     fn greeted() -> (Connection, ClientConnection, UnixStream) {
         #[allow(deprecated)] // it lacks post-quantum key exchange, which these tests do not need
         let provider = Arc::new(ring::default_provider());
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_sessions_say_to_each_other_counts_for_the_turn() {
+    fn tls_records_without_data_count_against_the_turn() {
         let (mut node, mut peer, mut stream) = greeted();
         (0..20).for_each(|_| peer.refresh_traffic_keys().unwrap());
         peer.writer().write_all(b"x").unwrap();
@@ -319,13 +319,13 @@ mod tests {
     }
 
     #[test]
-    fn who_sends_record_after_record_with_nothing_in_them_is_disconnected() {
+    fn a_peer_that_sends_only_empty_records_is_disconnected() {
         let (mut node, peer, mut stream) = greeted();
         let (mut sequence, secrets) = peer.dangerous_extract_secrets().unwrap().tx;
         let ConnectionTrafficSecrets::Aes256Gcm { key, iv } = secrets else { panic!("the best") };
         let suite = TLS13_AES_256_GCM_SHA384.tls13().unwrap();
         let mut sealing = suite.aead_alg.encrypter(key, iv);
-        // The kind of a record stands behind its content, and zeros behind that are padding.
+        // The kind of a record follows its content, and zeros after that are padding.
         let mut padding = vec![0; 16_000];
         padding[0] = ContentType::ApplicationData.into();
         let ended = (0..20).find_map(|_| {

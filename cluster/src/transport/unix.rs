@@ -1,14 +1,13 @@
 //! The files of unix sockets: which of them a node may replace, and which it removes at its end.
 //!
-//! A path can hold anything, and a socket that was left behind by a process that is gone looks like
-//! one of a process that lives. So [`bind`] removes a file only if it is a socket and refuses
-//! connections; every other file stays, and the error says what it is. A node that closes removes
-//! the file that it made itself, known by device and inode, and no other: somebody may have put
-//! another one there since.
+//! A path can hold any kind of file, and the stale socket of a dead process looks like the socket
+//! of a live one. So [`bind`] removes a file only if it is a socket and refuses connections. Any
+//! other file stays, and the error names its type. A closing node removes only the file that it
+//! created, identified by device and inode, because another program may have replaced it since.
 //!
-//! Two nodes that start at the same moment would each take the other's new socket for the one left
-//! behind, because a socket refuses connections until its owner listens. So they lock the folder
-//! while they look, remove and listen.
+//! Two nodes that start at the same moment would each take the other's new socket for a stale one,
+//! because a socket refuses connections until its owner listens. So they lock the folder while they
+//! look, remove and listen.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -25,12 +24,12 @@ use socket2::{Domain, SockAddr, Socket as RawSocket, Type};
 
 use super::listener::BACKLOG;
 
-/// How often a folder that somebody else has locked is tried again, and the pause between. What
-/// nodes do under the lock takes less than a millisecond.
+/// The number of attempts to lock a folder that another process has locked, and the pause between
+/// them. Nodes hold the lock for less than a millisecond.
 const LOCK_ATTEMPTS: u32 = 30;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
-/// The file of a socket that this process listens on. It is removed with this.
+/// The file of a socket that this process listens on. Dropping this value removes the file.
 #[derive(Debug)]
 struct SocketFile {
     path: PathBuf,
@@ -47,7 +46,8 @@ impl SocketFile {
         Ok(Self { path: path.to_path_buf(), device, inode, process: std::process::id() })
     }
 
-    /// Whether the path still leads to it. While its socket is open, no other file gets its inode.
+    /// Whether the path still names this file. While the socket is open, no other file gets its
+    /// inode.
     fn is_there(&self) -> bool {
         let found = fs::symlink_metadata(&self.path);
         found.is_ok_and(|found| (found.dev(), found.ino()) == (self.device, self.inode))
@@ -65,7 +65,7 @@ impl Drop for SocketFile {
 /// A socket that listens at a path.
 #[derive(Debug)]
 pub(super) struct FileListener {
-    /// Goes first: while the socket listens, nobody takes its file for left behind.
+    /// Dropped first: while the socket still listens, no other node takes its file for stale.
     file: SocketFile,
     _unshared: Unshared,
     pub(super) socket: UnixListener,
@@ -81,7 +81,7 @@ impl fmt::Display for FileListener {
 ///
 /// # Errors
 ///
-/// `AddrInUse` if a process listens there; others say in words what is in the way.
+/// `AddrInUse` if a process listens there; other errors describe the obstacle.
 pub(super) fn bind(path: &Path) -> io::Result<FileListener> {
     let folder = path.parent().unwrap_or(path);
     if !folder.is_dir() {
@@ -98,9 +98,9 @@ pub(super) fn bind(path: &Path) -> io::Result<FileListener> {
     Ok(FileListener { file, _unshared: unshared, socket })
 }
 
-/// Keeps other nodes from looking into this folder. `None` where that cannot be had: a folder that
-/// may not be read, a file system without locks, a program that keeps the lock. Then the node
-/// starts all the same, and only one that starts at the very same moment could be in its way.
+/// Locks the folder against other nodes. `None` if that fails: the folder is unreadable, the file
+/// system has no locks, or another program holds the lock. The node then starts anyway, and only a
+/// node that starts at the very same moment could collide with it.
 fn lock(folder: &Path) -> Option<Flock<File>> {
     let mut file = File::open(folder).ok()?;
     for _ in 0..LOCK_ATTEMPTS {
@@ -114,7 +114,7 @@ fn lock(folder: &Path) -> Option<Flock<File>> {
     None
 }
 
-/// Removes the socket of a process that is gone. Refuses whatever else is there.
+/// Removes the socket of a process that is gone. Fails if the path holds anything else.
 fn remove_left_behind(path: &Path) -> io::Result<()> {
     let found = match fs::symlink_metadata(path) {
         Ok(found) => found.file_type(),
@@ -136,13 +136,13 @@ fn remove_left_behind(path: &Path) -> io::Result<()> {
     caller.set_nonblocking(true)?;
     match caller.connect(&SockAddr::unix(path)?) {
         Ok(()) => Err(io::ErrorKind::AddrInUse.into()),
-        // Its queue is full: a process listens that does not get on.
+        // The backlog is full: a process listens, but does not accept.
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
             Err(io::ErrorKind::AddrInUse.into())
         }
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => fs::remove_file(path),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        // Of another user, or for datagrams.
+        // Another user's socket, or a datagram socket.
         Err(error) => {
             Err(explain(error.kind(), format!("a socket is there that may be in use: {error}")))
         }
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_nodes_that_start_at_the_same_moment_one_gets_the_socket_left_behind() {
+    fn only_one_of_several_starting_nodes_replaces_a_stale_socket() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("node");
         for _ in 0..100 {
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_somebody_keeps_locked_stops_nobody() {
+    fn a_folder_that_stays_locked_does_not_stop_a_node() {
         let folder = tempfile::tempdir().unwrap();
         let _locked = lock(folder.path()).unwrap();
         bind(&folder.path().join("node")).unwrap();

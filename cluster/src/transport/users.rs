@@ -1,9 +1,9 @@
-//! Whose processes are let in at a unix socket.
+//! The check of the user at the other end of a unix socket.
 //!
-//! Every user of the machine who can reach the file can connect to it; and who can write to its
-//! folder can listen there before a node does, and pass for that node. Without TLS neither shows a
-//! certificate. But the operating system tells which user is at the other end: it must be this
-//! process's own, or root, who can do what he likes anyway.
+//! Any user of the machine with access to the file can connect to it. A user who can write to its
+//! folder can also listen there first, and impersonate a node. Without TLS there are no
+//! certificates to check, but the operating system reports the user at the other end. That must be
+//! this process's own user, or root, which can do anything anyway.
 
 use std::fs;
 use std::io;
@@ -11,27 +11,27 @@ use std::os::fd::AsFd;
 
 use nix::unistd::{Uid, geteuid};
 
-/// Users that a container does not know all look like this one to it (`kernel.overflowuid`).
+/// The user id under which a container sees all unmapped users (`kernel.overflowuid`).
 const UNKNOWN: u32 = 65_534;
 
 /// Refuses the other end of a connected unix socket if it belongs to another user.
 ///
 /// # Errors
 ///
-/// `PermissionDenied`, which says whose it is.
+/// `PermissionDenied`, which names the other user.
 pub(crate) fn check_peer(socket: &impl AsFd) -> io::Result<()> {
     let (user, process) = peer(socket)?;
     if user.is_root() || is_own(user, process) { Ok(()) } else { Err(other_user(user)) }
 }
 
-/// Why the other end of a connected unix socket closed it without a word, if it did because it
-/// belongs to another user. Nobody closes root's connections for that.
+/// Explains why the other end of a unix socket closed it without an answer, if the reason is that
+/// it belongs to another user. Root's connections are never closed for that reason.
 pub(crate) fn why_closed(socket: &impl AsFd) -> Option<io::Error> {
     let (user, process) = peer(socket).ok()?;
     (!geteuid().is_root() && !is_own(user, process)).then(|| other_user(user))
 }
 
-/// The user at the other end of a connected unix socket, for people.
+/// The user at the other end of a connected unix socket, described for the log.
 pub(super) fn named(socket: &impl AsFd) -> String {
     match peer(socket) {
         Ok((user, Some(process))) => format!("user {user}, process {process}"),
@@ -46,7 +46,7 @@ fn is_own(user: Uid, process: Option<i32>) -> bool {
 
 fn other_user(user: Uid) -> io::Error {
     let hint = if user.as_raw() == UNKNOWN {
-        " (or to one whom this container does not know)"
+        " (or to a user that this container does not know)"
     } else {
         ""
     };
@@ -58,7 +58,7 @@ fn other_user(user: Uid) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, text)
 }
 
-/// The user of the process that connected, or that listens, and its id if that can be told.
+/// The user of the process that connected, or that listens, and its id if the system reports it.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn peer(socket: &impl AsFd) -> io::Result<(Uid, Option<i32>)> {
     use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
@@ -71,8 +71,8 @@ fn peer(socket: &impl AsFd) -> io::Result<(Uid, Option<i32>)> {
     Ok((nix::unistd::getpeereid(socket.as_fd())?.0, None))
 }
 
-/// Whether a process of the user [`UNKNOWN`] is that user's, and not of one that this container
-/// does not know. Only its own user can see in which container a process is.
+/// Whether a process that appears as user [`UNKNOWN`] really belongs to that user, and not to an
+/// unmapped one. Only a process's own user can read its user namespace.
 fn is_known(process: Option<i32>) -> bool {
     let knows_all = fs::read_to_string("/proc/self/uid_map")
         .is_ok_and(|map| map.split_whitespace().eq(["0", "0", "4294967295"]));
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_of_ones_own_user_is_let_in() {
+    fn a_process_of_the_same_user_is_let_in() {
         let (one, other) = UnixStream::pair().unwrap();
         check_peer(&one).unwrap();
         check_peer(&other).unwrap();

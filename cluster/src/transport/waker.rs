@@ -1,4 +1,4 @@
-//! What ends the wait for sockets from another thread.
+//! The waker, by which another thread ends the wait for sockets.
 //!
 //! On Linux that takes a descriptor, which a forked child must not keep: the child's copy would
 //! wake its parent. Elsewhere there is none, and `mio` does it all.
@@ -20,7 +20,7 @@ mod event {
     use nix::sys::eventfd::{EfdFlags, EventFd};
     use quorate_forks::Unshared;
 
-    /// Wakes whoever waits with the registry that it was made for.
+    /// Wakes the thread that waits on the poll whose registry it was created with.
     #[derive(Debug)]
     pub(crate) struct Waker {
         _unshared: Unshared,
@@ -28,7 +28,7 @@ mod event {
     }
 
     impl Waker {
-        /// One whose use is told as this token.
+        /// Creates a waker whose events carry `token`.
         pub(crate) fn new(registry: &Registry, token: Token) -> io::Result<Self> {
             let event = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?;
             let number = event.as_fd().as_raw_fd();
@@ -36,9 +36,10 @@ mod event {
             Ok(Self { _unshared: Unshared::new(&number), event })
         }
 
-        /// Ends the wait that there is, or the next one.
+        /// Ends the current wait, or else the next one.
         pub(crate) fn wake(&self) -> io::Result<()> {
-            // Each write is an event of its own. Nobody reads: the sum has room for 2^64 of them.
+            // Each write is a separate event. The counter is never read: it has room for 2^64
+            // writes.
             self.event.write(1)?;
             Ok(())
         }

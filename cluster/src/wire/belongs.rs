@@ -1,33 +1,33 @@
 //! Does a frame belong to the connection it arrived on?
 //!
 //! Bytes of an earlier connection can turn up on a later one between the same nodes (a proxy, a
-//! reused port), and so can those of another cluster. Their checksums are right; what gives them
-//! away is what every frame is stamped with.
+//! reused port), and so can those of another cluster. Their checksums are right; only the stamp in
+//! each frame's header gives them away.
 
 use thiserror::Error;
 
 use super::frame::Stamp;
 
-/// Why a whole frame is not taken. The connection cannot be trusted any further and is closed.
+/// Why a whole frame is refused. The connection cannot be trusted any further and is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Misplaced {
-    /// Its connection epoch is not the one agreed on in the handshake.
+    /// The frame's connection epoch is not the one agreed in the handshake.
     #[error("a frame of another connection")]
     OtherConnection,
-    /// Both sides belong to a cluster by now, and not to the same in the same epoch.
+    /// Both sides belong to a cluster by now, but the clusters or their epochs differ.
     #[error("a frame of another cluster")]
     OtherCluster,
 }
 
 impl Stamp {
-    /// Checks the stamp of a frame that arrived. `ours` is what this side stamps on the same
-    /// connection. Before the handshake is done (`open`) clusters are not compared: it compares
-    /// them itself, and answers.
+    /// Checks the stamp of a received frame. `ours` is this side's stamp for the same connection.
+    /// Clusters are compared only once the connection is `open`: the handshake compares them
+    /// itself, and answers with a reason.
     ///
     /// # Errors
     ///
-    /// [`Misplaced`]: the frame is not to be looked at.
+    /// [`Misplaced`]: the frame must not be processed.
     pub fn check(self, ours: Stamp, open: bool) -> Result<(), Misplaced> {
         if self.connection_epoch != ours.connection_epoch {
             return Err(Misplaced::OtherConnection);
@@ -44,7 +44,7 @@ mod tests {
     use crate::epoch::Epoch;
 
     #[test]
-    fn only_the_same_connection_and_cluster_will_do() {
+    fn a_frame_must_match_the_connection_and_the_cluster() {
         let epoch = Epoch { counter: 1, bits: 2 };
         let ours = Stamp { cluster_id: 3, epoch, connection_epoch: 4 };
         assert_eq!(ours.check(ours, true), Ok(()));
@@ -60,7 +60,7 @@ mod tests {
             assert_eq!(other.check(ours, true), Err(Misplaced::OtherCluster));
             assert_eq!(other.check(ours, false), Ok(()));
         }
-        // Who has no cluster yet fits any.
+        // A node without a cluster matches any cluster.
         let none = Stamp { cluster_id: 0, epoch: Epoch::default(), connection_epoch: 4 };
         assert_eq!(none.check(ours, true), Ok(()));
         assert_eq!(ours.check(none, true), Ok(()));

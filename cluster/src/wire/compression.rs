@@ -1,18 +1,18 @@
-//! Compressed payloads: LZ4 blocks, with the length they had before.
+//! Compressed payloads: an LZ4 block, preceded by the uncompressed length.
 //!
 //! ```text
 //! length of the plain payload u32 | LZ4 block
 //! ```
 //!
-//! What is not shorter that way is sent as it is. A receiver believes the length only if it is
-//! within the limit for any payload and within what the format can make of so few bytes; only then
-//! is memory taken for it, and the block must fill it exactly. So a compressed frame never costs
-//! its receiver more than a plain one may, and the transport takes no more such frames in one turn
-//! than if they were plain.
+//! A payload that does not shrink is sent uncompressed. The receiver accepts the claimed length
+//! only if it is within the payload limit and within the most that LZ4 can expand the block to.
+//! Only then does it allocate, and the block must fill the buffer exactly. So a compressed frame
+//! never costs the receiver more than a plain frame may, and the transport charges a turn with the
+//! uncompressed length.
 
 use super::frame::FrameError;
 
-/// Length of what stands before the block, bytes.
+/// The size of the length prefix, bytes.
 const PREFIX_BYTES: usize = 4;
 
 /// The most bytes that one byte of an LZ4 block can stand for.
@@ -29,7 +29,7 @@ pub(super) fn compress(plain: &[u8], head_bytes: usize) -> Option<Vec<u8>> {
         return None;
     }
     bytes.truncate(start + block_bytes);
-    bytes.shrink_to_fit(); // it may wait for a while
+    bytes.shrink_to_fit(); // the frame may stay queued for a while
     Some(bytes)
 }
 
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_is_believed_only_if_the_block_can_have_it() {
+    fn a_length_is_accepted_only_if_the_block_can_expand_to_it() {
         let plain = vec![7; LIMIT];
         let good = compress(&plain, 0).unwrap();
         assert!(good.len() < LIMIT / 200 && expanded(&good).0.is_ok());
@@ -75,7 +75,7 @@ mod tests {
             bytes[..PREFIX_BYTES].copy_from_slice(&(length as u32).to_le_bytes());
             expanded(&bytes)
         };
-        // Refused before anything is taken for it.
+        // Refused before any allocation.
         let (length, limit) = (LIMIT + 1, LIMIT);
         assert_eq!(claims(length), (Err(FrameError::TooLong { length, limit }), 0));
         for length in [0, 1, good.len()] {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_not_get_shorter_stays_as_it_is() {
+    fn a_payload_that_would_not_shrink_stays_uncompressed() {
         let mut x = 1_u64;
         let mut random = || {
             x = x.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

@@ -1,9 +1,10 @@
-//! The handshake: who calls, and the answer. Nothing else counts on a connection before it.
+//! The handshake: the dialer introduces itself, and the other side answers. No other frame is
+//! accepted before it.
 //!
-//! The dialer says [`Hello`]; the other side answers with a [`Welcome`] or a [`RejectReason`]. A
-//! ping that bears the welcome's connection epoch shows that the dialer is no replay; then messages
-//! flow.
-//! Whether to welcome is decided by the transport; here are only the words and their bytes.
+//! The dialer sends a [`Hello`], and the other side answers with a [`Welcome`] or a
+//! [`RejectReason`]. The dialer then sends a ping with the welcome's connection epoch, which shows
+//! that the hello was no replay. After that, messages flow. The transport decides whether to
+//! welcome a dialer; this module only defines the messages and their bytes.
 
 use quorate_consensus::{Identity, NodeId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -15,39 +16,41 @@ use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::replica::{Channel, Provenance, Trust};
 
-/// First bytes of every [`Hello`], "QUORATE1": a stranger is told apart at once.
+/// The first bytes of every [`Hello`], "QUORATE1". They expose another protocol at once.
 const MAGIC: u64 = u64::from_le_bytes(*b"QUORATE1");
 
-/// Among what a program can read: messages whose payload is compressed. Others are never sent one.
+/// Capability: the program reads compressed messages. A peer without it is never sent one.
 pub const READS_COMPRESSED: u8 = 1;
 
-/// Among what a program can read: refusals that name what a transaction lost to. Others hear only
-/// that it lost.
+/// Capability: the program reads refusals that name the commit that a transaction lost to. A peer
+/// without it is sent a plain conflict.
 pub const READS_LOSSES: u8 = 2;
 
-/// Among what a program can read: that somebody was refused for want of the secret, and how a node
-/// is guarded. Others hear of neither.
+/// Capability: the program reads a refusal for a missing secret, and whether a node is insecure. A
+/// peer without it is sent neither.
 pub const READS_SECRETS: u8 = 4;
 
-/// Among what a program can read: that a node's disk takes nothing for now. Others are not told.
+/// Capability: the program reads reports that a node's disk accepts no writes for now. A peer
+/// without it is not sent them.
 pub const READS_DISKS: u8 = 8;
 
-/// Among what a program can read: calls with a size limit of their own. Other programs get calls
-/// within the default limit only.
+/// Capability: the program reads calls with their own size limit. A peer without it is sent only
+/// calls within the default limit.
 pub const READS_CALL_LIMITS: u8 = 16;
 
-/// Among what a program can read: the health of nodes. Other programs are neither asked nor told.
+/// Capability: the program reads the health of nodes. A peer without it is sent neither health
+/// checks nor their results.
 pub const READS_HEALTH: u8 = 32;
 
-/// Among what a program can read: write sets with the changed bytes of a large record in place of
-/// its image. No node writes them unless all others are connected and read them.
+/// Capability: the program reads write sets that carry only the changed bytes of a large record. A
+/// node writes them only if all other nodes are connected and have this capability.
 pub const READS_PATCHES: u8 = 64;
 
-/// In an admin hello: the caller is a guest. Behind the welcome: the node serves it as one. Nodes
-/// of the first release welcome it as an operator, without this.
+/// In an admin hello: the caller is a guest. After the welcome: the node serves the caller as a
+/// guest. A node of the first release omits the flag, and welcomes the guest as an operator.
 pub const READS_GUESTS: u8 = 128;
 
-/// All that this program can read.
+/// All capabilities of this program.
 pub const READS: u8 = READS_COMPRESSED
     | READS_LOSSES
     | READS_SECRETS
@@ -56,64 +59,64 @@ pub const READS: u8 = READS_COMPRESSED
     | READS_HEALTH
     | READS_PATCHES;
 
-/// What a node says of itself.
+/// A node's description of itself in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Card {
-    /// Which node, and which of its lives.
+    /// The node and its incarnation.
     pub identity: Identity,
-    /// 128 random bits made at every start of the process: tells two processes apart that claim the
-    /// same identity.
+    /// 128 random bits drawn at every start of the process. They distinguish two processes that
+    /// claim the same identity.
     pub nonce: u128,
-    /// Its cluster, 0 while it has none.
+    /// The node's cluster; 0 while it has none.
     pub cluster_id: u128,
     /// The cluster's epoch.
     pub epoch: Epoch,
-    /// Length of its node list.
+    /// The length of the node's node list.
     pub node_count: u32,
 }
 
-/// What the dialer says first.
+/// The dialer's first message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// The oldest protocol version it speaks.
+    /// The oldest protocol version that the dialer speaks.
     pub version_min: u16,
-    /// The newest.
+    /// The newest protocol version that the dialer speaks.
     pub version_max: u16,
-    /// Who it is.
+    /// The sender's description of itself.
     pub card: Card,
-    /// Whom it expects to reach.
+    /// The node that the dialer expects to reach.
     pub to: NodeId,
-    /// What the connection is for.
+    /// The channel that the connection will carry.
     pub channel: Channel,
-    /// What it can read beside what the first release did: [`READS_COMPRESSED`], [`READS_LOSSES`].
+    /// The sender's capabilities beyond the first release: flags such as [`READS_COMPRESSED`].
     pub reads: u8,
-    /// Whether it has a secret.
+    /// Present if the dialer has a secret.
     pub offer: Option<Offer>,
-    /// What it says of the state that it began with; the first release says nothing.
+    /// The state that the sender started with; the first release does not send it.
     pub provenance: Option<Provenance>,
-    /// How large its segment may become, bytes; 0 if it does not say.
+    /// The size limit of the sender's segment, bytes; 0 if not given.
     pub segment_bytes: u64,
 }
 
-/// What the other side answers.
+/// The answer that accepts a [`Hello`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
     /// The protocol version to speak.
     pub version: u16,
-    /// Who it is.
+    /// The sender's description of itself.
     pub card: Card,
     /// Random bits that every frame of this connection carries from now on.
     pub connection_epoch: u64,
-    /// What it can read beside what the first release did: [`READS_COMPRESSED`], [`READS_LOSSES`].
+    /// The sender's capabilities beyond the first release: flags such as [`READS_COMPRESSED`].
     pub reads: u8,
-    /// What it says of the state that it began with; the first release says nothing.
+    /// The state that the sender started with; the first release does not send it.
     pub provenance: Option<Provenance>,
-    /// How large its segment may become, bytes; 0 if it does not say.
+    /// The size limit of the sender's segment, bytes; 0 if not given.
     pub segment_bytes: u64,
 }
 
 impl Hello {
-    /// Says hello in the versions this program speaks.
+    /// A hello that offers the protocol versions of this program.
     pub fn new(card: Card, to: NodeId, channel: Channel) -> Self {
         let (version_min, version_max) = (VERSION_MIN, VERSION);
         let (reads, offer, provenance) = (READS, None, Some(Provenance::default()));
@@ -136,7 +139,7 @@ impl Hello {
         (common >= self.version_min && common >= VERSION_MIN).then_some(common)
     }
 
-    /// Appends its bytes.
+    /// Appends the message's bytes.
     pub fn encode(&self, writer: &mut Writer) {
         writer.u64(MAGIC);
         writer.u16(self.version_min);
@@ -150,7 +153,7 @@ impl Hello {
         encode_segment(self.segment_bytes, writer);
     }
 
-    /// Reads it back. A later version may append fields; they are left alone here.
+    /// Reads a hello. A later version may append fields, which stay unread.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         if reader.u64()? != MAGIC {
             return Err(reader.malformed("a hello starts with QUORATE1"));
@@ -170,7 +173,7 @@ impl Hello {
 }
 
 impl Welcome {
-    /// Appends its bytes.
+    /// Appends the message's bytes.
     pub fn encode(&self, writer: &mut Writer) {
         writer.u16(self.version);
         self.card.encode(writer);
@@ -180,7 +183,7 @@ impl Welcome {
         encode_segment(self.segment_bytes, writer);
     }
 
-    /// Reads it back.
+    /// Reads a welcome.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let version = reader.u16()?;
         if !(VERSION_MIN..=VERSION).contains(&version) {
@@ -230,7 +233,7 @@ pub fn decode_reject(reader: &mut Reader<'_>) -> Result<RejectReason, Malformed>
     RejectReason::decode(reader)
 }
 
-/// Who does not say what it can read reads plain frames only.
+/// A peer that sends no capabilities has none.
 pub(super) fn decode_reads(reader: &mut Reader<'_>) -> u8 {
     reader.u8().unwrap_or(0)
 }
@@ -245,7 +248,7 @@ fn decode_provenance(reader: &mut Reader<'_>) -> Result<Option<Provenance>, Malf
     (reader.remaining() > 0).then(|| Provenance::decode(reader)).transpose()
 }
 
-/// It stands behind the provenance: a node that says this says that.
+/// The size follows the provenance, so a node that sends the size must also send the provenance.
 fn encode_segment(segment_bytes: u64, writer: &mut Writer) {
     if segment_bytes != 0 {
         writer.u64(segment_bytes);

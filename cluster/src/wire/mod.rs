@@ -1,6 +1,7 @@
 //! The bytes between nodes: frames, handshake, messages.
 //!
-//! Pure: bytes in, values out. No socket, no clock, no decision; and never any trust.
+//! This module is pure: bytes in, values out. It uses no socket and no clock, makes no decisions,
+//! and never trusts its input.
 
 mod admin;
 mod belongs;

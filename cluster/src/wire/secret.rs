@@ -1,24 +1,24 @@
-//! The words of the two sides of a connection about the cluster's secret, which is never among
-//! them.
+//! The handshake messages that prove knowledge of the cluster's secret. The secret itself is never
+//! sent.
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 /// How many secrets a side may prove at once.
 pub const PROOFS_MAX: usize = 8;
 
-/// That a side knows a secret: HMAC-SHA256 of what was said on the connection before.
+/// Proof that a side knows a secret: an HMAC-SHA256 of the connection's earlier messages.
 pub type Proof = [u8; 32];
 
-/// At the end of a hello: the caller has a secret.
+/// The part of a hello that announces that the caller has a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// Random bits of this connection, which the other side's answer is to cover.
+    /// Random bits of this connection, which the other side's answer must cover.
     pub random: u128,
-    /// Whether it talks only to who has it too.
+    /// Whether the caller requires the other side to know the secret too.
     pub demands: bool,
 }
 
-/// Appends an offer, or that there is none.
+/// Appends an optional offer.
 pub(super) fn encode_offer(offer: Option<Offer>, writer: &mut Writer) {
     match offer {
         None => writer.u8(0),
@@ -29,7 +29,7 @@ pub(super) fn encode_offer(offer: Option<Offer>, writer: &mut Writer) {
     }
 }
 
-/// Reads it back. The first release says nothing here.
+/// Reads an optional offer. The first release's hello ends before this field.
 pub(super) fn decode_offer(reader: &mut Reader<'_>) -> Result<Option<Offer>, Malformed> {
     match reader.u8().unwrap_or(0) {
         0 => Ok(None),
@@ -44,7 +44,7 @@ pub fn encode_proofs(proofs: &[Proof], writer: &mut Writer) {
     proofs.iter().for_each(|proof| writer.raw(proof));
 }
 
-/// Reads them back.
+/// Reads a caller's proofs.
 pub fn decode_proofs(reader: &mut Reader<'_>) -> Result<Vec<Proof>, Malformed> {
     let count = reader.count(size_of::<Proof>())?;
     if count > PROOFS_MAX {

@@ -1,12 +1,12 @@
 //! The calls to MPI: all unsafe code of the crate, and no more than those calls need.
 //!
-//! rsmpi's own wrappers borrow a buffer for as long as a transfer takes, and take no notice of what
-//! a call returns. Here a [`Transfer`] owns its buffer, and every failure is an error.
+//! rsmpi's own wrappers borrow a buffer for as long as a transfer takes, and ignore a call's return
+//! code. Here a [`Transfer`] owns its buffer, and every failure is an error.
 //!
-//! What makes it sound: MPI is initialised with `MPI_THREAD_MULTIPLE` before anything here is
-//! called ([`Job::enter`]), so any thread may make a call; when the program finalises it, nothing
-//! is called any more, whatever nodes it forgot ([`forget`]); and a buffer stays where it is until
-//! its transfer is complete, or for ever.
+//! Three facts make this sound. MPI is initialised with `MPI_THREAD_MULTIPLE` before anything here
+//! is called ([`Job::enter`]), so any thread may make a call. Once the program finalises MPI,
+//! nothing is called any more, even if nodes are still open ([`forget`]). And a buffer stays in
+//! place until its transfer is complete, or forever.
 
 #![allow(unsafe_code)]
 
@@ -31,9 +31,9 @@ pub(super) struct Job {
 unsafe impl Send for Job {}
 
 impl Job {
-    /// Asks who this process is, and makes the communicator: each process of the job has to do so,
-    /// once, and waits for all others. A call that does not wait exists, but while it is under way
-    /// OpenMPI mixes it up with the program's own collective calls.
+    /// Queries this process's rank, and creates the communicator. Every process of the job must do
+    /// so once, and waits for all the others. MPI has a non-blocking variant, but while it is in
+    /// progress OpenMPI confuses it with the program's own collective calls.
     pub(super) fn enter() -> Result<Self, MpiError> {
         let (mut provided, mut rank, mut size) = (0, 0, 0);
         // SAFETY: MPI is initialised and not finalised before more is asked of it; the pointers are
@@ -52,7 +52,7 @@ impl Job {
             let world = ffi::RSMPI_COMM_WORLD;
             check("MPI_Comm_rank", ffi::MPI_Comm_rank(world, &mut rank))?;
             check("MPI_Comm_size", ffi::MPI_Comm_size(world, &mut size))?;
-            // MPI_Finalize begins with what is attached to this communicator.
+            // MPI_Finalize first deletes the attributes of this communicator, which calls `forget`.
             let (mut key, nothing) = (0, ptr::null_mut());
             let made = ffi::MPI_Comm_create_keyval(Some(keep), Some(forget), &mut key, nothing);
             check("MPI_Comm_create_keyval", made)?;
@@ -85,7 +85,8 @@ impl Job {
         check("MPI_Isend", code).map(|()| transfer)
     }
 
-    /// Begins to receive the next message, if one has come: from whom, tag.
+    /// Begins to receive the next message, if one has come: returns the sender's rank, the tag and
+    /// the transfer.
     pub(super) fn receive(&self) -> Result<Option<(u32, i32, Transfer)>, MpiError> {
         let (mut is_there, mut count) = (0, 0);
         let mut status = MaybeUninit::<ffi::MPI_Status>::uninit();
@@ -119,7 +120,8 @@ impl Job {
 
 /// A message on its way, and its bytes.
 ///
-/// Invariant: while `request` is not null, MPI may read and write the bytes, and nobody else does.
+/// Invariant: while `request` is not null, MPI may read and write the bytes, and no other code
+/// does.
 #[derive(Debug)]
 pub(super) struct Transfer {
     bytes: *mut u8,
@@ -140,27 +142,27 @@ impl Transfer {
         (Self { bytes, length, request }, count)
     }
 
-    /// Whether it is complete. Asking lets MPI go on with it.
+    /// Whether the transfer is complete. The test also lets MPI make progress on it.
     pub(super) fn is_complete(&mut self) -> Result<bool, MpiError> {
         // SAFETY: the request is this one's own; a null one is complete.
         unsafe { test(&mut self.request) }
     }
 
-    /// The bytes of a complete one, to look at.
+    /// Borrows the bytes of a complete transfer.
     pub(super) fn bytes(&self) -> &[u8] {
-        // SAFETY: nobody writes to a buffer whose transfer is complete.
+        // SAFETY: nothing writes to a buffer whose transfer is complete.
         unsafe {
             assert!(self.request == ffi::RSMPI_REQUEST_NULL, "asked for once it is complete");
             std::slice::from_raw_parts(self.bytes, self.length)
         }
     }
 
-    /// The bytes of a complete one.
+    /// Takes the bytes of a complete transfer.
     pub(super) fn into_bytes(mut self) -> Vec<u8> {
         self.take().expect("asked for once it is complete").into_vec()
     }
 
-    /// The bytes, if nobody else needs them.
+    /// Takes the bytes, unless MPI still uses them.
     fn take(&mut self) -> Option<Box<[u8]>> {
         // SAFETY: the bytes came from a box of that length, which is made again once at most.
         unsafe {
@@ -174,7 +176,7 @@ impl Transfer {
 }
 
 impl Drop for Transfer {
-    /// Leaves the bytes of one that is not complete to MPI for ever: a send cannot be taken back.
+    /// Leaks the bytes of an incomplete transfer, because a send cannot be taken back.
     fn drop(&mut self) {
         drop(self.take());
     }
@@ -194,7 +196,7 @@ unsafe extern "C" fn keep(
     ffi::MPI_SUCCESS as c_int
 }
 
-/// The program finalises MPI.
+/// Called when the program finalises MPI.
 unsafe extern "C" fn forget(
     _communicator: ffi::MPI_Comm,
     _key: c_int,
@@ -217,7 +219,7 @@ unsafe fn is_set(ask: unsafe extern "C" fn(*mut c_int) -> c_int) -> bool {
 
 /// # Safety
 ///
-/// The request is null, or one that nobody else asks for.
+/// The request is null, or no other thread uses it.
 unsafe fn test(request: &mut ffi::MPI_Request) -> Result<bool, MpiError> {
     let mut flag = 0;
     // SAFETY: as the caller says; the status may be left out.

@@ -1,15 +1,16 @@
-//! All streams of this process over MPI: who waits for what, and how much may be on its way.
+//! All MPI streams of this process: their readiness and their flow control.
 //!
 //! Invariants:
 //!
-//! * one exchange a process, for there is one MPI; several nodes may use it, each at its port;
-//! * at most [`WINDOW_BYTES`] of a stream are sent and not read, so nobody's memory fills with what
-//!   a node does not get to;
-//! * all that concerns a stream has the tag of its channel, and messages of one tag from one
-//!   process are heard in the order in which they were sent. One that is long may take several
-//!   turns to come in, and holds up its own channel only;
-//! * the end of a stream is heard after all that its process had sent before, on any channel: a
-//!   node that goes says its last words on one and closes them all.
+//! * a process has one exchange, because it has one MPI; several nodes may use it, each on its own
+//!   port;
+//! * at most [`WINDOW_BYTES`] of a stream are sent and not read, so a slow node cannot fill any
+//!   process's memory;
+//! * every message of a stream has the tag of its channel, and messages with one tag from one
+//!   process are handled in the order of sending. A long message may take several turns to arrive,
+//!   and delays only its own channel;
+//! * the end of a stream is handled after everything that its process sent earlier on any channel,
+//!   because a leaving node sends its last messages on one channel and then closes all.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::IoSlice;
@@ -28,10 +29,10 @@ use crate::error::MpiError;
 /// How much of a stream may be sent and not read. A window of the log fits.
 const WINDOW_BYTES: usize = 2 << 20;
 
-/// The longest message: one is copied and sent while no other thread can use MPI.
+/// The longest message. No other thread can use MPI while a message is copied and sent.
 const MESSAGE_BYTES: usize = 128 << 10;
 
-/// How many messages are begun to be received before the node gets its turn.
+/// How many receives are started before the node gets its turn.
 const MESSAGES_A_TURN: usize = 256;
 
 /// How many calls may wait to be accepted, as on a socket.
@@ -48,26 +49,26 @@ enum State {
     Over,
 }
 
-/// See the module.
+/// The streams and ports of this process.
 #[derive(Debug)]
 pub(super) struct Exchange {
     pub(super) job: Job,
-    /// Messages that are coming in, in the order of their beginnings: from whom, tag.
+    /// Incoming messages, in the order in which their receives began: sender's rank, tag, transfer.
     arriving: Vec<(u32, i32, Transfer)>,
     leaving: Vec<Transfer>,
     pub(super) ports: HashMap<u16, Port>,
     pub(super) streams: HashMap<u64, Stream>,
     newest: u64,
-    /// The port whose node drives the exchange at this moment.
+    /// The port of the node that is driving the exchange right now.
     driver: Option<u16>,
 }
 
-/// Where a node is called.
+/// A port on which a node accepts streams.
 #[derive(Debug, Default)]
 pub(super) struct Port {
     /// Ends the sleep of the node's listener.
     pub(super) waker: Option<Arc<Waker>>,
-    /// What the node is told if somebody calls.
+    /// The token of the event for an incoming call.
     pub(super) token: Option<Token>,
     pub(super) waiting: VecDeque<u64>,
     pub(super) ready: Vec<Ready>,
@@ -79,28 +80,28 @@ pub(super) struct Stream {
     /// The process at the other end.
     rank: u32,
     tag: i32,
-    /// The port of the node that has it.
+    /// The port of the node that owns the stream.
     port: u16,
-    /// What the stream is called at the other end, once that took the call.
+    /// The stream's id at the other end, once the call is accepted.
     peer: Option<u64>,
     pub(super) token: Option<Token>,
-    /// What came, and how much of the first is read.
+    /// Received messages, and how much of the first has been read.
     arrived: VecDeque<Vec<u8>>,
     first_read: usize,
     unread_bytes: usize,
-    /// How much was read since the other end was told.
+    /// Bytes read that have not been reported to the other end.
     untold_bytes: usize,
     /// How much may be sent.
     room_bytes: usize,
-    /// There was no room.
+    /// A write found no room.
     is_held: bool,
     /// The other end sends nothing more.
     has_ended: bool,
-    /// Nor does it read.
+    /// The other end no longer reads either.
     is_gone: bool,
 }
 
-/// Does something with the exchange, which there is from the first use on.
+/// Runs `act` on the exchange, which is created on first use.
 pub(super) fn with<T>(
     act: impl FnOnce(&mut Exchange) -> Result<T, MpiError>,
 ) -> Result<T, MpiError> {
@@ -114,7 +115,7 @@ pub(super) fn with<T>(
     }
 }
 
-/// Nothing is asked of MPI from now on. Whoever is at it ends that first.
+/// Stops all use of MPI. Waits for a thread that is using the exchange.
 pub(super) fn end() {
     *STATE.lock() = State::Over;
 }
@@ -132,8 +133,8 @@ impl Exchange {
         }
     }
 
-    /// Lets MPI go on, and hears what came for any node of this process. True if there is something
-    /// for the node at this port, or it has gone.
+    /// Lets MPI make progress, and handles the messages for all nodes of this process. True if the
+    /// node on this port has events, or is gone.
     pub(super) fn turn(&mut self, port: u16) -> Result<bool, MpiError> {
         self.driver = Some(port);
         let heard = self.hear();
@@ -180,7 +181,8 @@ impl Exchange {
         }
         let known = self.streams.get_mut(&head.to).filter(|stream| stream.rank == from);
         let Some(stream) = known else {
-            // It was closed before the call was taken, so the other end knows nothing of that.
+            // The stream was closed before the call was accepted, so the other end does not know
+            // yet.
             let is_late = head.kind == Kind::Answer;
             return if is_late {
                 self.tell(from, tag, Kind::Closed, head.value, 0)
@@ -226,7 +228,7 @@ impl Exchange {
         Ok(())
     }
 
-    /// Somebody calls a port: the call is taken at once, as by an operating system.
+    /// Handles a call to a port. The call is accepted at once, as an operating system would do.
     fn called(&mut self, from: u32, tag: i32, head: Head) -> Result<(), MpiError> {
         let number = u16::try_from(head.to).ok();
         let free = number.and_then(|number| Some((number, self.ports.get(&number)?)));
@@ -293,8 +295,8 @@ impl Exchange {
         Ok(id)
     }
 
-    /// Sends as much as there is room for; 0 if there is none. What is for an end that is closed
-    /// goes nowhere, as on a socket: its last words are to be read before anybody notices.
+    /// Sends as much as there is room for; 0 if there is none. Bytes for a closed end are dropped,
+    /// as on a socket: the owner should read that end's last messages before it notices the close.
     pub(super) fn write(&mut self, id: u64, slices: &[IoSlice<'_>]) -> Result<usize, MpiError> {
         let stream = self.streams.get_mut(&id).expect("there until its owner closes it");
         let Some(to) = stream.peer else { return Ok(0) };
@@ -318,7 +320,7 @@ impl Exchange {
         Ok(count)
     }
 
-    /// Reads what came; 0 if nothing did.
+    /// Reads the received bytes; 0 if there are none.
     pub(super) fn read(&mut self, id: u64, into: &mut [u8]) -> Result<usize, MpiError> {
         let stream = self.streams.get_mut(&id).expect("there until its owner closes it");
         let mut filled = 0;
@@ -345,7 +347,8 @@ impl Exchange {
         Ok(filled)
     }
 
-    /// Says that nothing more will be sent, or read either; then the stream is gone.
+    /// Tells the other end that nothing more will be sent. With `is_closed`, nothing more will be
+    /// read either, and the stream is removed.
     pub(super) fn end(&mut self, id: u64, is_closed: bool) -> Result<(), MpiError> {
         let stream = &self.streams[&id];
         let (rank, tag) = (stream.rank, stream.tag);
@@ -378,7 +381,7 @@ impl Exchange {
 }
 
 impl Stream {
-    /// Whether the other end took the call: `None` if it refused.
+    /// Whether the other end accepted the call: `None` if it refused.
     pub(super) fn is_taken(&self) -> Option<bool> {
         (self.peer.is_some() || !self.is_gone).then_some(self.peer.is_some())
     }
@@ -388,7 +391,8 @@ impl Stream {
         self.has_ended && self.arrived.is_empty()
     }
 
-    /// Something can be done with it at once: what its owner has to be told first.
+    /// The first readiness event for the stream's owner, if the call has been accepted or refused
+    /// already.
     pub(super) fn readiness(&self, token: Token) -> Option<Ready> {
         let ready = Ready { token, is_writable: true, is_ending: self.has_ended };
         (self.peer.is_some() || self.is_gone).then_some(ready)

@@ -3,21 +3,21 @@
 //! ```text
 //!   transport ---- Stream, Listener ----> exchange ---- calls ----> MPI ----> other processes
 //!      ^                                     |
-//!      +------ Poller: what is ready <-------+
+//!      +------ Poller: ready streams <-------+
 //! ```
 //!
-//! A socket was the smallest thing to replace. Frames, handshake, silence and last words are those
-//! of every other connection, so whoever is let in on TCP is let in here, and nobody else.
+//! MPI replaces only the socket. Frames, handshake, timeouts and closing are those of every other
+//! connection, so MPI admits exactly the callers that TCP admits.
 //!
-//! MPI has nothing to wait for: somebody must ask, again and again. The node's listener does, in
-//! [`Poller::wait`]. For [`SPINS`] times it asks without a pause, since the answer to what it just
-//! sent is usually there soon; after that it sleeps for [`NAP`] between two questions. A commit or
-//! any other command ends the sleep through the waker, as on TCP. So a message that comes out of
-//! the blue is heard a millisecond late, and a node with nothing to do costs some percent of a
-//! core.
+//! MPI offers no descriptor to wait on, so it must be polled. The node's listener does that in
+//! [`Poller::wait`]. It polls [`SPINS`] times without a pause, because the answer to its last
+//! message usually arrives soon. After that it sleeps for [`NAP`] between polls. A commit or any
+//! other command ends the sleep through the waker, as with TCP. So an unexpected message is noticed
+//! up to a millisecond late, and an idle node costs a few percent of a core.
 //!
 //! A client that sends for a sleeping listener makes its calls in its own thread; hence MPI must
-//! allow calls of any thread. The exchange has a lock, and nobody waits for MPI while he has it.
+//! allow calls of any thread. The exchange has a lock, and no thread waits for a transfer while it
+//! holds that lock.
 
 mod calls;
 mod exchange;
@@ -35,19 +35,18 @@ use super::waker::Waker;
 use crate::error::MpiError;
 use exchange::{Port, with};
 
-/// How often the listener asks without a pause, giving up its processor each time.
+/// How often the listener polls without a pause, yielding the processor each time.
 const SPINS: u64 = 100;
 
-/// How long it sleeps after that: the shortest time that the operating system's readiness call
-/// knows.
+/// The sleep between later polls: the shortest timeout of the operating system's readiness call.
 const NAP: Duration = Duration::from_millis(1);
 
-/// This process's rank in its job, and how many processes that has.
+/// This process's rank in its job, and the number of processes in the job.
 pub(crate) fn job() -> Result<(u32, u32), MpiError> {
     with(|exchange| Ok((exchange.job.rank, exchange.job.size)))
 }
 
-/// Where a node is called.
+/// A port on which a node accepts streams.
 #[derive(Debug)]
 pub(super) struct Listener {
     port: u16,
@@ -59,7 +58,7 @@ pub(super) struct Stream {
     id: u64,
 }
 
-/// What a node's listener waits with.
+/// Polls MPI for a node's listener.
 #[derive(Debug)]
 pub(super) struct Poller {
     port: u16,
@@ -102,7 +101,7 @@ impl Listener {
         })?)
     }
 
-    /// What the node's listener waits with; `waker` ends its sleep.
+    /// Creates the poller for the node's listener; `waker` ends its sleep.
     pub(super) fn poller(&self, waker: &Arc<Waker>) -> io::Result<Poller> {
         with(|exchange| {
             exchange.ports.get_mut(&self.port).expect("taken until this is dropped").waker =
@@ -115,7 +114,7 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // After MPI's end nobody is there to be told.
+        // Once MPI is finalised, the other end cannot be notified.
         let _ = with(|exchange| {
             let port = exchange.ports.remove(&self.port);
             let waiting = port.into_iter().flat_map(|port| port.waiting);
@@ -170,14 +169,14 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        // After MPI's end nobody is there to be told.
+        // Once MPI is finalised, the other end cannot be notified.
         let _ = with(|exchange| exchange.end(self.id, true));
     }
 }
 
 impl Poller {
-    /// Waits until something is ready, `poll` tells of something else, or the time is over. `poll`
-    /// sleeps for so long at most, and tells whether there was anything.
+    /// Waits until a stream is ready, `poll` reports an event, or the timeout expires. `poll`
+    /// sleeps at most for the given time, and returns whether it saw an event.
     pub(super) fn wait(
         &self,
         timeout: Option<Duration>,
@@ -200,7 +199,7 @@ impl Poller {
         Ok(())
     }
 
-    /// What is ready, told once.
+    /// Takes the pending readiness events.
     pub(super) fn take_ready(&mut self) -> Vec<Ready> {
         let ready = with(|exchange| {
             let port = exchange.ports.get_mut(&self.port);

@@ -1,6 +1,6 @@
-//! What processes say to each other about their streams: the first bytes of each MPI message.
+//! The head of each MPI message, by which processes manage their streams.
 //!
-//! Frames are behind that, cut anywhere, as they are on a socket.
+//! The bytes of frames follow the head, split anywhere, as on a socket.
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
@@ -9,20 +9,20 @@ use crate::codec::{Wire, wire_enum};
 /// How long a head is, bytes.
 pub(super) const HEAD_BYTES: usize = 17;
 
-/// What a message is about.
+/// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Somebody wants a stream: `to` is a port, `value` the caller's stream.
+    /// A request for a stream: `to` is a port, `value` the caller's stream.
     Call,
-    /// The call `to` was taken; `value` is the stream at this end.
+    /// The call `to` was accepted; `value` is the stream at this end.
     Answer,
     /// Bytes for the stream `to` follow.
     Data,
-    /// So many bytes of the stream `to` were read.
+    /// The other end has read `value` more bytes of the stream `to`.
     Read,
     /// Nothing more will be sent to the stream `to`.
     Finished,
-    /// Nor will anything more be read.
+    /// The other end of the stream `to` will neither send nor read any more.
     Closed,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Head {
 }
 
 impl Head {
-    /// The head's bytes, with room for what follows.
+    /// The head's bytes, with room for the payload.
     pub(super) fn encode(self, payload_bytes: usize) -> Vec<u8> {
         let mut writer = Writer::with_capacity(HEAD_BYTES + payload_bytes);
         self.kind.encode(&mut writer);
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_encoded_is_decoded_and_nothing_else() {
+    fn heads_round_trip_and_other_bytes_are_refused() {
         for kind in [Kind::Call, Kind::Answer, Kind::Data, Kind::Read, Kind::Finished, Kind::Closed]
         {
             let head = Head { kind, to: 7, value: u64::MAX };

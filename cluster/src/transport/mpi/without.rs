@@ -1,5 +1,5 @@
-//! What stands for MPI in a build without it: values that there never are, so nothing of this is in
-//! the program.
+//! The stand-in for MPI in a build without it. Its types have no values, so none of this code ends
+//! up in the program.
 
 #[cfg(test)]
 mod packet; // its tests need no MPI

@@ -1,4 +1,4 @@
-//! Crowds of connections that say nothing: who keeps its place.
+//! Floods of silent connections, and which connections survive them.
 //!
 //! Linux answers on all of 127.0.0.0/8, so one machine can be many strangers.
 
@@ -29,7 +29,7 @@ impl Besieged {
         Self { net, address: ports[0], strangers: Vec::new() }
     }
 
-    /// A connection from 127.0.x.y, taken in by the node if it ever will be.
+    /// Connects from 127.0.x.y, and gives the node a turn to accept.
     fn call(&mut self, from: u16) -> StdTcpStream {
         let raw = RawSocket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         let [high, low] = from.to_be_bytes();
@@ -52,7 +52,7 @@ impl Besieged {
         self.net.ends[0].transport.connections.len()
     }
 
-    /// What a connection hears when it says hello.
+    /// Sends a node's hello, or else an admin hello, and returns the kind of the answer.
     fn greet(&mut self, stream: &mut StdTcpStream, hello: Option<Hello>) -> Option<Kind> {
         let mut frame = FrameWriter::new();
         match hello {
@@ -89,7 +89,7 @@ fn no_crowd_of_strangers_takes_the_place_of_a_node() {
     }
     assert_eq!(siege.held(), 1 + 48, "the node, and as many strangers as may be");
     assert_eq!(siege.greet(&mut node, Some(hello_of_node_one())), Some(Kind::Welcome));
-    // Nor does it keep one out that comes now.
+    // The flood does not keep out a node that calls now either.
     let mut node = siege.call(1);
     assert_eq!(siege.greet(&mut node, Some(hello_of_node_one())), Some(Kind::Welcome));
 }
@@ -97,11 +97,11 @@ fn no_crowd_of_strangers_takes_the_place_of_a_node() {
 #[test]
 fn one_stranger_takes_no_other_strangers_place() {
     let mut siege = Besieged::new();
-    // A node that calls from an address that nobody listed.
+    // A node that calls from an address that is not in the list.
     let mut node = siege.call(2);
     siege.crowd(3, 200);
     assert_eq!(siege.held(), 1 + 12);
-    // Others with as many each: the oldest of those with the most give way.
+    // More strangers with as many connections each: the addresses with the most lose their oldest.
     for from in 4..20 {
         siege.crowd(from, 12);
     }
@@ -124,7 +124,7 @@ fn strangers_leave_room_for_an_operator_on_a_nodes_machine() {
         assert!(open(&mut siege, from) <= 1 + 4, "strangers give way to strangers");
     }
     assert_eq!(siege.held(), 1 + 4);
-    // Even if all that are there are busy for ever.
+    // Even if every open admin connection stays busy forever.
     for connection in siege.net.ends[0].transport.connections.values_mut() {
         connection.state = State::Admin(AdminState::Busy);
     }

@@ -1,4 +1,4 @@
-//! What the parameters of a cluster do to its connections.
+//! The effect of a cluster's parameters on its connections.
 
 use std::net::TcpListener as StdTcpListener;
 use std::path::PathBuf;
@@ -16,13 +16,13 @@ use super::*;
 use crate::params::ClusterNodeParams;
 use crate::replica::Request;
 
-/// Parameters of a node among as many, on unix sockets.
+/// The parameters of one of `count` nodes, on unix sockets.
 fn params(net: &Net, node: u32, count: usize) -> ClusterParams {
     let node_at = |name: &str| ClusterNodeParams::new(net.address(name).to_string());
     ClusterParams::new(node, ["a", "b", "c"][..count].iter().map(|name| node_at(name)).collect())
 }
 
-/// A message with so many bytes of data.
+/// A message with `bytes` bytes of data.
 fn bulky(bytes: usize) -> PeerMessage {
     let id = TransactionId { origin: 1, sequence: 1 };
     let request = Request::Transaction(vec![7; bytes].into());
@@ -66,7 +66,7 @@ fn socket_options_arrive_at_every_connection() {
         params.with_election(2_000, 100)
     });
     each_socket(&net, |socket| {
-        // Linux takes the double, for what it keeps beside the data.
+        // Linux doubles the size, for its bookkeeping.
         let send = socket.send_buffer_size().unwrap();
         assert!((50_000..=100_000).contains(&send), "{send}");
         let recv = socket.recv_buffer_size().unwrap();
@@ -88,7 +88,7 @@ fn socket_options_arrive_at_every_connection() {
 }
 
 #[test]
-fn what_the_system_cannot_do_for_a_connection_is_said_and_does_not_break_it() {
+fn an_unsupported_socket_option_is_logged_and_breaks_no_connection() {
     let log = Log::default();
     let net = log.of(|| {
         over_tcp(|params| params.with_keep_alive(43_200, 3).with_socket_buffers(1 << 30, 1 << 30))
@@ -100,7 +100,7 @@ fn what_the_system_cannot_do_for_a_connection_is_said_and_does_not_break_it() {
     assert_eq!(log.text().matches("smaller buffers").count(), 2, "once a node: {}", log.text());
 }
 
-/// How many bytes are taken for a peer that reads nothing before it is disconnected.
+/// How many bytes are accepted for a peer that reads nothing, before it is disconnected.
 fn taken_for_the_deaf(send_buf_bytes: u64) -> usize {
     const PIECE_BYTES: usize = 50_000;
     let mut net = Net::new();
@@ -131,8 +131,8 @@ fn taken_for_the_deaf(send_buf_bytes: u64) -> usize {
 }
 
 #[test]
-fn cluster_send_buf_is_what_waits_for_a_slow_peer_and_only_that_one_is_disconnected() {
-    // What the operating system holds comes on top, and is the same for both.
+fn cluster_send_buf_limits_the_queue_of_a_slow_peer_and_only_that_peer_is_disconnected() {
+    // The operating system's buffers come on top, and are the same in both cases.
     let (small, large) = (taken_for_the_deaf(1 << 20), taken_for_the_deaf(4 << 20));
     assert!(small > 1 << 20 && large > 4 << 20, "{small} and {large}");
     let more = large - small;
@@ -140,7 +140,7 @@ fn cluster_send_buf_is_what_waits_for_a_slow_peer_and_only_that_one_is_disconnec
 }
 
 #[test]
-fn cluster_recv_buf_is_what_one_peer_is_heard_in_a_turn() {
+fn cluster_recv_buf_limits_the_bytes_read_from_one_peer_in_a_turn() {
     for (recv_buf_bytes, expected) in [(4_096, 1), (1 << 20, 20)] {
         let mut net = Net::new();
         for node in 0..2 {
@@ -159,8 +159,8 @@ fn cluster_recv_buf_is_what_one_peer_is_heard_in_a_turn() {
     }
 }
 
-/// Two nodes, one of which has sent messages that are less than a turn on their way, compressed,
-/// and each more than one when they arrive.
+/// Two nodes, one of which has sent `count` messages. Each is smaller than a turn's budget while
+/// compressed, and larger once expanded.
 fn with_compressed(count: usize) -> Net {
     let mut net = Net::new();
     for node in 0..2 {
@@ -176,7 +176,7 @@ fn with_compressed(count: usize) -> Net {
 }
 
 #[test]
-fn what_a_peer_compressed_counts_for_what_it_becomes() {
+fn a_compressed_message_counts_with_its_expanded_size() {
     let mut net = with_compressed(5);
     for heard in 1..=5 {
         net.turn_of(&[0]);
@@ -185,7 +185,7 @@ fn what_a_peer_compressed_counts_for_what_it_becomes() {
 }
 
 #[test]
-fn last_words_are_heard_even_if_they_take_many_turns() {
+fn last_messages_are_handled_even_if_they_take_many_turns() {
     let mut net = with_compressed(20);
     let transport = &mut net.ends[1].transport;
     let control = transport.links[0].tokens[slot(Channel::Control)].unwrap();
@@ -277,7 +277,7 @@ fn debug_output_traces_each_message_where_it_leaves_and_where_it_arrives() {
     }
 }
 
-/// Where the name leads that the test below has.
+/// The path that the name in the test below resolves to.
 static LEADS_TO: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 #[test]
@@ -293,7 +293,7 @@ fn a_name_is_resolved_again_for_each_new_connection() {
     link.place = Place::At(Address::Name("zero.example".into(), 7));
     link.resolve = |_| Ok(LEADS_TO.lock().unwrap().clone().map(Target::Unix).into_iter().collect());
     for round in 0..2 {
-        // The name is resolved on a thread of its own, which has its own time.
+        // The name is resolved on a thread of its own, which does not follow the test's clock.
         while !net.ends[one].is_linked(&net.ends[zero]) {
             net.turn();
             thread::sleep(Duration::from_millis(1));

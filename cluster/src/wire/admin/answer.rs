@@ -26,7 +26,7 @@ pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
     encode_admin_answer_for(READS, answer, writer);
 }
 
-/// As [`encode_admin_answer`], for a program that said in its hello what it `reads`.
+/// As [`encode_admin_answer`], for a program that announced the capabilities `reads` in its hello.
 pub fn encode_admin_answer_for(reads: u8, answer: &AdminAnswer, writer: &mut Writer) {
     match answer {
         AdminAnswer::Status(status) if reads & READS_SECRETS == 0 => {

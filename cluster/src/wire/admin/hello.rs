@@ -10,16 +10,16 @@ use crate::wire::secret::{Offer, decode_offer, encode_offer};
 /// First bytes of every [`AdminHello`], "QUORADM1".
 const MAGIC: u64 = u64::from_le_bytes(*b"QUORADM1");
 
-/// The first words of an operator's program.
+/// The first message of an operator's program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AdminHello {
-    /// The oldest protocol version it speaks.
+    /// The oldest protocol version that the program speaks.
     pub version_min: u16,
-    /// The newest protocol version it speaks.
+    /// The newest protocol version that the program speaks.
     pub version_max: u16,
-    /// The answers that it can read beside those of the first release.
+    /// The program's capabilities beyond the first release.
     pub reads: u8,
-    /// Tells that the program has a secret; `None` if it has none.
+    /// Present if the program has a secret.
     pub offer: Option<Offer>,
 }
 
@@ -42,7 +42,7 @@ impl Default for AdminHello {
 }
 
 impl AdminHello {
-    /// Says hello in the versions this program speaks.
+    /// A hello that offers the protocol versions of this program.
     pub fn new(offer: Option<Offer>) -> Self {
         Self { version_min: VERSION_MIN, version_max: VERSION, reads: READS, offer }
     }
@@ -53,7 +53,7 @@ impl AdminHello {
         (common >= self.version_min && common >= VERSION_MIN).then_some(common)
     }
 
-    /// Appends its bytes.
+    /// Appends the message's bytes.
     pub fn encode(&self, writer: &mut Writer) {
         writer.u64(MAGIC);
         writer.u16(self.version_min);
@@ -62,7 +62,7 @@ impl AdminHello {
         encode_offer(self.offer, writer);
     }
 
-    /// Reads it back. A later version may append fields; they are left alone here.
+    /// Reads a hello. A later version may append fields, which stay unread.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         if reader.u64()? != MAGIC {
             return Err(reader.malformed("an admin hello starts with QUORADM1"));
@@ -74,14 +74,14 @@ impl AdminHello {
 }
 
 impl AdminWelcome {
-    /// Appends its bytes.
+    /// Appends the message's bytes.
     pub fn encode(&self, writer: &mut Writer) {
         writer.u16(self.version);
         writer.u32(self.node.0);
         writer.u64(self.connection_epoch);
     }
 
-    /// Reads it back.
+    /// Reads a welcome.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let version = reader.u16()?;
         if !(VERSION_MIN..=VERSION).contains(&version) {

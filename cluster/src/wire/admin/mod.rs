@@ -1,8 +1,8 @@
-//! The words of an admin connection: a hello, an operator's requests, a node's answers.
+//! The messages of an admin connection: a hello, an operator's requests, a node's answers.
 //!
 //! Such a connection belongs to no node and to no link. It begins with an [`AdminHello`], answered
-//! with an [`AdminWelcome`] or a [`RejectReason`](crate::RejectReason); then one request, one
-//! answer, and so on.
+//! with an [`AdminWelcome`] or a [`RejectReason`](crate::RejectReason); then requests and answers
+//! alternate.
 
 mod answer;
 mod hello;
@@ -23,7 +23,7 @@ pub use request::{
     ADMIN_REQUEST_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, decode_admin_request, encode_admin_request,
 };
 
-/// Text of an answer: programs print it, and write it to logs.
+/// Reads a text of an answer and makes it printable, because programs print and log it.
 pub(super) fn text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     reader.str().map(|text| printable(text).into_owned())
 }

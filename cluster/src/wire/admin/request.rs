@@ -8,7 +8,7 @@ use crate::codec::{Wire, wire_enum};
 /// The longest request, bytes.
 pub const ADMIN_REQUEST_BYTES_MAX: usize = 4 << 10;
 
-/// The longest text in a request, bytes: the longest address has fewer.
+/// The longest text in a request, bytes. Every valid address is shorter.
 pub const ADMIN_TEXT_BYTES_MAX: usize = 300;
 
 wire_enum!(AdminRequest, "no such admin request", {

@@ -82,7 +82,7 @@ pub(super) fn decode_status(reader: &mut Reader<'_>) -> Result<ClusterStatus, Ma
     })
 }
 
-/// Counts go by name, so that counts of another version that are not known here are left out.
+/// Counters are sent by name, so that the unknown counters of another version can be skipped.
 fn decode_counters(reader: &mut Reader<'_>) -> Result<Counters, Malformed> {
     let mut counters = Counters::default();
     for _ in 0..reader.count(4 + 8)? {

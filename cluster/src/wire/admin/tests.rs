@@ -1,4 +1,4 @@
-//! Requests and answers of any content, there and back, cut, damaged and forged.
+//! Arbitrary requests and answers: round trips, and truncated, damaged or forged bytes.
 
 #![allow(clippy::unwrap_used)]
 
@@ -19,7 +19,7 @@ use crate::health::{Latency, NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
-/// Text that is shown as it is.
+/// Text that is printable already.
 fn shown(most: usize) -> impl Strategy<Value = String> {
     let line = format!("[^\\p{{C}}\\p{{Zl}}\\p{{Zp}}]{{0,{most}}}");
     prop::string::string_regex(&line).unwrap()
@@ -212,7 +212,7 @@ fn damage() -> impl Strategy<Value = Vec<(prop::sample::Index, u8)>> {
 
 proptest! {
     #[test]
-    fn the_admin_codec_gives_back_what_it_took(request in request(), answer in answer()) {
+    fn the_admin_codec_round_trips(request in request(), answer in answer()) {
         let bytes = request_bytes(&request);
         prop_assert!(bytes.len() <= ADMIN_REQUEST_BYTES_MAX);
         prop_assert_eq!(decode_admin_request(&bytes).unwrap(), request);
@@ -223,7 +223,7 @@ proptest! {
     }
 
     #[test]
-    fn the_first_release_is_told_what_it_reads(status in status()) {
+    fn the_first_release_gets_only_the_fields_that_it_reads(status in status()) {
         let mut writer = Writer::new();
         encode_admin_answer_for(0, &AdminAnswer::Status(Box::new(status.clone())), &mut writer);
         let mut expected = ClusterStatus { insecure: false, guests: 0, ..status };
@@ -239,14 +239,14 @@ proptest! {
     }
 
     #[test]
-    fn no_status_from_the_wire_harms_its_diagnosis(status in status()) {
+    fn any_status_from_the_wire_can_be_diagnosed(status in status()) {
         let problems = status.problems();
         prop_assert!(problems.is_sorted_by_key(|problem| problem.kind));
         prop_assert!(status.can_lose().is_none_or(|count| (count as usize) < status.members.len()));
     }
 
     #[test]
-    fn the_admin_codec_refuses_what_is_cut_or_too_long(
+    fn the_admin_codec_refuses_missing_and_surplus_bytes(
         request in request(), answer in answer(), cut in any::<prop::sample::Index>()
     ) {
         let bytes = request_bytes(&request);
@@ -286,7 +286,7 @@ fn a_text_longer_than_any_address_is_refused() {
 }
 
 #[test]
-fn what_a_node_says_cannot_steer_a_terminal() {
+fn text_from_a_node_cannot_steer_a_terminal() {
     let forged = "x\u{1b}]0;owned\u{7}\n0  127.0.0.1:1  leader".to_owned();
     let answer = AdminAnswer::Refused(AdminError::Invalid { what: forged });
     let AdminAnswer::Refused(error) = decode_admin_answer(&answer_bytes(&answer)).unwrap() else {

@@ -3,12 +3,13 @@
 use super::{CHECKSUM_AT, FrameError, HEADER_BYTES, Header};
 use crate::wire::compression;
 
-/// An idle connection keeps at most this much memory for what arrives next.
+/// An idle connection keeps at most this much buffer space.
 const KEEP_BYTES: usize = 1 << 20;
 
-/// Puts frames together from bytes as they arrive.
+/// Assembles frames from bytes as they arrive.
 ///
-/// Invariants: `taken <= bytes.len()`; what is kept is less than one frame beyond what was fed.
+/// Invariants: `taken <= bytes.len()`; if the caller takes all whole frames before each `feed`, the
+/// buffer holds less than one frame besides the newest bytes.
 #[derive(Debug, Default)]
 pub struct Incoming {
     bytes: Vec<u8>,
@@ -18,12 +19,12 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    /// Nothing arrived yet.
+    /// An empty buffer.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes over bytes that arrived.
+    /// Appends received bytes.
     pub fn feed(&mut self, bytes: &[u8]) {
         if self.taken == self.bytes.len() {
             self.bytes.clear();
@@ -39,9 +40,9 @@ impl Incoming {
     ///
     /// # Errors
     ///
-    /// [`FrameError`]: what arrives on this connection makes no sense any more.
+    /// [`FrameError`]: the connection's byte stream is corrupt, and cannot be read further.
     pub fn next_frame(&mut self, limit: usize) -> Result<Option<(Header, &[u8])>, FrameError> {
-        // Nobody has the last payload any more, and a connection may be idle from now on.
+        // The last payload is no longer borrowed, and the connection may be idle from now on.
         self.plain.clear();
         self.plain.shrink_to(KEEP_BYTES);
         let Some(head) = self.bytes[self.taken..].first_chunk::<HEADER_BYTES>() else {
@@ -73,7 +74,7 @@ mod tests {
     use crate::wire::{FrameWriter, Kind, PAYLOAD_BYTES_MAX};
 
     #[test]
-    fn the_room_for_a_long_payload_is_given_back_once_it_was_handled() {
+    fn the_buffer_of_a_long_payload_is_freed_once_it_was_handled() {
         let mut long = FrameWriter::new();
         long.writer().raw(&vec![0; 2 * KEEP_BYTES]);
         long.compress();

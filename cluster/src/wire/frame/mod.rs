@@ -1,4 +1,4 @@
-//! Frames: what a connection carries, and how they are told apart.
+//! Frames: the unit of data on a connection, and the header that delimits them.
 //!
 //! ```text
 //! offset bytes
@@ -14,13 +14,12 @@
 //!     56        payload
 //! ```
 //!
-//! The header has a checksum of its own because of the length: a damaged one would make the
-//! receiver wait for megabytes that never come, while all that does come keeps the connection
-//! alive.
+//! The header has its own checksum to protect the length. A damaged length would make the receiver
+//! wait for megabytes that never come, while later frames kept the connection alive.
 //!
-//! Everything is little-endian. The length is compared with a limit before anything is kept for it,
-//! and a buffer grows only as bytes really arrive: a header alone costs its receiver nothing.
-//! What a payload means is not known here.
+//! All numbers are little-endian. The length is checked against a limit first, and the buffer grows
+//! only as bytes arrive, so a header alone costs the receiver nothing. This module does not
+//! interpret payloads.
 
 mod incoming;
 mod outgoing;
@@ -36,7 +35,7 @@ use crate::epoch::Epoch;
 pub use incoming::Incoming;
 pub use outgoing::{FrameWriter, Outgoing, Part};
 
-/// The version of the protocol that this program speaks best.
+/// The newest version of the protocol that this program speaks.
 pub const VERSION: u16 = 1;
 
 /// The oldest version of the protocol that this program speaks.
@@ -57,7 +56,7 @@ const COMPRESSED: u8 = 1;
 /// Offset of the checksums in the header.
 const CHECKSUM_AT: usize = 48;
 
-/// What a frame carries.
+/// The type of a frame's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A [`Hello`](super::Hello).
@@ -66,11 +65,11 @@ pub enum Kind {
     Welcome,
     /// A [`RejectReason`](crate::RejectReason).
     Reject,
-    /// Nothing: the sender is there.
+    /// No payload: shows that the sender is alive.
     Ping,
     /// A [`PeerMessage`](crate::replica::PeerMessage).
     Message,
-    /// Nothing: another process claims the receiver's node id.
+    /// No payload: another process claims the receiver's node id.
     Duplicate,
     /// An [`AdminHello`](super::AdminHello).
     AdminHello,
@@ -90,7 +89,7 @@ pub enum Kind {
     Health,
 }
 
-/// What is said in every frame of a connection.
+/// The header fields that tie a frame to its cluster and its connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
     /// The sender's cluster, 0 while it has none.
@@ -106,13 +105,13 @@ pub struct Stamp {
 pub struct Header {
     /// Length of the payload as it travels, bytes.
     pub length: usize,
-    /// Whether it travels compressed.
+    /// Whether the payload travels compressed.
     pub is_compressed: bool,
-    /// What the payload is.
+    /// The type of the payload.
     pub kind: Kind,
-    /// What the sender says of itself.
+    /// The sender's cluster and connection.
     pub stamp: Stamp,
-    /// The checksum it claims.
+    /// The claimed checksum of header and payload.
     checksum: u32,
 }
 
@@ -125,7 +124,7 @@ pub enum FrameError {
     TooLong {
         /// The length claimed.
         length: usize,
-        /// The limit now.
+        /// The limit in force.
         limit: usize,
     },
     /// No such kind.
@@ -149,7 +148,7 @@ pub enum FrameError {
     /// The bytes changed on their way.
     #[error("the checksum does not match")]
     Checksum,
-    /// Compressed bytes that are not what they claim.
+    /// The compressed payload is invalid, or does not expand to the claimed length.
     #[error("a compressed payload that does not fill the length it claims")]
     Compression,
 }
@@ -174,8 +173,7 @@ wire_enum!(Kind, "no such kind of frame", {
 wire_struct!(Stamp { cluster_id, epoch, connection_epoch });
 
 impl Kind {
-    /// True if it carries the versions on offer, or comes before one is agreed on: then every
-    /// version can read it.
+    /// True for frames that are sent before a version is agreed. Every version can read them.
     fn is_handshake(self) -> bool {
         match self {
             Kind::Hello | Kind::Welcome | Kind::Reject | Kind::Challenge | Kind::Proof => true,
@@ -187,7 +185,7 @@ impl Kind {
 }
 
 impl Header {
-    /// Reads a header and checks what can be checked without the payload.
+    /// Reads a header, and makes every check that does not need the payload.
     pub fn decode(bytes: &[u8; HEADER_BYTES], limit: usize) -> Result<Self, FrameError> {
         let mut reader = Reader::new(bytes);
         let enough = "a header has all its fields";

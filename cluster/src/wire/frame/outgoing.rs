@@ -13,15 +13,15 @@ use super::{
 use crate::codec::{Sink, Wire};
 use crate::wire::compression;
 
-/// From this size on bytes that are shared are not copied into the frame.
+/// Shared bytes of at least this size are referenced, not copied into the frame.
 const SHARE_FROM_BYTES: usize = 16 << 10;
 
-/// Bytes of a frame, or of several: either its own or shared with other frames.
+/// A run of bytes to send: owned, or shared with other frames.
 #[derive(Clone, Debug)]
 pub enum Part {
     /// Belongs to this frame alone.
     Own(Vec<u8>),
-    /// Shared: a window is encoded once, whomever it goes to.
+    /// Shared: a window is encoded once for all its receivers.
     Shared(Arc<[u8]>),
 }
 
@@ -58,12 +58,13 @@ impl FrameWriter {
         Self { done: Vec::new(), done_bytes: 0, open, flags: 0 }
     }
 
-    /// Where small values are written.
+    /// The writer for small values.
     pub fn writer(&mut self) -> &mut Writer {
         &mut self.open
     }
 
-    /// Appends a length of four bytes and the bytes, shared if they are many.
+    /// Appends a length of four bytes and the bytes, which are shared instead of copied if they are
+    /// long.
     pub fn shared(&mut self, bytes: &Arc<[u8]>) {
         if bytes.len() < SHARE_FROM_BYTES {
             self.open.bytes(bytes);
@@ -77,7 +78,7 @@ impl FrameWriter {
         self.done.push(Part::Shared(Arc::clone(bytes)));
     }
 
-    /// The payload so far, of a frame in which nothing is shared.
+    /// The payload so far. The frame must have no shared part.
     pub fn short_payload(&self) -> &[u8] {
         debug_assert!(self.done.is_empty(), "a part of it is elsewhere");
         &self.open.as_slice()[HEADER_BYTES..]
@@ -88,8 +89,8 @@ impl FrameWriter {
         self.done_bytes + self.open.len() - HEADER_BYTES
     }
 
-    /// Compresses what was written so far, and must be all, if that makes it shorter: for a message
-    /// to a peer that said that it reads such frames.
+    /// Compresses the payload if that makes it shorter. The payload must be complete, and the
+    /// receiver must have announced that it reads compressed messages.
     pub fn compress(&mut self) {
         let mut plain = Vec::with_capacity(HEADER_BYTES + self.payload_bytes());
         self.done.iter().for_each(|part| plain.extend_from_slice(part.as_slice()));
@@ -104,7 +105,7 @@ impl FrameWriter {
     ///
     /// # Errors
     ///
-    /// [`FrameError::TooLong`] if no receiver would take it.
+    /// [`FrameError::TooLong`] if the payload exceeds [`PAYLOAD_BYTES_MAX`].
     pub fn finish(mut self, kind: Kind, stamp: Stamp) -> Result<Vec<Part>, FrameError> {
         let length = self.payload_bytes();
         if length > PAYLOAD_BYTES_MAX {
@@ -155,15 +156,15 @@ pub struct Outgoing {
     parts: std::collections::VecDeque<Part>,
     sent: usize,
     bytes: usize,
-    /// The largest frame since nothing waited.
+    /// The largest frame since the queue was last empty.
     largest: usize,
 }
 
-/// Small frames are put together up to this size, so that one system call carries many.
+/// Small frames are coalesced up to this size, so that one system call carries many.
 const COALESCE_BYTES: usize = 64 << 10;
 
 impl Outgoing {
-    /// Nothing waits.
+    /// An empty queue.
     pub fn new() -> Self {
         Self::default()
     }
@@ -174,7 +175,7 @@ impl Outgoing {
     }
 
     /// How many bytes wait besides the largest frame: one frame of any size may always be sent, and
-    /// what is queued behind it says whether the other side keeps up.
+    /// the bytes queued besides it show whether the other side keeps up.
     pub fn backlog_bytes(&self) -> usize {
         self.bytes.saturating_sub(self.largest)
     }
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shared_is_sent_in_place_and_what_is_small_is_put_together() {
+    fn shared_bytes_are_sent_in_place_and_small_frames_are_coalesced() {
         let big: Arc<[u8]> = (0..100_000u32).map(|i| i as u8).collect();
         let mut outgoing = Outgoing::new();
         let mut expected = Vec::new();
@@ -257,7 +258,7 @@ mod tests {
             expected.extend(joined(&parts));
             outgoing.push(parts);
         }
-        // Of each frame: head, shared, middle, shared; no tail.
+        // Each frame has four parts: head, shared, middle, shared.
         assert_eq!(outgoing.slices().len(), 12);
         for step in [1, HEADER_BYTES - 1, HEADER_BYTES, HEADER_BYTES + 1, 99_999] {
             let mut rest = Outgoing { parts: outgoing.parts.clone(), ..Outgoing::new() };

@@ -52,7 +52,7 @@ fn every_flipped_bit_is_noticed() {
 #[test]
 fn a_damaged_header_is_noticed_before_the_payload_is_there() {
     let wire = frame(&[7; 100]);
-    // All but the checksum that speaks of the payload too.
+    // Every field except the checksum that covers the payload.
     for bit in 0..(HEADER_BYTES - 4) * 8 {
         let mut head = wire[..HEADER_BYTES].to_vec();
         head[bit / 8] ^= 1 << (bit % 8);
@@ -74,7 +74,7 @@ fn a_length_beyond_the_limit_is_refused_by_its_header_alone() {
 }
 
 #[test]
-fn a_frame_that_nobody_would_take_is_not_sent() {
+fn a_frame_beyond_the_payload_limit_is_not_sent() {
     let half: Arc<[u8]> = vec![0; PAYLOAD_BYTES_MAX / 2 + 1].into();
     let mut frame = FrameWriter::new();
     frame.shared(&half);

@@ -9,10 +9,10 @@ use crate::error::OutcomeError;
 /// The answer to a [`Request`](super::Request) of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// An id, and the low water that its write set has to carry.
+    /// An id, and the low water mark that its write set has to carry.
     Reserved(TransactionId, u64),
     Commit(Result<Acknowledged, CommitError>),
-    /// The error is for people.
+    /// The error is a human-readable text.
     Fresh(Result<(), String>),
     Outcome(Result<Outcome, OutcomeError>),
 }

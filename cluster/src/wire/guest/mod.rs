@@ -32,7 +32,7 @@ pub(crate) use answer::Answer;
 /// The most names or addresses in a list.
 pub(crate) const NAMES_MAX: usize = 1 << 16;
 
-/// No index is greater, so that counting on from one never overflows.
+/// The greatest log index that is accepted, so that counting on from it never overflows.
 pub(crate) const INDEX_MAX: Index = Index(u64::MAX >> 1);
 
 /// A message from a guest to its node.
@@ -41,7 +41,7 @@ pub(crate) enum FromGuest {
     Visit(Visit),
     /// Asks for the node's standing; the number is the guest's own time, ms.
     Ping(u64),
-    /// A request, and the token that its answer has.
+    /// A request, with the token that its answer will carry.
     Ask(u64, Request),
     /// The guest knows how the commit with this reserved id ended.
     Heard(TransactionId),
@@ -50,24 +50,24 @@ pub(crate) enum FromGuest {
 /// A guest's first message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Visit {
-    /// `None` for all. A guest that returns has the names that [`Admitted`] gave it.
+    /// `None` for all classes. A returning guest sends the names that [`Admitted`] gave it.
     pub(crate) classes: Option<Vec<String>>,
-    /// The cluster whose data the guest has already, and up to which index.
+    /// The cluster whose data the guest has already, and up to which log index.
     pub(crate) holds: Option<(u128, Index)>,
-    /// The guest has a node already, and leaves it only for one without trouble.
+    /// The guest has a node already, and leaves it only for a node without `trouble`.
     pub(crate) needs_current: bool,
 }
 
 /// A task that a guest gives its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
-    /// To give it the id for a commit.
+    /// Reserve the id for a commit.
     Reserve,
-    /// To commit an encoded submission that has a reserved id.
+    /// Commit an encoded submission that has a reserved id.
     Submit { submission: Arc<[u8]>, limit_ms: Option<u64>, everywhere: bool },
-    /// To tell up to where a linearizable read has to see.
+    /// Report the log index that a linearizable read must see.
     Fresh { limit_ms: u64 },
-    /// To tell what became of a transaction.
+    /// Report the outcome of a transaction.
     Outcome(TransactionId),
 }
 
@@ -75,23 +75,23 @@ pub(crate) enum Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FromNode {
     Admitted(Admitted),
-    /// A chosen class is none of the known ones.
+    /// The guest chose a class that the schema does not have.
     UnknownClass {
         name: String,
         known: Vec<String>,
     },
     /// Why the node cannot serve this guest now.
     Unable(String),
-    /// An image begins, of a dictionary with this text.
+    /// An image begins; the text is the DDL of its schema.
     Image(String),
     Piece(Arc<[u8]>),
-    /// Indexes that were left out changed nothing that the guest holds.
+    /// A write set. Skipped log indexes changed nothing that the guest holds.
     Commit(Index, Arc<[u8]>),
     Reached(Index),
-    /// A sign of life while a long message of the guest arrives, behind which its pings wait.
+    /// A keep-alive, sent while a long message from the guest is arriving and delays its pings.
     Receiving,
     Pong(u64, Standing),
-    /// The guest passes it on once it shows the index `after`.
+    /// The guest delivers the answer once the log index `after` is visible in its copy.
     Answer {
         token: u64,
         after: Index,
@@ -104,21 +104,21 @@ pub(crate) enum FromNode {
 pub(crate) struct Admitted {
     pub(crate) cluster_id: u128,
     pub(crate) name: String,
-    /// The dictionary, in the words of the node's program.
+    /// The schema, with the names that the node's program uses.
     pub(crate) ddl: String,
     /// The chosen classes, with the names that the data has on every node.
     pub(crate) classes: Option<Vec<String>>,
     pub(crate) standing: Standing,
 }
 
-/// How a node is at one moment.
+/// A node's condition at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// Its visible index.
+    /// The node's visible log index.
     pub(crate) index: Index,
     /// Why the cluster may have newer data than this node.
     pub(crate) trouble: Option<String>,
-    /// Where the nodes of the cluster are.
+    /// The addresses of the cluster's nodes.
     pub(crate) addresses: Vec<String>,
 }
 
@@ -199,7 +199,7 @@ fn names(from: &mut Reader<'_>) -> Result<Vec<String>, Malformed> {
     decode_list(from, NAMES_MAX, "too many names", text)
 }
 
-/// Text that programs print and write to logs.
+/// Reads a text and makes it printable, because programs print and log it.
 fn text(from: &mut Reader<'_>) -> Result<String, Malformed> {
     const TEXT_BYTES_MAX: usize = 1 << 20;
     let text = from.str()?;

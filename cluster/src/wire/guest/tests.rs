@@ -124,7 +124,8 @@ pub(in crate::wire) fn add_golden(lines: &mut Lines) {
     lines.add("to-guest", &answered, |message| payload(message.encode()), FromNode::decode);
 }
 
-/// `whole` is read as `message`, no other length of it is read, and a changed byte does no harm.
+/// `whole` decodes to `message`, no shorter or longer input does, and a changed byte causes no
+/// panic.
 fn attack<T: PartialEq + std::fmt::Debug>(
     (message, mut whole): (&T, Vec<u8>),
     decode: fn(&[u8]) -> Result<T, Malformed>,
