@@ -1,17 +1,17 @@
 //! Replicas on disks that forget and fail, and clusters that end in every way and begin again.
 
 mod full_disks;
+mod reopening;
+mod seeded;
 
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::support::mini::disk::Chance;
 use crate::support::mini::{Machine, Mini, settings};
-use crate::support::{Node, add, amount, dictionary, free_addresses, params};
 use quorate_cluster::replica::{Input, PeerMessage, Request};
-use quorate_cluster::storage::{Ending, Past, Storage};
-use quorate_cluster::{AdminAnswer, AdminRequest, Database, Durability, OpenError, Options};
+use quorate_cluster::storage::{Past, Storage};
+use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::{Identity, NodeId};
 use quorate_engine::TransactionId;
 
@@ -32,6 +32,16 @@ fn has_leader_within(mini: &mut Mini, ms: u64) -> bool {
         mini.run(1);
         mini.leader().is_some()
     })
+}
+
+fn write_checkpoint(mini: &mut Mini, node: usize) {
+    mini.step(node, Input::Checkpoint);
+    let Some(checkpoint) = mini.nodes[node].checkpoints.pop() else { return };
+    let storage = mini.nodes[node].storage.as_mut().unwrap();
+    if let Some(mut writer) = storage.checkpoint_writer(checkpoint).unwrap() {
+        writer.write().unwrap();
+        storage.checkpoint_written(writer).unwrap();
+    }
 }
 
 /// Async, a power cut, and the next start says Sync: the node lacks what it acknowledged.
@@ -277,270 +287,6 @@ fn an_old_checkpoint_does_not_take_the_place_of_a_new_life() {
     let has_leader = has_leader_within(&mut mini, 10_000);
     let (old, new) = (mini.nodes[0].knows("old 1"), mini.nodes[0].knows("new"));
     assert!(has_leader && old && new, "all that was acknowledged");
-}
-
-fn open_one(folder: &std::path::Path, addresses: &[String]) -> Result<Node, OpenError> {
-    let params = params(addresses, &[1], 0).with_connect(3_000, 50);
-    let durability = Durability::sync(folder).checkpoint_bytes(1 << 16);
-    let options = Options::default().cluster(params).durable(durability);
-    let db = Database::open("test", dictionary(), options)?;
-    let listener = db.spawn_listener().unwrap();
-    Ok(Node { id: 0, db, listener })
-}
-
-fn kill(node: Node) {
-    drop(node.db);
-    let _ = node.listener.join();
-}
-
-/// A damaged log was put aside, and that start failed for another reason (the port was taken).
-#[test]
-fn who_had_a_damaged_log_does_not_begin_empty_at_the_second_try() {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses = free_addresses(1);
-    let node = open_one(folder.path(), &addresses).unwrap();
-    let mut con = node.db.connect().unwrap();
-    (0..2_000).for_each(|_| add(&mut con, "shared", 1).unwrap());
-    drop(con);
-    std::thread::sleep(std::time::Duration::from_millis(2_500)); // checkpoints
-    kill(node);
-    let log = folder.path().join("log");
-    for entry in std::fs::read_dir(&log).unwrap() {
-        let file = entry.unwrap().path();
-        if file.extension().is_some_and(|end| end == "log") {
-            let mut bytes = std::fs::read(&file).unwrap();
-            bytes.iter_mut().skip(4096).step_by(97).for_each(|byte| *byte ^= 1);
-            std::fs::write(&file, bytes).unwrap();
-        }
-    }
-    let taken = TcpListener::bind(&addresses[0]).unwrap();
-    assert!(matches!(open_one(folder.path(), &addresses), Err(OpenError::AddrInUse { .. })));
-    drop(taken);
-    // The one that had all the rank is gone, so somebody has to decide. It does not begin anew.
-    let second = open_one(folder.path(), &addresses);
-    assert!(matches!(second, Err(OpenError::Timeout { .. })), "over what was there");
-}
-
-/// The last one leaves, as all did before it.
-#[test]
-fn the_last_one_that_detached_can_be_opened_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses = free_addresses(1);
-    let node = open_one(folder.path(), &addresses).unwrap();
-    add(&mut node.db.connect().unwrap(), "shared", 1).unwrap();
-    node.db.connect().unwrap().detach().unwrap();
-    node.listener.join().unwrap();
-    drop(node.db);
-    let node = open_one(folder.path(), &addresses).map_err(|error| error.to_string());
-    assert_eq!(amount(&node.unwrap().db, "shared"), Some(1));
-}
-
-/// All leave, one after the other.
-#[test]
-fn a_cluster_that_all_have_left_can_be_opened_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses = free_addresses(3);
-    let open = |id: u32| {
-        let params = params(&addresses, &[1, 1, 1], id).with_connect(10_000, 50);
-        let durability = Durability::sync(folder.path().join(id.to_string()));
-        let options =
-            Options::default().cluster(params).durable(durability.checkpoint_bytes(1 << 16));
-        let db = Database::open("test", dictionary(), options)?;
-        let listener = db.spawn_listener().unwrap();
-        Ok::<Node, OpenError>(Node { id, db, listener })
-    };
-    let open_all = || {
-        std::thread::scope(|scope| {
-            let open = &open;
-            let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
-            openers.into_iter().map(|opener| opener.join().unwrap()).collect::<Vec<_>>()
-        })
-    };
-    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
-    add(&mut nodes[0].db.connect().unwrap(), "shared", 1).unwrap();
-    for node in nodes {
-        node.db.connect().unwrap().detach().unwrap();
-        node.listener.join().unwrap();
-        drop(node.db);
-    }
-    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
-    assert!(nodes.iter().all(|node| amount(&node.db, "shared") == Some(1)));
-}
-
-fn for_seeds(run: fn(u64) -> Result<(), String>) {
-    for seed in 0..50 {
-        run(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
-    }
-}
-
-/// Clusters that are ended in all ways, cut off from their power in the middle of it, and opened
-/// again.
-#[test]
-fn clusters_that_ended_somehow_come_back() {
-    for_seeds(end_and_open);
-}
-
-fn end_and_open(seed: u64) -> Result<(), String> {
-    let mut chance = Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 77);
-    let count = 2 + chance.below(2) as usize;
-    let disks = machines(count);
-    let mut acknowledged: Vec<String> = Vec::new();
-    for round in 0..6_u128 {
-        let mut mini = Mini::open_again(&vec![1; count], &disks, true, round);
-        mini.link_all();
-        let all_ready =
-            |mini: &Mini| (0..count).all(|node| crate::support::mini::ready(mini, node));
-        let is_ready = (0..60_000).any(|_| {
-            mini.run(1);
-            all_ready(&mini)
-        });
-        let all_know = |fact: &String| mini.nodes.iter().all(|node| node.knows(fact));
-        if !is_ready || !acknowledged.iter().all(all_know) {
-            return Err(format!("round {round}: ready {is_ready}: {}", described(&mini)));
-        }
-        for number in 0..chance.below(10) {
-            let name = format!("{round} {number}");
-            mini.commit(chance.below(count as u64) as usize, &name);
-            acknowledged.push(name);
-        }
-        if chance.below(3) == 0 {
-            (0..count).for_each(|node| write_checkpoint(&mut mini, node));
-        }
-        end_somehow(&mut mini, &mut chance);
-        drop(mini);
-        cut_power(&disks, &mut chance);
-    }
-    Ok(())
-}
-
-fn write_checkpoint(mini: &mut Mini, node: usize) {
-    mini.step(node, Input::Checkpoint);
-    let Some(checkpoint) = mini.nodes[node].checkpoints.pop() else { return };
-    let storage = mini.nodes[node].storage.as_mut().unwrap();
-    if let Some(mut writer) = storage.checkpoint_writer(checkpoint).unwrap() {
-        writer.write().unwrap();
-        storage.checkpoint_written(writer).unwrap();
-    }
-}
-
-/// Each stops, detaches or does nothing at some time; in half of the cases all end in order.
-fn end_somehow(mini: &mut Mini, chance: &mut Chance) {
-    let (count, is_orderly) = (mini.nodes.len(), chance.below(2) == 0);
-    let least = u64::from(is_orderly);
-    let wants = (0..count).map(|_| (chance.below(3).max(least), chance.below(1_500)));
-    let wants: Vec<(u64, u64)> = wants.collect();
-    let time = if is_orderly { 20_000 } else { chance.below(3_000) };
-    for now in 0..time {
-        for (node, (what, _)) in wants.iter().enumerate().filter(|(_, want)| want.1 == now) {
-            match what {
-                1 => mini.step(node, Input::Stop),
-                2 => mini.step(node, Input::Detach),
-                _ => {}
-            }
-        }
-        mini.run(1);
-        for node in 0..count {
-            if mini.nodes[node].finished.take().is_none() {
-                continue;
-            }
-            mini.settle();
-            (0..count).filter(|other| *other != node).for_each(|other| mini.cut(node, other));
-            let mut storage = mini.nodes[node].storage.take().unwrap();
-            storage.store(&mut mini.nodes[node].queue).unwrap();
-            storage.close(Ending::Closed).unwrap();
-        }
-    }
-}
-
-fn cut_power(disks: &[Machine], chance: &mut Chance) {
-    for disk in disks {
-        disk.log.lose_power(chance);
-        disk.checkpoints.iter().for_each(|disk| disk.lose_power(chance));
-    }
-}
-
-/// Where each node is.
-fn described(mini: &Mini) -> String {
-    let node = |node: &crate::support::mini::MiniNode| {
-        let (status, core) = (node.replica.status(), node.replica.core());
-        let core = core.map(|core| (core.config().clone(), core.last(), core.commit()));
-        format!("{:?} {:?} {core:?}\n", status.phase, status.waiting_for)
-    };
-    mini.nodes.iter().map(node).collect()
-}
-
-/// Links all that are not linked as who they are now.
-fn run_linked(mini: &mut Mini, ms: u64, known: &mut Vec<Identity>) {
-    for _ in 0..ms {
-        mini.run(1);
-        let now: Vec<Identity> = mini.nodes.iter().map(|node| node.identity).collect();
-        if now != *known {
-            *known = now;
-            let count = mini.nodes.len();
-            (0..count).for_each(|a| (0..a).for_each(|b| mini.cut(a, b)));
-            mini.link_all();
-        }
-    }
-}
-
-/// A majority is away, a survivor goes on, all come back, and the power goes at any time.
-#[test]
-fn clusters_formed_again_come_back_after_power_cuts() {
-    for_seeds(recover_and_open);
-}
-
-fn recover_and_open(seed: u64) -> Result<(), String> {
-    let mut chance = Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 99);
-    let disks = machines(3);
-    let mut mini = formed(&[1, 1, 1], &disks, true);
-    let mut acknowledged = Vec::new();
-    for number in 0..chance.below(10) {
-        mini.commit(chance.below(3) as usize, &format!("before {number}"));
-        acknowledged.push(format!("before {number}"));
-    }
-    mini.run(500);
-    for (a, b) in [(0, 1), (0, 2), (1, 2)] {
-        mini.cut(a, b);
-    }
-    mini.run(2_000);
-    let survivor = chance.below(3) as usize;
-    let token = mini.operate(survivor, AdminRequest::Recover);
-    if !matches!(mini.nodes[survivor].answers.get(&token), Some(AdminAnswer::Recovered(_))) {
-        return Err(format!("{:?}", mini.nodes[survivor].answers.get(&token)));
-    }
-    mini.run(1_000);
-    for number in 0..chance.below(10) {
-        mini.commit(survivor, &format!("after {number}"));
-        acknowledged.push(format!("after {number}"));
-    }
-    let mut known = Vec::new();
-    let time = chance.below(1_500);
-    run_linked(&mut mini, time, &mut known);
-    for round in 1..5_u128 {
-        drop(mini);
-        cut_power(&disks, &mut chance);
-        mini = Mini::open_again(&[1, 1, 1], &disks, true, round);
-        known.clear();
-        if round < 4 {
-            let time = chance.below(2_000);
-            run_linked(&mut mini, time, &mut known);
-            continue;
-        }
-        let ready = (0..600).any(|_| {
-            run_linked(&mut mini, 100, &mut known);
-            (0..3).all(|node| crate::support::mini::ready(&mini, node))
-        });
-        if !ready {
-            return Err(format!("not ready: {}", described(&mini)));
-        }
-        run_linked(&mut mini, 1_000, &mut known);
-        for node in 0..3 {
-            if let Some(fact) = acknowledged.iter().find(|fact| !mini.nodes[node].knows(fact)) {
-                return Err(format!("node {node} lacks {fact}: {}", described(&mini)));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// A checkpoint was made, and before the disk gets to it an operator forms the cluster again.

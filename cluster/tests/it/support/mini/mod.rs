@@ -1,134 +1,19 @@
 //! A cluster of replicas in one thread, with a network that a test holds in its hands: it says
 //! which messages wait, and when time passes. No socket, no clock, no chance.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-
-use quorate_cluster::replica::{
-    Checkpoint, Input, Memory, Output, PeerMessage, Persist, Provenance, Replica, ReplicaSettings,
-    origin_of,
-};
-use quorate_cluster::storage::{Past, Storage, StorageParams};
-use quorate_cluster::{
-    AdminAnswer, AdminRequest, CallBatch, CallError, CallRequest, CallResult, Clock, ClusterError,
-    ClusterEvent, FreshError, Freshness, NodeInfo, OutcomeError, Procedures,
-};
-use quorate_consensus::{Identity, NodeId, Role, Settings};
-use quorate_durable::Disks;
-use quorate_engine::{
-    Access, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
-    Connection, Database, DatabaseParams, Index, Isolation, Outcome, Submission, TransactionId,
-};
-use quorate_log::Params;
-use quorate_schema::{Dictionary, Value};
-
-/// A commit path that keeps the submission instead of waiting for its outcome.
-#[derive(Default)]
-struct Capture {
-    origin: Mutex<u128>,
-    sequence: AtomicU64,
-    taken: Mutex<Option<Submission>>,
-}
-
-impl CommitPath for Capture {
-    fn admit(&self, _: Access) -> Result<(), BeginError> {
-        Ok(())
-    }
-
-    fn submit(
-        &self,
-        submission: Submission,
-        _: CommitOptions,
-    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let id = submission.id;
-        *self.taken.lock().unwrap() = Some(submission);
-        Err(CommitError::InDoubt(id))
-    }
-
-    fn next_id(&self) -> (TransactionId, u64) {
-        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
-        (TransactionId { origin: *self.origin.lock().unwrap(), sequence }, 1)
-    }
-}
-
-#[path = "../../../../log/tests/support/disk.rs"]
+mod clients;
+#[path = "../../../../../log/tests/support/disk.rs"]
 pub mod disk;
-use disk::Simulated;
+mod node;
 
-/// The disks of one node.
-#[derive(Clone, Default)]
-pub struct Machine {
-    pub log: Simulated,
-    pub checkpoints: [Simulated; 2],
-}
+use std::collections::VecDeque;
 
-impl Machine {
-    pub fn disks(&self) -> Disks {
-        let [a, b] = self.checkpoints.clone().map(|disk| Arc::new(disk) as _);
-        Disks { log: Arc::new(self.log.clone()), checkpoints: [a, b] }
-    }
+use quorate_cluster::AdminRequest;
+use quorate_cluster::replica::{Input, Output, PeerMessage, ReplicaSettings};
+use quorate_cluster::storage::Storage;
+use quorate_consensus::{Identity, NodeId, Role, Settings};
 
-    pub fn open(&self, is_sync: bool, boot: u128) -> Storage {
-        Storage::open(self.disks(), Self::params(is_sync, boot)).unwrap()
-    }
-
-    pub fn params(is_sync: bool, boot: u128) -> StorageParams {
-        StorageParams {
-            is_sync,
-            checkpoint_bytes: 20_000,
-            boot,
-            log: Params { file_bytes: 1 << 14, ..Params::default() },
-            #[cfg(feature = "planted-bugs")]
-            bug: None,
-        }
-    }
-}
-
-/// One node and what it said.
-pub struct MiniNode {
-    /// Its disk, if it has one, and what waits for it.
-    pub storage: Option<Storage>,
-    pub queue: VecDeque<Persist>,
-    pub stored_early: Option<u64>,
-    /// The disk does not get to what waits.
-    pub stalled: bool,
-    pub checkpoints: Vec<Checkpoint>,
-    pub identity: Identity,
-    pub replica: Replica,
-    pub database: Database,
-    connection: Connection,
-    path: Arc<Capture>,
-    /// What became of its transactions.
-    pub completed: BTreeMap<TransactionId, Result<Acknowledged, CommitError>>,
-    /// What it said of the outcomes it was asked for, by the question's sequence.
-    pub outcomes: BTreeMap<u64, Result<Outcome, OutcomeError>>,
-    /// Which of its transactions wait for other nodes only, or did.
-    pub through: Vec<TransactionId>,
-    /// What became of those in doubt.
-    pub settled: BTreeMap<TransactionId, Option<Index>>,
-    /// What its readers heard, by token.
-    pub fresh: BTreeMap<u64, Result<Index, FreshError>>,
-    pub events: Vec<ClusterEvent>,
-    /// It wanted all its links made anew; tests do that.
-    pub wants_links: bool,
-    /// The state of its disk, as its handshakes describe it.
-    pub provenance: Provenance,
-    /// What operators heard, by token.
-    pub answers: BTreeMap<u64, AdminAnswer>,
-    /// The nodes it was last told to look for.
-    pub listed: Vec<Option<NodeInfo>>,
-    /// Its procedures, and the clock they are told.
-    pub procedures: Arc<Procedures>,
-    pub clock_ms: u64,
-    /// Batches it wants run, while they are held.
-    pub batches: VecDeque<CallBatch>,
-    /// What its callers heard.
-    pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
-    /// How it ended.
-    pub finished: Option<Result<(), ClusterError>>,
-    next_token: u64,
-}
+pub use node::{Machine, MiniNode};
 
 /// A message on its way.
 struct Flying {
@@ -195,91 +80,6 @@ pub fn set_rank(node: u32, rank: u32) -> AdminRequest {
 /// What the programs of all nodes bring, unless they are told otherwise.
 pub const DDL: &str = "declare database mini;
     class Fact { string name; unique hash<name> by_name; };";
-
-impl MiniNode {
-    fn new(settings: ReplicaSettings, ddl: &str) -> Self {
-        Self::with(settings, None, ddl)
-    }
-
-    fn with(mut settings: ReplicaSettings, mut storage: Option<Storage>, ddl: &str) -> Self {
-        if let Some(storage) = &storage {
-            settings.is_durable = true;
-            settings.may_form = storage.past() != Past::Lost;
-            if let Past::Same { incarnation, run } = storage.past() {
-                settings.identity.incarnation.0 = incarnation;
-                settings.run = run;
-            }
-        }
-        let dictionary = Dictionary::parse(ddl).unwrap();
-        let identity = settings.identity;
-        let origin = Mutex::new(origin_of(identity, settings.run));
-        let path = Arc::new(Capture { origin, ..Capture::default() });
-        let params = DatabaseParams::default();
-        let database =
-            Database::open_with("mini", dictionary.clone(), params, path.clone()).unwrap();
-        let connection = database.connect().unwrap();
-        let applier = database.applier();
-        let stored = storage
-            .as_mut()
-            .and_then(|storage| storage.load(identity.incarnation.0, &applier).unwrap());
-        let dictionary = Arc::new(dictionary);
-        let replica = match stored {
-            None => Replica::new(settings, applier, dictionary, 77, 0),
-            Some(stored) => Replica::restored(settings, applier, dictionary, 77, 0, stored),
-        };
-        let procedures = Arc::default();
-        let replica = replica.with_procedures(Arc::clone(&procedures));
-        Self {
-            storage,
-            queue: VecDeque::new(),
-            stored_early: None,
-            stalled: false,
-            checkpoints: Vec::new(),
-            identity,
-            replica,
-            database,
-            connection,
-            path,
-            completed: BTreeMap::new(),
-            outcomes: BTreeMap::new(),
-            through: Vec::new(),
-            settled: BTreeMap::new(),
-            fresh: BTreeMap::new(),
-            events: Vec::new(),
-            wants_links: false,
-            provenance: Provenance::default(),
-            answers: BTreeMap::new(),
-            listed: Vec::new(),
-            procedures,
-            clock_ms: 1_000,
-            batches: VecDeque::new(),
-            called: BTreeMap::new(),
-            finished: None,
-            next_token: 0,
-        }
-    }
-
-    fn persist(&mut self, persist: Persist) {
-        let must_wait = persist.must_wait;
-        self.queue.push_back(persist);
-        if let Some(storage) = self.storage.as_mut().filter(|_| must_wait) {
-            self.stored_early = storage.store(&mut self.queue).unwrap();
-        }
-    }
-
-    fn remember(&mut self, memory: Memory) {
-        if let Some(storage) = self.storage.as_mut().filter(|_| !self.stalled) {
-            storage.remember(memory);
-        }
-    }
-
-    /// Whether this node holds a fact.
-    pub fn knows(&self, name: &str) -> bool {
-        let mut connection = self.database.connect().unwrap();
-        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
-        tx.find_record("Fact", "by_name", &[Value::Text(name.into())]).unwrap().is_some()
-    }
-}
 
 impl Mini {
     /// Nodes that are linked to each other, have formed, and have a leader.
@@ -438,23 +238,6 @@ impl Mini {
         }
     }
 
-    /// An operator asks a node; names its answer.
-    pub fn operate(&mut self, node: usize, request: AdminRequest) -> u64 {
-        self.nodes[node].next_token += 1;
-        let token = self.nodes[node].next_token;
-        let (id, low_water) = self.nodes[node].path.next_id();
-        let random = token + 1_000;
-        self.step(node, Input::Admin { token, request, id, low_water, random });
-        token
-    }
-
-    /// An operator asks a node and waits for the answer.
-    pub fn operate_now(&mut self, node: usize, request: AdminRequest) -> AdminAnswer {
-        let token = self.operate(node, request);
-        self.run_until("an answer", |mini| mini.nodes[node].answers.contains_key(&token));
-        self.nodes[node].answers[&token].clone()
-    }
-
     /// From now on these messages wait, but for those that no longer do.
     pub fn hold(&mut self, hold: impl Fn(usize, usize, &PeerMessage) -> bool + 'static) {
         self.hold = Some(Box::new(hold));
@@ -534,100 +317,6 @@ impl Mini {
         }
     }
 
-    /// A transaction that writes a fact begins its way.
-    pub fn submit(&mut self, node: usize, name: &str) -> TransactionId {
-        self.submit_with(node, name, CommitOptions::default())
-    }
-
-    pub fn submit_with(
-        &mut self,
-        node: usize,
-        name: &str,
-        options: CommitOptions,
-    ) -> TransactionId {
-        let submission = self.prepare(node, name);
-        let id = submission.id;
-        self.step(node, Input::Submit(submission, options));
-        id
-    }
-
-    /// Somebody at `node` asks what became of a transaction; names the question.
-    pub fn ask_outcome(&mut self, node: usize, wanted: TransactionId, limit_ms: u64) -> u64 {
-        let (id, _) = self.nodes[node].path.next_id();
-        self.step(node, Input::Outcome { id, wanted, limit_ms });
-        id.sequence
-    }
-
-    /// Somebody at `node` calls a procedure.
-    pub fn call(&mut self, node: usize, name: &str, args: &[u8]) -> TransactionId {
-        let (id, low_water) = self.nodes[node].path.next_id();
-        let (name, args) = (name.to_owned(), args.to_vec());
-        let request = Arc::new(CallRequest { low_water, run_limit_ms: 1_000, name, args });
-        self.step(node, Input::Call { id, request, limit_ms: None });
-        id
-    }
-
-    /// What became of a call, in whatever time it takes.
-    pub fn called(&mut self, node: usize, id: TransactionId) -> Result<CallResult, CallError> {
-        self.run_until("a call", |mini| mini.nodes[node].called.contains_key(&id));
-        self.nodes[node].called[&id].clone()
-    }
-
-    /// Runs the oldest batch that waits at `node`, if one does.
-    pub fn run_batch(&mut self, node: usize) -> bool {
-        let this = &mut self.nodes[node];
-        let Some(batch) = this.batches.pop_front() else { return false };
-        let clock = Clock { unix_ms: this.clock_ms, elapsed: &|| std::time::Duration::ZERO };
-        let ran = this.procedures.run(&this.database.applier(), &batch, clock);
-        self.step(node, Input::Ran(ran));
-        true
-    }
-
-    /// What became of a transaction, in whatever time it takes to know.
-    pub fn outcome(&mut self, node: usize, wanted: TransactionId) -> Outcome {
-        let question = self.ask_outcome(node, wanted, 10_000);
-        self.run_until("the outcome", |mini| mini.nodes[node].outcomes.contains_key(&question));
-        self.nodes[node].outcomes[&question].clone().unwrap()
-    }
-
-    /// The submission of a transaction that writes a fact.
-    pub fn prepare(&mut self, node: usize, name: &str) -> Submission {
-        self.prepare_all(node, &[name])
-    }
-
-    /// The submission of a transaction that writes all of these.
-    pub fn prepare_all(&mut self, node: usize, names: &[&str]) -> Submission {
-        let MiniNode { connection, path, .. } = &mut self.nodes[node];
-        let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
-        for name in names {
-            tx.insert_values("Fact", &[("name", Value::Text((*name).into()))]).unwrap();
-        }
-        let _ = tx.commit();
-        path.taken.lock().unwrap().take().unwrap()
-    }
-
-    /// Commits a fact, in whatever time it takes.
-    pub fn commit(&mut self, node: usize, name: &str) -> Index {
-        self.commit_all(node, &[name])
-    }
-
-    /// Commits several in one transaction.
-    pub fn commit_all(&mut self, node: usize, names: &[&str]) -> Index {
-        let submission = self.prepare_all(node, names);
-        let id = submission.id;
-        self.step(node, Input::Submit(submission, CommitOptions::default()));
-        self.run_until("a commit", |mini| mini.nodes[node].completed.contains_key(&id));
-        self.nodes[node].completed[&id].clone().unwrap().index
-    }
-
-    /// A reader begins to wait; its token.
-    pub fn ask(&mut self, node: usize, freshness: Freshness, limit_ms: u64) -> u64 {
-        self.nodes[node].next_token += 1;
-        let token = self.nodes[node].next_token;
-        self.step(node, Input::Fresh { token, freshness, limit_ms });
-        token
-    }
-
     /// Gives a node an input and takes what comes out.
     pub fn step(&mut self, node: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
@@ -675,7 +364,7 @@ impl Mini {
                 Output::Checkpoint(checkpoint) => this.checkpoints.push(checkpoint),
                 Output::Reborn { identity } => {
                     this.identity = identity;
-                    *this.path.origin.lock().unwrap() = identity.incarnation.0;
+                    this.path.set_origin(identity.incarnation.0);
                 }
                 _ => {}
             }

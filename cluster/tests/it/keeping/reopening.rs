@@ -1,0 +1,94 @@
+//! Real nodes that are opened again from their folders, after a damaged log or after all detached.
+
+use std::net::TcpListener;
+
+use crate::support::{Node, add, amount, dictionary, free_addresses, params};
+use quorate_cluster::{Database, Durability, OpenError, Options};
+
+fn open_one(folder: &std::path::Path, addresses: &[String]) -> Result<Node, OpenError> {
+    let params = params(addresses, &[1], 0).with_connect(3_000, 50);
+    let durability = Durability::sync(folder).checkpoint_bytes(1 << 16);
+    let options = Options::default().cluster(params).durable(durability);
+    let db = Database::open("test", dictionary(), options)?;
+    let listener = db.spawn_listener().unwrap();
+    Ok(Node { id: 0, db, listener })
+}
+
+fn kill(node: Node) {
+    drop(node.db);
+    let _ = node.listener.join();
+}
+
+/// A damaged log was put aside, and that start failed for another reason (the port was taken).
+#[test]
+fn who_had_a_damaged_log_does_not_begin_empty_at_the_second_try() {
+    let folder = tempfile::tempdir().unwrap();
+    let addresses = free_addresses(1);
+    let node = open_one(folder.path(), &addresses).unwrap();
+    let mut con = node.db.connect().unwrap();
+    (0..2_000).for_each(|_| add(&mut con, "shared", 1).unwrap());
+    drop(con);
+    std::thread::sleep(std::time::Duration::from_millis(2_500)); // checkpoints
+    kill(node);
+    let log = folder.path().join("log");
+    for entry in std::fs::read_dir(&log).unwrap() {
+        let file = entry.unwrap().path();
+        if file.extension().is_some_and(|end| end == "log") {
+            let mut bytes = std::fs::read(&file).unwrap();
+            bytes.iter_mut().skip(4096).step_by(97).for_each(|byte| *byte ^= 1);
+            std::fs::write(&file, bytes).unwrap();
+        }
+    }
+    let taken = TcpListener::bind(&addresses[0]).unwrap();
+    assert!(matches!(open_one(folder.path(), &addresses), Err(OpenError::AddrInUse { .. })));
+    drop(taken);
+    // The one that had all the rank is gone, so somebody has to decide. It does not begin anew.
+    let second = open_one(folder.path(), &addresses);
+    assert!(matches!(second, Err(OpenError::Timeout { .. })), "over what was there");
+}
+
+/// The last one leaves, as all did before it.
+#[test]
+fn the_last_one_that_detached_can_be_opened_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let addresses = free_addresses(1);
+    let node = open_one(folder.path(), &addresses).unwrap();
+    add(&mut node.db.connect().unwrap(), "shared", 1).unwrap();
+    node.db.connect().unwrap().detach().unwrap();
+    node.listener.join().unwrap();
+    drop(node.db);
+    let node = open_one(folder.path(), &addresses).map_err(|error| error.to_string());
+    assert_eq!(amount(&node.unwrap().db, "shared"), Some(1));
+}
+
+/// All leave, one after the other.
+#[test]
+fn a_cluster_that_all_have_left_can_be_opened_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let addresses = free_addresses(3);
+    let open = |id: u32| {
+        let params = params(&addresses, &[1, 1, 1], id).with_connect(10_000, 50);
+        let durability = Durability::sync(folder.path().join(id.to_string()));
+        let options =
+            Options::default().cluster(params).durable(durability.checkpoint_bytes(1 << 16));
+        let db = Database::open("test", dictionary(), options)?;
+        let listener = db.spawn_listener().unwrap();
+        Ok::<Node, OpenError>(Node { id, db, listener })
+    };
+    let open_all = || {
+        std::thread::scope(|scope| {
+            let open = &open;
+            let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
+            openers.into_iter().map(|opener| opener.join().unwrap()).collect::<Vec<_>>()
+        })
+    };
+    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
+    add(&mut nodes[0].db.connect().unwrap(), "shared", 1).unwrap();
+    for node in nodes {
+        node.db.connect().unwrap().detach().unwrap();
+        node.listener.join().unwrap();
+        drop(node.db);
+    }
+    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
+    assert!(nodes.iter().all(|node| amount(&node.db, "shared") == Some(1)));
+}

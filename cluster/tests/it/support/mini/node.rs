@@ -1,0 +1,187 @@
+//! One node of a [`Mini`](super::Mini) cluster: its replica, its simulated disks and its outputs.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quorate_cluster::replica::{
+    Checkpoint, Memory, Persist, Provenance, Replica, ReplicaSettings, origin_of,
+};
+use quorate_cluster::storage::{Past, Storage, StorageParams};
+use quorate_cluster::{
+    AdminAnswer, CallBatch, CallError, CallResult, ClusterError, ClusterEvent, FreshError,
+    NodeInfo, OutcomeError, Procedures,
+};
+use quorate_consensus::Identity;
+use quorate_doubles::Capture;
+use quorate_durable::Disks;
+use quorate_engine::{
+    Access, Acknowledged, CommitError, Connection, Database, DatabaseParams, Index, Isolation,
+    Outcome, TransactionId,
+};
+use quorate_log::Params;
+use quorate_schema::{Dictionary, Value};
+
+use super::disk::Simulated;
+
+/// The disks of one node.
+#[derive(Clone, Default)]
+pub struct Machine {
+    pub log: Simulated,
+    pub checkpoints: [Simulated; 2],
+}
+
+impl Machine {
+    pub fn disks(&self) -> Disks {
+        let [a, b] = self.checkpoints.clone().map(|disk| Arc::new(disk) as _);
+        Disks { log: Arc::new(self.log.clone()), checkpoints: [a, b] }
+    }
+
+    pub fn open(&self, is_sync: bool, boot: u128) -> Storage {
+        Storage::open(self.disks(), Self::params(is_sync, boot)).unwrap()
+    }
+
+    pub fn params(is_sync: bool, boot: u128) -> StorageParams {
+        StorageParams {
+            is_sync,
+            checkpoint_bytes: 20_000,
+            boot,
+            log: Params { file_bytes: 1 << 14, ..Params::default() },
+            #[cfg(feature = "planted-bugs")]
+            bug: None,
+        }
+    }
+}
+
+/// One node and what it said.
+pub struct MiniNode {
+    /// Its disk, if it has one, and what waits for it.
+    pub storage: Option<Storage>,
+    pub queue: VecDeque<Persist>,
+    pub stored_early: Option<u64>,
+    /// The disk does not get to what waits.
+    pub stalled: bool,
+    pub checkpoints: Vec<Checkpoint>,
+    pub identity: Identity,
+    pub replica: Replica,
+    pub database: Database,
+    pub(super) connection: Connection,
+    pub(super) path: Arc<Capture>,
+    /// What became of its transactions.
+    pub completed: BTreeMap<TransactionId, Result<Acknowledged, CommitError>>,
+    /// What it said of the outcomes it was asked for, by the question's sequence.
+    pub outcomes: BTreeMap<u64, Result<Outcome, OutcomeError>>,
+    /// Which of its transactions wait for other nodes only, or did.
+    pub through: Vec<TransactionId>,
+    /// What became of those in doubt.
+    pub settled: BTreeMap<TransactionId, Option<Index>>,
+    /// What its readers heard, by token.
+    pub fresh: BTreeMap<u64, Result<Index, FreshError>>,
+    pub events: Vec<ClusterEvent>,
+    /// It wanted all its links made anew; tests do that.
+    pub wants_links: bool,
+    /// The state of its disk, as its handshakes describe it.
+    pub provenance: Provenance,
+    /// What operators heard, by token.
+    pub answers: BTreeMap<u64, AdminAnswer>,
+    /// The nodes it was last told to look for.
+    pub listed: Vec<Option<NodeInfo>>,
+    /// Its procedures, and the clock they are told.
+    pub procedures: Arc<Procedures>,
+    pub clock_ms: u64,
+    /// Batches it wants run, while they are held.
+    pub batches: VecDeque<CallBatch>,
+    /// What its callers heard.
+    pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
+    /// How it ended.
+    pub finished: Option<Result<(), ClusterError>>,
+    pub(super) next_token: u64,
+}
+
+impl MiniNode {
+    pub(super) fn new(settings: ReplicaSettings, ddl: &str) -> Self {
+        Self::with(settings, None, ddl)
+    }
+
+    pub(super) fn with(
+        mut settings: ReplicaSettings,
+        mut storage: Option<Storage>,
+        ddl: &str,
+    ) -> Self {
+        if let Some(storage) = &storage {
+            settings.is_durable = true;
+            settings.may_form = storage.past() != Past::Lost;
+            if let Past::Same { incarnation, run } = storage.past() {
+                settings.identity.incarnation.0 = incarnation;
+                settings.run = run;
+            }
+        }
+        let dictionary = Dictionary::parse(ddl).unwrap();
+        let identity = settings.identity;
+        let path = Arc::new(Capture::default());
+        path.set_origin(origin_of(identity, settings.run));
+        let params = DatabaseParams::default();
+        let database =
+            Database::open_with("mini", dictionary.clone(), params, path.clone()).unwrap();
+        let connection = database.connect().unwrap();
+        let applier = database.applier();
+        let stored = storage
+            .as_mut()
+            .and_then(|storage| storage.load(identity.incarnation.0, &applier).unwrap());
+        let dictionary = Arc::new(dictionary);
+        let replica = match stored {
+            None => Replica::new(settings, applier, dictionary, 77, 0),
+            Some(stored) => Replica::restored(settings, applier, dictionary, 77, 0, stored),
+        };
+        let procedures = Arc::default();
+        let replica = replica.with_procedures(Arc::clone(&procedures));
+        Self {
+            storage,
+            queue: VecDeque::new(),
+            stored_early: None,
+            stalled: false,
+            checkpoints: Vec::new(),
+            identity,
+            replica,
+            database,
+            connection,
+            path,
+            completed: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
+            through: Vec::new(),
+            settled: BTreeMap::new(),
+            fresh: BTreeMap::new(),
+            events: Vec::new(),
+            wants_links: false,
+            provenance: Provenance::default(),
+            answers: BTreeMap::new(),
+            listed: Vec::new(),
+            procedures,
+            clock_ms: 1_000,
+            batches: VecDeque::new(),
+            called: BTreeMap::new(),
+            finished: None,
+            next_token: 0,
+        }
+    }
+
+    pub(super) fn persist(&mut self, persist: Persist) {
+        let must_wait = persist.must_wait;
+        self.queue.push_back(persist);
+        if let Some(storage) = self.storage.as_mut().filter(|_| must_wait) {
+            self.stored_early = storage.store(&mut self.queue).unwrap();
+        }
+    }
+
+    pub(super) fn remember(&mut self, memory: Memory) {
+        if let Some(storage) = self.storage.as_mut().filter(|_| !self.stalled) {
+            storage.remember(memory);
+        }
+    }
+
+    /// Whether this node holds a fact.
+    pub fn knows(&self, name: &str) -> bool {
+        let mut connection = self.database.connect().unwrap();
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
+        tx.find_record("Fact", "by_name", &[Value::Text(name.into())]).unwrap().is_some()
+    }
+}
