@@ -97,8 +97,8 @@ impl Tls {
                 if self.failure.as_ref().is_none_or(|(_, known)| *known != why) {
                     warn!(
                         %error,
-                        "the TLS files changed and cannot be used; new connections use the previous \
-                         ones"
+                        "the TLS files changed and cannot be used; new connections use the \
+                         previous ones"
                     );
                 }
                 self.failure = Some((now, why));

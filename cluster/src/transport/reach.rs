@@ -48,7 +48,7 @@ fn warn_of(nodes: &[Address], at: &str) {
             listens = at, %node, %address,
             "this node listens where only its own machine reaches it, and another node is \
              elsewhere; give it an address to listen at, such as 0.0.0.0 and its port \
-             (ClusterParams::with_listen, listen= in Python), or fix the address that its name resolves to"
+             (ClusterParams::with_listen, listen= in Python), or fix how its name resolves"
         );
     }
 }

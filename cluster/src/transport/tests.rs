@@ -22,7 +22,7 @@ use crate::params::ClusterParams;
 use crate::replica::{Channel, Standing};
 use crate::runtime::{Birth, bind};
 
-/// How many turns a test waits for what must happen.
+/// How many turns a test waits for an expected event.
 const TURNS_MAX: usize = 3_000;
 
 /// Enough turns for anything that could happen, connection attempts above all.

@@ -1,4 +1,4 @@
-//! What operators ask: inside the process here, over a connection below.
+//! Operators' requests, inside the process and over a connection.
 
 use std::io::Read;
 use std::net::TcpListener;
@@ -95,7 +95,7 @@ fn as_many_as_allowed_are_open_and_the_longest_idle_gives_way() {
         clients[0].request(&AdminRequest::Status),
         Err(AdminClientError::Broken { .. })
     ));
-    // What went wrong stays wrong: an answer could be taken for another request's.
+    // A failed client stays failed: a late answer could be mistaken for another request's.
     assert!(clients[0].request(&AdminRequest::Status).is_err());
     for client in &mut clients[1..] {
         status(client);
@@ -105,14 +105,14 @@ fn as_many_as_allowed_are_open_and_the_longest_idle_gives_way() {
 }
 
 #[test]
-fn a_client_says_what_is_wrong_with_where_it_connects() {
+fn a_client_explains_a_wrong_address() {
     let short = Duration::from_millis(300);
     let error = AdminClient::connect("nowhere", short).unwrap_err();
     assert!(matches!(error, AdminClientError::Address { .. }), "{error}");
     let addr = &free_addresses(1)[0];
     let error = AdminClient::connect(addr, short).unwrap_err();
     assert!(matches!(error, AdminClientError::Connect { .. }), "{error}");
-    // Somebody who says nothing, and somebody who says nonsense.
+    // One server that stays silent, and one that sends nonsense.
     let silent = TcpListener::bind(addr).unwrap();
     let error = AdminClient::connect(addr, short).unwrap_err();
     assert!(matches!(error, AdminClientError::TimedOut { waited_ms: 300, .. }), "{error}");

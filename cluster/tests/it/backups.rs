@@ -1,4 +1,4 @@
-//! Backups through the public face: of a database in memory, on disk, and of a node of a cluster.
+//! Backups through the public API: of a database in memory, on disk, and of a node of a cluster.
 
 use crate::support::{Cluster, add, amount, dictionary};
 use quorate_cluster::{
@@ -49,7 +49,7 @@ fn a_node_of_a_cluster_becomes_a_database_on_disk() {
 }
 
 #[test]
-fn a_restored_database_knows_what_became_of_transactions() {
+fn a_restored_database_knows_the_outcomes_of_transactions() {
     let folder = tempfile::tempdir().unwrap();
     let options = Options::default().durable(Durability::sync(folder.path()));
     let db = Database::open("first", dictionary(), options).unwrap();

@@ -61,8 +61,8 @@ fn a_node_without_state_receives_megabytes_while_others_commit() {
     cluster.stop();
 }
 
-/// Only one of them was given a size, which the others could exceed by far. The one without a vote
-/// decides nothing.
+/// Only one node was given a size, which the others could far exceed. The size of the node without
+/// a vote does not count.
 #[test]
 fn big_transactions_travel_until_the_smallest_node_is_full() {
     const SIZES: [Option<u64>; 4] = [None, None, Some(256 << 20), Some(128 << 20)];
@@ -121,7 +121,7 @@ fn a_transaction_that_fits_no_frame_is_refused_and_harms_nothing() {
     listener.join().unwrap();
 }
 
-/// Send buffers smaller than what the tests send at once.
+/// Send buffers that are smaller than the tests' messages.
 fn narrow(params: ClusterParams) -> ClusterParams {
     params.with_sync_msg_size(512 << 10).with_cluster_buffers(8 << 20, 256 << 10)
 }

@@ -1,4 +1,4 @@
-//! The callbacks: what they hear, what a veto does, and that they cannot harm the node.
+//! The callbacks: their events, the effect of a veto, and that they cannot harm the node.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -113,7 +113,7 @@ fn a_veto_keeps_the_node_from_committing_and_from_leading() {
 }
 
 #[test]
-fn callbacks_that_panic_or_hang_harm_nobody() {
+fn callbacks_that_panic_or_hang_harm_no_node() {
     let release = Arc::new(AtomicBool::new(false));
     let hold = Arc::clone(&release);
     let (_, nodes) = open_three(move |id, params| match id {
@@ -140,7 +140,7 @@ fn callbacks_that_panic_or_hang_harm_nobody() {
 }
 
 #[test]
-fn a_stop_that_nobody_may_agree_to_ends_at_its_limit() {
+fn a_stop_that_no_quorum_can_confirm_ends_at_its_limit() {
     let allowed = Arc::new(AtomicBool::new(true));
     let verdict = Arc::clone(&allowed);
     let (_, mut nodes) = open_three(move |_, params| {
@@ -149,7 +149,7 @@ fn a_stop_that_nobody_may_agree_to_ends_at_its_limit() {
         params.with_quorum_callback(1_000, move |_| verdict.load(Ordering::SeqCst))
     });
     allowed.store(false, Ordering::SeqCst);
-    drop(nodes.pop()); // asks the callbacks of the others, who are still connected to each other
+    drop(nodes.pop()); // asks the callbacks of the others, which are still connected to each other
     eventually("the veto", || nodes.iter().all(|node| !node.db.cluster_status().unwrap().quorum));
     let stops: Vec<_> = nodes
         .iter()

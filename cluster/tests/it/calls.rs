@@ -1,4 +1,5 @@
-//! Procedures run by the leader: replicas in one thread, a network and batches in the test's hands.
+//! Procedures run by the leader: replicas in one thread, with the test controlling network and
+//! batches.
 
 use std::sync::Arc;
 
@@ -24,12 +25,12 @@ fn next(tx: &Transaction<'_>, _: &[u8], _: &CallContext<'_>) -> Result<Vec<u8>, 
     Ok(number.to_string().into_bytes())
 }
 
-/// Answers the time it is told.
+/// Returns the time that it is given.
 fn time(_: &Transaction<'_>, _: &[u8], context: &CallContext<'_>) -> Result<Vec<u8>, Error> {
     Ok(context.time_ms().to_string().into_bytes())
 }
 
-/// Writes, and thinks better of it.
+/// Writes, and then fails.
 fn fail(tx: &Transaction<'_>, args: &[u8], context: &CallContext<'_>) -> Result<Vec<u8>, Error> {
     next(tx, args, context)?;
     Err(Error::application("no"))
@@ -67,7 +68,7 @@ fn facts(mini: &Mini, node: usize) -> u64 {
 }
 
 #[test]
-fn who_is_a_quorum_alone_runs_the_next_batch_at_once() {
+fn a_single_node_quorum_runs_the_next_batch_at_once() {
     let mut mini = start(&[1]);
     mini.hold_batches = true;
     for _ in 0..2 {
@@ -88,7 +89,7 @@ fn calls_of_all_nodes_are_one_batch_in_which_each_may_fail_alone() {
     mini.hold_batches = true;
     let first = mini.call(leader, "next", b"");
     mini.settle();
-    // They come while a batch is out, and are the next one.
+    // These calls arrive while a batch is running, and form the next batch.
     let waiting =
         [(a, "next"), (b, "fail"), (leader, "nothing"), (b, "next")].map(|(node, name)| {
             let id = mini.call(node, name, b"");
@@ -117,7 +118,7 @@ fn calls_of_all_nodes_are_one_batch_in_which_each_may_fail_alone() {
     }
 }
 
-/// A transaction that a batch did not see gets into the log before it. What the call answers.
+/// A transaction that a batch did not see gets into the log before it. Returns the call's answer.
 fn call_behind_a_conflict(tweak: fn(&mut ReplicaSettings)) -> Option<Vec<u8>> {
     let mut mini = Mini::start_with(&[1, 1, 1], tweak);
     register(&mini);
@@ -137,7 +138,7 @@ fn call_behind_a_conflict(tweak: fn(&mut ReplicaSettings)) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn a_batch_that_lost_runs_again_behind_what_it_lost_against() {
+fn a_batch_that_lost_a_conflict_runs_again_after_the_winner() {
     assert_eq!(call_behind_a_conflict(|_| {}), Some(b"1".to_vec()));
 }
 

@@ -1,5 +1,5 @@
-//! A node without state gets it as fast as its answers come: nothing on the way waits for the
-//! clock, but for what commits are spared.
+//! A node without state receives it as fast as it acknowledges the pieces. The transfer waits for
+//! the clock only to leave time for commits.
 
 use crate::support::mini::{Mini, settings};
 use quorate_cluster::replica::{Input, ReplicaSettings};
@@ -12,7 +12,7 @@ fn small_pieces(settings: &mut ReplicaSettings) {
     settings.image_piece_objects = 1;
 }
 
-/// Three nodes with so many facts, the last of which has just lost all it had.
+/// Three nodes with `facts` facts; the last node has just lost all its state.
 fn with_a_blank_node(facts: u32, tweak: impl Fn(&mut ReplicaSettings)) -> (Mini, usize) {
     let mut mini = Mini::start_with(&RANKS, &tweak);
     let leader = mini.leader().unwrap();
@@ -30,7 +30,7 @@ fn with_a_blank_node(facts: u32, tweak: impl Fn(&mut ReplicaSettings)) -> (Mini,
     (mini, lost)
 }
 
-/// Links the blank node to the others, and lets everything be said that needs no time.
+/// Links the blank node to the others, and delivers every message that needs no time.
 fn link(mini: &mut Mini, lost: usize) {
     for other in (0..3).filter(|other| *other != lost) {
         mini.link(lost, other);
@@ -74,7 +74,7 @@ fn a_node_without_state_is_a_voter_before_the_clock_moves() {
 }
 
 #[test]
-fn who_commits_has_the_leader_for_itself_between_two_pieces() {
+fn commits_get_the_leader_to_themselves_between_two_pieces() {
     let (mut mini, lost) = with_a_blank_node(8_000, |_| {});
     let leader = mini.leader().unwrap();
     link(&mut mini, lost);
@@ -84,12 +84,12 @@ fn who_commits_has_the_leader_for_itself_between_two_pieces() {
         mini.settle();
         mini.run_until("a piece", |mini| pieces_sent(mini, leader) > sent);
         assert_eq!(pieces_sent(&mini, leader), sent + 1);
-        assert!(!has_piece_due(&mini, leader), "one piece, and then whoever commits");
+        assert!(!has_piece_due(&mini, leader), "one piece, and then the commits");
     }
     mini.run_until("a voter", |mini| mini.nodes[lost].replica.status().ready);
 }
 
-/// How many ms a blank node takes while somebody commits all the time, and in how many pieces.
+/// How many ms a blank node takes while a client commits all the time, and in how many pieces.
 fn time_beside_commits(piece_objects: usize) -> (u64, u64) {
     let tweak = |settings: &mut ReplicaSettings| settings.image_piece_objects = piece_objects;
     let (mut mini, lost) = with_a_blank_node(20_000, tweak);

@@ -11,7 +11,7 @@ use quorate_schema::{Dictionary, Value};
 
 const CITY: &str = "class City { string name; signed<8> people = 0; unique tree<name> by_name; };";
 
-/// Changes the text of the schema, as often as other changes come first.
+/// Changes the text of the schema, retrying whenever another change comes first.
 fn change(db: &Database, edit: impl Fn(String) -> String) -> Result<Index, SchemaChangeError> {
     loop {
         let from = db.dictionary();

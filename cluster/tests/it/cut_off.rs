@@ -76,7 +76,7 @@ fn a_node_whose_bytes_stopped_flowing_is_found_out() {
 }
 
 #[test]
-fn connections_that_break_again_and_again_stop_nobody() {
+fn connections_that_break_again_and_again_stop_no_node() {
     let Setup { nodes, wires } = start();
     let writer = {
         let db = nodes[2].db.clone();

@@ -1,13 +1,13 @@
-//! Members that leave or are replaced, and come back or do not: replicas in one thread, a network
-//! in the test's hands.
+//! Members that leave or are replaced, and come back or do not: replicas in one thread, with the
+//! test controlling the network.
 
 use crate::support::mini::{Mini, MiniNode, ranks, ready, set_rank, settings};
 use quorate_cluster::AdminRequest;
 use quorate_cluster::replica::{Input, PeerMessage, Phase, ReplicaSettings};
 use quorate_consensus::{Identity, NodeId};
 
-/// Three nodes, of which node 2 does not lead. In its place a blank one has come, which is a
-/// learner that waits for the state: the leader, and the former self, which is away.
+/// Three nodes, of which node 2 does not lead. A blank process has replaced node 2, and waits for
+/// the state as a learner. Also returns the leader and node 2's former incarnation, which is away.
 fn learner_in_place() -> (Mini, usize, MiniNode) {
     let mut mini = Mini::start(&[1, 1, 1]);
     if mini.leader() == Some(2) {
@@ -44,7 +44,7 @@ fn a_learner_whose_former_self_is_back_is_forgotten() {
 }
 
 #[test]
-fn of_two_learners_of_one_node_the_one_that_is_away_is_forgotten() {
+fn the_absent_one_of_two_learners_of_a_node_is_forgotten() {
     let (mut mini, leader, former) = learner_in_place();
     mini.cut(2, leader);
     mini.operate_now(leader, set_rank(2, 0));
@@ -149,7 +149,7 @@ fn a_learner_whose_other_self_came_and_left_is_taken_in_again() {
 }
 
 #[test]
-fn a_late_word_that_a_member_is_out_changes_nothing() {
+fn a_late_notice_that_a_member_is_out_changes_nothing() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let member = (leader + 1) % 3;
@@ -161,7 +161,7 @@ fn a_late_word_that_a_member_is_out_changes_nothing() {
 }
 
 #[test]
-fn a_late_wish_to_leave_takes_out_a_member_that_is_behind_for_a_moment_only() {
+fn a_late_request_to_leave_takes_out_a_lagging_member_only_for_a_moment() {
     let mut mini = Mini::start_with(&[1, 1, 1], |settings| settings.log_keep_bytes = 1);
     let leader = mini.leader().unwrap();
     let behind = (leader + 1) % 3;
@@ -171,7 +171,7 @@ fn a_late_wish_to_leave_takes_out_a_member_that_is_behind_for_a_moment_only() {
     mini.hold(|_, _, message| matches!(message, PeerMessage::Image(_)));
     others.into_iter().for_each(|other| mini.link(behind, other));
     mini.run(50);
-    // An earlier run of it had wanted to; this one knows nothing of that, nor hears that it is out.
+    // An earlier run asked to leave; this run does not know that, and is not told that it is out.
     let from = mini.nodes[behind].identity;
     mini.step(leader, Input::Receive { from, message: PeerMessage::Leave });
     mini.run_until("it is out", |mini| ranks(mini, leader).len() == 2);
@@ -181,7 +181,7 @@ fn a_late_wish_to_leave_takes_out_a_member_that_is_behind_for_a_moment_only() {
 }
 
 #[test]
-fn a_leader_is_in_whatever_somebody_says() {
+fn a_leader_ignores_a_notice_that_it_is_out() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let from = mini.nodes[(leader + 1) % 3].identity;
@@ -191,7 +191,8 @@ fn a_leader_is_in_whatever_somebody_says() {
     assert!(ready(&mini, leader));
 }
 
-/// A voter lost its place to a newcomer that died then, and is back: leader, who it is.
+/// A voter lost its place to a newcomer that died then, and is back: also returns the leader and
+/// the voter's identity.
 fn voter_without_its_place() -> (Mini, usize, Identity) {
     let (mut mini, leader, former) = learner_in_place();
     mini.release();
@@ -206,13 +207,13 @@ fn voter_without_its_place() -> (Mini, usize, Identity) {
 }
 
 #[test]
-fn a_late_word_that_it_is_out_does_not_end_a_voter_that_wants_to_leave() {
+fn a_late_notice_that_it_is_out_does_not_end_a_voter_that_wants_to_leave() {
     let (mut mini, leader, identity) = voter_without_its_place();
     let is_left = |message: &PeerMessage| matches!(message, PeerMessage::Left { .. });
     mini.hold(|from, _, message| from == 2 && matches!(message, PeerMessage::Join { .. }));
     (0..2).for_each(|other| mini.link(2, other));
     mini.run(50);
-    // It heard that it is out; what it is told from now on comes late.
+    // The voter has heard that it is out; later messages to it are delayed.
     mini.hold(move |from, _, message| {
         is_left(message) || from == 2 && matches!(message, PeerMessage::Join { .. })
     });
@@ -247,7 +248,7 @@ fn a_voter_that_lost_its_place_to_one_that_died_may_come_again() {
 #[test]
 fn a_last_voter_that_was_not_allowed_to_leave_gets_a_rank_again() {
     let mut mini = Mini::start(&[1, 0]);
-    // It asks everybody, since it does not lead at the moment.
+    // The node asks all others, since it does not lead at the moment.
     mini.step(0, Input::Veto { on: true });
     mini.step(0, Input::Detach);
     mini.run(100);
@@ -265,13 +266,13 @@ fn a_last_voter_that_was_not_allowed_to_leave_gets_a_rank_again() {
 }
 
 #[test]
-fn who_asked_to_be_in_before_an_image_came_is_not_taken_in_for_that() {
+fn a_join_request_from_before_an_image_admits_no_node() {
     let tweak = |settings: &mut ReplicaSettings| settings.log_keep_bytes = 1;
     let mut mini = Mini::start_with(&[1, 1, 1, 0], tweak);
     let leader = mini.leader().unwrap();
     let [behind, third] = [1, 2].map(|step| (leader + step) % 3);
     [leader, third].into_iter().for_each(|other| mini.cut(behind, other));
-    // A newcomer asks all, gets what it wants, and leaves; one of them hears only that it asks.
+    // A newcomer asks all nodes, is admitted, and leaves; one node receives only its request.
     let mut again = settings(3, &[1, 1, 1, 0]);
     tweak(&mut again);
     again.identity = Identity::new(3, 999);
@@ -305,7 +306,7 @@ fn a_newcomer_whose_cluster_is_gone_looks_for_another() {
     mini.link(0, 2);
     mini.run(300);
     assert_eq!(mini.nodes[2].replica.phase(), Phase::Joining);
-    // Nobody who could send the state is there any more: it holds nothing, and is free again.
+    // No node that could send the state is left. The newcomer holds nothing, and is free again.
     mini.cut(0, 2);
     mini.run(2_000);
     assert_eq!(mini.nodes[2].replica.phase(), Phase::Forming);

@@ -1,4 +1,5 @@
-//! States compared while the cluster runs: no alarm without a cause, and what happens with one.
+//! States compared while the cluster runs: no alarm without a cause, and the handling of a real
+//! difference.
 
 use crate::support::mini::{Mini, settings};
 use quorate_cluster::replica::{DIGEST_INTERVAL, PeerMessage};
@@ -17,7 +18,7 @@ fn commit_some(mini: &mut Mini, nodes: &[usize], name: &str) {
     mini.run(20);
 }
 
-/// Nobody ended, or saw a state that differs.
+/// No node ended, or saw a state that differs.
 fn no_alarm(mini: &Mini) {
     for (id, node) in mini.nodes.iter().enumerate() {
         assert_eq!(node.finished, None, "node {id}");
@@ -58,15 +59,16 @@ fn equal_states_are_compared_and_give_no_alarm() {
     no_alarm(&mini);
 }
 
-/// In a new epoch the same entries hold other things; and what a survivor takes for committed to
-/// begin it is no matter for those it is still linked to.
+/// In a new epoch the same log indexes hold other entries. The entries that a survivor treats as
+/// committed to begin the epoch do not concern the nodes that it is still linked to.
 #[test]
 fn a_new_epoch_compares_nothing_with_the_old_one() {
     let mut mini = Mini::start_with(&[1, 1, 1, 1, 1], |settings| settings.window_transactions = 1);
     let survivor = mini.leader().unwrap();
     let others: Vec<usize> = (0..5).filter(|node| *node != survivor).collect();
     let peer = others[0];
-    // The survivor fills its log with what nobody else gets, the others theirs with other things.
+    // The survivor fills its log with entries that no other node gets; the others log different
+    // ones.
     let is_digest = |message: &PeerMessage| matches!(message, PeerMessage::Digest { .. });
     mini.hold(move |from, to, message| (from == survivor || to == survivor) && !is_digest(message));
     for number in 0..2 * DIGEST_INTERVAL {
@@ -81,7 +83,7 @@ fn a_new_epoch_compares_nothing_with_the_old_one() {
     assert!(matches!(answer, AdminAnswer::Recovered(_)), "{answer:?}");
     commit_some(&mut mini, &others, "still elsewhere");
     no_alarm(&mini);
-    // Who meets the new epoch takes its state, entries with the same numbers and others in them.
+    // A node that meets the new epoch takes its state, with other entries at the same log indexes.
     mini.cut(survivor, peer);
     mini.release();
     commit_some(&mut mini, &[survivor], "anew");
@@ -156,7 +158,8 @@ mod planted {
         matches!(mini.nodes[node].finished, Some(Err(ClusterError::Diverged { .. })))
     }
 
-    /// Submits at `from` until `until`, and no error but a node's end, or its refusal, is met.
+    /// Submits at `from` until `until` holds. The only errors allowed are a node's end and its
+    /// refusal.
     fn commit_until(mini: &mut Mini, from: usize, until: impl Fn(&Mini) -> bool) -> usize {
         for number in 0..3 * DIGEST_INTERVAL as usize {
             if until(mini) {
@@ -179,7 +182,8 @@ mod planted {
         let Some(Err(error)) = mini.nodes[wrong].finished.clone() else { panic!("it ended") };
         let ClusterError::Diverged { index } = error else { panic!("{error}") };
         assert!(error.to_string().contains("restart it without state"), "{error}");
-        // What it acknowledged is committed on the others, and nothing behind that place is.
+        // Every commit that it acknowledged is committed on the others, and none lies beyond that
+        // point.
         for (id, result) in &mini.nodes[wrong].completed {
             if let Ok(acknowledged) = result {
                 assert!(acknowledged.index <= index, "{acknowledged:?} behind {index}");
@@ -195,7 +199,7 @@ mod planted {
             mini.run_until("a leader", |mini| mini.leader().is_some_and(|node| node != wrong));
             mini.commit(*node, &format!("goes on {number}"));
         }
-        assert!(mini.nodes[wrong].knows("fact 3"), "what it held can be read");
+        assert!(mini.nodes[wrong].knows("fact 3"), "its data can still be read");
         again(&mut mini, wrong, &[1, 1, 1], 999);
         commit_some(&mut mini, &[0, 1, 2], "healed");
         assert!(compared(&mini, wrong) >= 4);
@@ -237,7 +241,10 @@ mod planted {
         mini.run_until("a leader", |mini| mini.leader().is_some_and(|node| node != 2));
         commit_until(&mut mini, 0, |mini| disputes(mini, 0) && disputes(mini, 1));
         mini.run(1_000);
-        assert!((0..3).all(|node| mini.nodes[node].finished.is_none()), "nobody can know who");
+        assert!(
+            (0..3).all(|node| mini.nodes[node].finished.is_none()),
+            "no node can know which is wrong"
+        );
         for node in 0..2 {
             refuses(&mut mini, node, "refused");
             let status = mini.nodes[node].replica.status();
@@ -267,7 +274,7 @@ mod planted {
     }
 
     #[test]
-    fn planted_a_dispute_hands_its_state_to_nobody_and_ends_by_recovery() {
+    fn planted_a_dispute_hands_its_state_to_no_node_and_ends_by_recovery() {
         let mut mini = disputed(1, 1 << 20);
         // The third comes back without its state: it must not get that of either.
         let mut fresh = settings(2, &[1, 1, 1]);
@@ -294,7 +301,7 @@ mod planted {
     }
 
     #[test]
-    fn planted_a_disputed_state_is_not_sent_to_who_fell_behind() {
+    fn planted_a_disputed_state_is_not_sent_to_a_lagging_node() {
         let mut mini = disputed(1, 1);
         mini.link(2, 0);
         mini.link(2, 1);
@@ -317,7 +324,7 @@ mod planted {
         assert!([0, 2].iter().all(|node| mini.nodes[*node].finished.is_none()));
     }
 
-    /// What was wrong is gone with the image that took its place: late digests raise no alarm.
+    /// An image has replaced the wrong state, so late digests raise no alarm.
     #[test]
     fn planted_a_state_that_an_image_replaced_is_not_judged() {
         let leader = start(&[1, 1, 1], 9).leader().unwrap();
@@ -346,7 +353,7 @@ mod planted {
         assert!((0..3).all(|node| mini.nodes[node].finished.is_none()));
     }
 
-    /// Who has not heard of a dispute is told by the leader.
+    /// The leader informs a node that does not know of a dispute.
     #[test]
     fn planted_a_node_that_sees_no_dispute_is_refused_by_the_leader() {
         for wrong in 0..2 {
@@ -402,8 +409,8 @@ mod planted {
         assert!(read(&mut mini, 0, Freshness::Linearizable).is_ok());
     }
 
-    /// A reader who knows how far this node must come is not answered from a state that turns out
-    /// on the way to be disputed.
+    /// A reader that already has its read index is not answered from a state that becomes disputed
+    /// while it waits.
     #[test]
     fn planted_a_confirmed_read_is_not_answered_from_a_disputed_state() {
         let leader = start(&[1, 1, 1], 9).leader().unwrap();
@@ -435,7 +442,7 @@ mod planted {
         assert!(diverged(&mini, wrong));
     }
 
-    /// What ran on a state that became disputed is not logged, and what waits does not run.
+    /// Calls that ran on a state that became disputed are not logged, and waiting calls do not run.
     #[test]
     fn planted_a_batch_of_calls_is_not_logged_in_a_dispute() {
         let mut mini = start(&[1, 1, 1], 1);
@@ -476,9 +483,9 @@ mod planted {
         assert!(diverged(&mini, 1) && !diverged(&mini, 0) && !diverged(&mini, 2));
     }
 
-    /// Who applies late finds out before it shows or answers anything.
+    /// A node that applies late detects the difference before it shows or answers anything.
     #[test]
-    fn planted_what_is_known_to_be_wrong_is_neither_published_nor_answered() {
+    fn planted_a_state_known_to_be_wrong_is_neither_published_nor_answered() {
         let leader = start(&[1, 1, 1], 9).leader().unwrap();
         let wrong = (leader + 1) % 3;
         let mut mini = start(&[1, 1, 1], wrong as u32);

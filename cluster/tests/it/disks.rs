@@ -1,4 +1,4 @@
-//! Nodes that keep their data on disk: what was acknowledged is there when they come back.
+//! Nodes that keep their data on disk: every acknowledged commit is there when they come back.
 
 use std::path::Path;
 use std::{fs, thread};
@@ -19,7 +19,7 @@ fn a_whole_cluster_comes_back_with_all_that_was_acknowledged() {
     }
 }
 
-/// How long all files in a folder and those inside are.
+/// The total size of the files in a folder and its subfolders.
 fn bytes_in(folder: &Path) -> u64 {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
     let bytes = entries.map(|entry| match entry.metadata().unwrap() {
@@ -65,7 +65,7 @@ fn a_node_that_comes_back_is_the_same_and_needs_no_image() {
     all_have(&nodes, 100);
     let status = nodes[2].db.cluster_status().unwrap();
     assert_eq!(status.counters.images_installed, 0);
-    // It is a voter: with it the others are not needed both.
+    // The node is a voter again, so one of the others may die.
     kill(nodes.remove(0));
     add_times(&nodes[1], 50);
     all_have(&nodes, 150);
@@ -89,8 +89,8 @@ fn a_node_whose_log_is_damaged_takes_the_state_of_the_others() {
     nodes.push(disks.open(1).unwrap());
     add_times(&nodes[2], 10);
     all_have(&nodes, 310);
-    assert!(log.with_extension("damaged-1").is_dir(), "what was damaged is kept");
-    // It counts again, and remembers who it is now.
+    assert!(log.with_extension("damaged-1").is_dir(), "the damaged log is kept");
+    // It counts again, and remembers its new incarnation.
     kill(nodes.remove(0));
     add_times(&nodes[1], 10);
     all_have(&nodes, 320);
@@ -100,7 +100,7 @@ fn a_node_whose_log_is_damaged_takes_the_state_of_the_others() {
 }
 
 #[test]
-fn who_left_comes_back_as_somebody_new() {
+fn a_node_that_left_comes_back_as_a_new_incarnation() {
     let disks = Disks::new(3);
     let mut nodes = disks.open_all(&[0, 1, 2]);
     add_times(&nodes[0], 10);
@@ -166,7 +166,7 @@ fn a_node_stays_in_its_folder_when_that_is_renamed() {
     all_have(&[disks.open(0).unwrap()], 510);
 }
 
-/// A folder that has to stay where it is, as one on a disk of its own has: here a link leads there.
+/// A folder that cannot be renamed, like a mount point; a symbolic link stands in for that here.
 #[test]
 fn a_node_whose_log_cannot_be_renamed_begins_another_in_its_place() {
     let disks = Disks::new(3);
@@ -183,7 +183,7 @@ fn a_node_whose_log_cannot_be_renamed_begins_another_in_its_place() {
     add_times(&nodes[2], 10);
     all_have(&nodes, 310);
     let kept = std::fs::read(elsewhere.join("damaged-1/state")).unwrap();
-    assert_eq!(kept, [7; 8192], "what was damaged is kept");
+    assert_eq!(kept, [7; 8192], "the damaged log is kept");
     kill(nodes.remove(0));
     add_times(&nodes[1], 10);
     all_have(&nodes, 320);

@@ -1,11 +1,11 @@
-//! What the notify callback hears of operators' work: replicas in one thread.
+//! The events that operators' changes cause in the notify callback: replicas in one thread.
 
 use crate::support::mini::{Mini, settings};
 use quorate_cluster::replica::PeerMessage;
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, ClusterEvent};
 use quorate_consensus::{Identity, NodeId};
 
-/// What a node heard of the members since the last call.
+/// A node's events about members since the last call.
 fn of_members(mini: &mut Mini, node: usize) -> Vec<ClusterEvent> {
     let about_members = |event: &ClusterEvent| {
         matches!(
@@ -40,7 +40,7 @@ fn set_rank(node: u32, rank: u32) -> AdminRequest {
 }
 
 #[test]
-fn every_node_hears_what_operators_change_and_when_it_counts() {
+fn every_node_hears_of_an_operators_change_and_of_its_taking_effect() {
     let mut mini = Mini::start(&[1, 1, 1]);
     for node in 0..3 {
         let joined: Vec<_> = (0..3).map(|node| ClusterEvent::Joined(NodeId(node))).collect();
@@ -115,7 +115,7 @@ fn a_node_that_comes_back_without_state_is_told_of_once() {
 }
 
 #[test]
-fn a_refused_operator_hears_why_and_what_would_cure_it() {
+fn a_refused_operator_gets_the_reason_and_the_remedy() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let others = [(leader + 1) % 3, (leader + 2) % 3];

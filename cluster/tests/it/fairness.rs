@@ -1,4 +1,4 @@
-//! A long transaction on one node, while the others write what it uses without a pause.
+//! A long transaction on one node, while the others write its records without a pause.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -24,7 +24,8 @@ fn a_long_transaction_gets_its_turn_among_short_ones() {
                     while !done.load(Ordering::Relaxed) {
                         match add(&mut con, "hot", 1) {
                             Ok(()) => committed += 1,
-                            // It stood back for the long one for too long: that may be.
+                            // A short transaction may give up after yielding to the long one for
+                            // too long.
                             Err(Error::Exhausted { .. }) => {}
                             Err(other) => panic!("{other}"),
                         }

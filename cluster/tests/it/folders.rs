@@ -46,8 +46,8 @@ fn nodes_that_got_each_others_folders_say_so_and_lose_nothing() {
 
 const MAY_MOUNT: &str = "QUORATE_TEST_MAY_MOUNT";
 
-/// Root can mount a disk, and elsewhere everybody can as the root of a namespace. Where neither is
-/// allowed nothing is tested here; `disks.rs` does the same with a link.
+/// Root can mount a disk, and on some systems any user can as the root of a namespace. Where
+/// neither is allowed nothing is tested here; `disks.rs` does the same with a link.
 #[test]
 #[allow(clippy::print_stdout, reason = "it says why nothing was tested")]
 fn a_damaged_log_on_a_disk_of_its_own_is_replaced_there() {

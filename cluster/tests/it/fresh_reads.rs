@@ -1,5 +1,5 @@
-//! Linearizable reads, attacked where they could be stale: replicas in one thread, a network in the
-//! test's hands.
+//! Linearizable reads, attacked where they could be stale: replicas in one thread, with the test
+//! controlling the network.
 
 use crate::support::mini::Mini;
 use quorate_cluster::replica::{PeerMessage, ReplicaSettings};
@@ -27,8 +27,9 @@ fn misses_an_early_commit(tweak: fn(&mut ReplicaSettings), reader: usize) -> boo
     let mut mini = Mini::start_with(&[1, 1, 1], tweak);
     let leader = mini.leader().unwrap();
     let [early, late] = others(leader);
-    // The early one's answers do not arrive, and entries do not reach the late one: only it can
-    // prove the commit, while heartbeats of the late one let the leader's rounds succeed.
+    // The early follower's answers are held, and so are entries for the late follower. So only the
+    // early follower can prove the commit, while the late one's heartbeats let the leader's rounds
+    // succeed.
     mini.hold(move |from, to, message| {
         (from == early && to == leader && !matches!(message, PeerMessage::Submit { .. }))
             || (to == late && has_entries(message))
@@ -82,7 +83,7 @@ fn a_deposed_leader_answers(tweak: fn(&mut ReplicaSettings)) -> bool {
 }
 
 #[test]
-fn a_read_sees_what_a_follower_acknowledged_before_the_leader_knew() {
+fn a_read_sees_a_commit_that_a_follower_acknowledged_before_the_leader_knew() {
     for reader in [0, 1] {
         assert!(!misses_an_early_commit(|_| {}, reader), "reader {reader}");
     }
@@ -153,7 +154,7 @@ fn a_read_index_that_was_cut_off_is_served_by_the_next_terms_entries() {
 }
 
 #[test]
-fn who_is_cut_off_is_refused_with_the_reason_and_what_it_would_take() {
+fn a_reader_on_a_cut_off_node_is_refused_with_the_reason_and_the_remedy() {
     let mut mini = Mini::start(&[2, 1, 1]);
     mini.cut(2, 0);
     mini.cut(2, 1);
@@ -166,7 +167,7 @@ fn who_is_cut_off_is_refused_with_the_reason_and_what_it_would_take() {
     for part in ["rank 1 of 4", "needs 3", "node 0, node 1"] {
         assert!(text.contains(part), "{text}");
     }
-    // While a leader is looked for there is hope, until the limit.
+    // While a leader is looked for the reader keeps waiting, until the limit.
     mini.link(2, 0);
     mini.link(2, 1);
     mini.cut(0, 1);

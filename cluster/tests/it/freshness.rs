@@ -10,14 +10,14 @@ use crate::support::{
 use quorate_cluster::{Database, FreshError, Freshness, Options};
 use quorate_engine::{Access, Index, Isolation};
 
-/// What a linearizable read finds.
+/// The counter's value, by a linearizable read.
 fn fresh_amount(db: &Database, name: &str) -> Result<Option<i64>, FreshError> {
     db.connect().unwrap().fresh(Freshness::Linearizable, None)?;
     Ok(amount(db, name))
 }
 
 #[test]
-fn a_linearizable_read_sees_what_any_node_acknowledged_before() {
+fn a_linearizable_read_sees_every_commit_acknowledged_before_on_any_node() {
     let cluster = Cluster::start(&[1, 1, 1]);
     let mut cons: Vec<_> = cluster.live().map(|node| node.db.connect().unwrap()).collect();
     for round in 0..200 {
@@ -75,7 +75,7 @@ fn an_index_carried_to_another_node_is_read_there() {
     assert!(matches!(refused, Err(FreshError::TimedOut { limit_ms: 1..=20, .. })), "{refused:?}");
     cluster.stop();
     assert_eq!(con.fresh(Freshness::Linearizable, None), Err(FreshError::Stopped));
-    assert!(con.fresh(Freshness::Local, None).is_ok(), "what is here can be read");
+    assert!(con.fresh(Freshness::Local, None).is_ok(), "local data can be read");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_database_alone_is_always_fresh() {
 }
 
 #[test]
-fn before_anybody_listens_nothing_can_be_asked() {
+fn a_fresh_read_fails_before_the_listener_runs() {
     let one = params(&free_addresses(1), &[1], 0).with_commit_limit(50);
     let db = Database::open("test", dictionary(), Options::default().cluster(one)).unwrap();
     let con = db.connect().unwrap();
@@ -121,7 +121,7 @@ fn a_leader_that_is_cut_off_refuses_fresh_reads_and_serves_local_ones() {
     let (nodes, wires) = behind_wires();
     try_add(&nodes[2].db, "before", 1).unwrap();
     wires.iter().for_each(Proxy::freeze);
-    // At once, while it believes to lead if it did, and later, when it knows better.
+    // Read at once, while the node may still believe that it leads, and again later.
     let con = nodes[2].db.connect().unwrap();
     for limit_ms in [100, 300] {
         let refused = con.fresh(Freshness::Linearizable, Some(Duration::from_millis(limit_ms)));
@@ -137,7 +137,7 @@ fn a_leader_that_is_cut_off_refuses_fresh_reads_and_serves_local_ones() {
     wires.iter().for_each(Proxy::heal);
     eventually("it may read again", || match fresh_amount(&nodes[2].db, "newer") {
         Ok(seen) => {
-            assert_eq!(seen, Some(1), "a fresh read missed what was acknowledged");
+            assert_eq!(seen, Some(1), "a fresh read missed an acknowledged commit");
             true
         }
         Err(_) => false,

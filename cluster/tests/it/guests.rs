@@ -1,4 +1,4 @@
-//! Guests hold what the cluster holds, follow its commits, and commit through their node.
+//! Guests hold the cluster's data, follow its commits, and commit through their node.
 
 mod chosen;
 mod doors;
@@ -28,7 +28,7 @@ fn visit(cluster: &Cluster, node: usize) -> Database {
     Database::visit(&cluster.addresses[node], patient()).unwrap()
 }
 
-/// Waits until the guest has all that a node has, at which nothing commits any more.
+/// Waits until the guest has caught up with a node on which nothing commits any more.
 fn expect_equal(guest: &Database, node: &Database) {
     let state = |db: &Database| (db.visible_index(), db.state_hash());
     eventually("the guest holds what the node does", || state(guest) == state(node));
@@ -141,7 +141,7 @@ fn a_read_only_guest_writes_local_classes_only_and_no_guest_calls_procedures() {
 }
 
 #[test]
-fn a_guest_follows_what_procedures_write() {
+fn a_guest_follows_the_writes_of_procedures() {
     let cluster = Cluster::start(&[1]);
     let guest = visit(&cluster, 0);
     cluster.db(0).register("put", |tx, _, _| {
@@ -150,7 +150,8 @@ fn a_guest_follows_what_procedures_write() {
     });
     let mut con = cluster.db(0).connect().unwrap();
     con.call("put", b"", CallOptions::default()).unwrap();
-    con.call("put", b"", CallOptions::default()).unwrap_err(); // takes an index, and writes nothing
+    // Takes a log index, and writes nothing.
+    con.call("put", b"", CallOptions::default()).unwrap_err();
     expect_equal(&guest, cluster.db(0));
     assert_eq!(amount(&guest, "called"), Some(3));
     assert_eq!(guest.guest_status().unwrap().images, 1);

@@ -25,12 +25,12 @@ struct Stranger {
     incoming: Incoming,
 }
 
-/// What the node said to a stranger.
+/// The node's answer to a stranger.
 #[derive(Debug, PartialEq)]
 enum Answer {
     Welcome(Welcome),
     Reject(RejectReason),
-    /// Closed without a word.
+    /// Closed without an answer.
     Closed,
 }
 
@@ -190,7 +190,7 @@ fn strangers_are_refused_by_reason() {
     assert_eq!(refusal(unknown), RejectReason::UnknownNode { nodes: 3 });
     let unknown = hello(Card { identity: Identity::new(u32::MAX, 1), ..card() });
     assert_eq!(refusal(unknown), RejectReason::UnknownNode { nodes: 3 });
-    // Whoever belongs to the cluster knows the list, whatever a newcomer was told.
+    // A member knows the cluster's list, regardless of a newcomer's parameters.
     let longer = hello(Card { node_count: 4, ..card() });
     assert!(matches!(Stranger::connect(&cluster).say(&longer), Answer::Welcome(_)));
     let same = hello(Card { identity: Identity::new(0, 1), ..card() });
@@ -268,7 +268,7 @@ fn a_welcomed_peer_that_misbehaves_loses_its_link_only() {
 }
 
 #[test]
-fn silence_before_the_handshake_is_ended_and_crowds_keep_nobody_out() {
+fn silence_before_the_handshake_is_ended_and_crowds_keep_no_node_out() {
     let mut cluster = two_of_three();
     let mut silent: Vec<Stranger> = (0..200).map(|_| Stranger::connect(&cluster)).collect();
     // The real node 2 comes in between strangers that say nothing.
@@ -423,14 +423,14 @@ fn an_operators_program_that_misbehaves_loses_its_connection_only() {
         stranger.send(&case(epoch));
         assert_eq!(stranger.frame(), None, "case {number}");
     }
-    // What an admin connection may say means nothing before a hello, nor to a link.
+    // Admin requests mean nothing before a hello, or on a link.
     let mut stranger = Stranger::connect(&cluster);
     stranger.send(&ask(status, 0));
     assert_eq!(stranger.answer(), Answer::Closed);
     let [(mut control, stamp), ..] = welcomed(&cluster);
     control.send(&ask(status, stamp.connection_epoch));
     assert_eq!(control.answer(), Answer::Closed);
-    // Nor does a version that nobody speaks yet.
+    // A version from the future is refused too.
     let newer =
         AdminHello { version_min: VERSION + 1, version_max: VERSION + 1, ..AdminHello::default() };
     let mut frame = FrameWriter::new();
@@ -468,8 +468,8 @@ fn an_operator_that_asks_faster_than_it_listens_is_read_no_further() {
     for _ in 0..100 {
         assert_eq!(greedy.frame().unwrap().0, Kind::AdminAnswer);
     }
-    // It reads no more: after what the sockets hold, the node takes nothing from it, and in the end
-    // its operating system gives up on what the stranger does not fetch.
+    // The stranger stops reading. Once the socket buffers are full, the node reads nothing more
+    // from it, and in the end the node's operating system gives up on the unread bytes.
     greedy.stream.set_write_timeout(Some(Duration::from_millis(500))).unwrap();
     let mut sent = 0;
     let blocked = loop {
@@ -510,7 +510,8 @@ fn replayed_bytes_of_a_link_change_nothing_while_it_lives_or_after() {
         for bytes in std::iter::repeat_n(&recorded, times).flatten() {
             let mut stranger = Stranger::connect(&cluster);
             stranger.send(bytes);
-            // The hello is as good as it was; what follows it is of another connection.
+            // The replayed hello is still valid, but the frames after it belong to another
+            // connection.
             while let answer @ (Answer::Welcome(_) | Answer::Reject(_)) = stranger.answer() {
                 assert!(matches!(answer, Answer::Welcome(_)), "{answer:?}");
             }

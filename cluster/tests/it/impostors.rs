@@ -34,8 +34,8 @@ fn a_second_process_under_a_running_nodes_id_changes_nothing_and_both_are_told()
         ears.dedup();
         ears
     };
-    // Who listens elsewhere and says it is node 2, or 1: whom it dials refuses it, and they and the
-    // real one hear of it.
+    // An impostor listens elsewhere and claims to be node 2, or 1. The nodes that it dials refuse
+    // it, and they and the real node report it.
     for (impostor, ears) in [(2, [0, 1, 2].as_slice()), (1, &[0, 1])] {
         let mut list = places.to_vec();
         list[impostor as usize] = elsewhere[0].clone();
@@ -46,7 +46,7 @@ fn a_second_process_under_a_running_nodes_id_changes_nothing_and_both_are_told()
         }
         eventually("all concerned hear of it", || duplicates(impostor) == ears);
     }
-    // Nobody dials the second node 0, and it dials nobody.
+    // No node dials the second node 0, and it dials no node.
     let list = [elsewhere[0].clone(), places[1].clone(), places[2].clone()];
     let alone = open(params(&list, &[1, 1, 1], 0).with_connect(500, 50)).map(|_| ());
     assert!(matches!(alone, Err(OpenError::Timeout { .. })), "{alone:?}");

@@ -44,7 +44,7 @@ fn write_checkpoint(mini: &mut Mini, node: usize) {
     }
 }
 
-/// Async, a power cut, and the next start says Sync: the node lacks what it acknowledged.
+/// Async, a power cut, and the next start says Sync: the node lacks acknowledged entries.
 #[test]
 fn a_power_cut_in_async_mode_is_not_forgotten_by_a_change_to_sync() {
     let disks = machines(3);
@@ -63,13 +63,13 @@ fn a_power_cut_in_async_mode_is_not_forgotten_by_a_change_to_sync() {
     let mut own = settings(1, &[1, 1, 1]);
     own.identity = Identity::new(1, 777);
     mini.reboot(own, storage);
-    assert!(!is_same, "it lacks what it promised");
+    assert!(!is_same, "it lacks promised entries");
     // Node 0 is away now.
     mini.link(1, 2);
-    assert!(!has_leader_within(&mut mini, 10_000), "neither has what was acknowledged");
+    assert!(!has_leader_within(&mut mini, 10_000), "neither has the acknowledged commit");
 }
 
-/// A leader is cut off with entries that nobody else gets, until the others have another one.
+/// A leader is cut off with entries that no other node gets, until the others elect a new leader.
 fn depose(mini: &mut Mini) -> (usize, Vec<usize>) {
     let old = mini.leader().unwrap();
     let others: Vec<usize> = (0..3).filter(|node| *node != old).collect();
@@ -92,7 +92,8 @@ fn a_checkpoint_does_not_go_on_with_a_stale_tail() {
     let mut mini = formed(&[1, 1, 1], &disks, true);
     let (old, others) = depose(&mut mini);
     mini.commit(others[0], "new");
-    // It is back, and its disk is slow, or full. It applies what others hold.
+    // It is back, and its disk is slow, or full. It applies entries that only the others have
+    // stored.
     mini.nodes[old].stalled = true;
     others.iter().for_each(|other| mini.link(old, *other));
     mini.run(300);
@@ -119,7 +120,7 @@ fn a_power_cut_in_async_mode_leaves_no_stale_tail_behind_a_checkpoint() {
     let mut mini = formed(&[1, 1, 1], &disks, false);
     let (old, others) = depose(&mut mini);
     mini.nodes[old].storage.as_mut().unwrap().sync().unwrap(); // a second has passed
-    mini.run(6_000); // who waits for the stale ones is told that they are in doubt
+    mini.run(6_000); // the callers of the stale commits are told that they are in doubt
     mini.commit(others[0], "new");
     others.iter().for_each(|other| mini.link(old, *other));
     mini.run(300);
@@ -159,7 +160,7 @@ fn a_leader_with_a_full_disk_does_not_stop_the_cluster() {
 fn a_full_log_goes_on_when_a_checkpoint_has_made_room() {
     let disks = machines(1);
     let mut mini = formed(&[1], &disks, true);
-    mini.nodes[0].stalled = true; // it is stored here
+    mini.nodes[0].stalled = true; // the test itself calls `store`
     let mut number = 0;
     let mut commit_some = |mini: &mut Mini| {
         number += 1;
@@ -208,21 +209,21 @@ fn a_new_epoch_is_not_told_before_it_is_stored() {
     mini.link(0, 1);
     mini.link(0, 2);
     mini.run(100);
-    // The survivor is killed, and comes back with what it has: the old epoch.
+    // The survivor is killed, and comes back with the old epoch from its disk.
     mini.nodes[0].storage = None;
     let storage = disks[0].open(true, 1);
     mini.reboot(settings(0, &[1, 1, 1]), storage);
-    // The handshake tells the one in the older epoch.
+    // The handshake informs the node in the older epoch.
     if let Some(AdminAnswer::Recovered(recovery)) = told {
         let epoch = recovery.epoch;
         mini.step(0, Input::NewerEpoch { node: NodeId(1), epoch });
     }
     mini.link_all();
     let has_leader = has_leader_within(&mut mini, 60_000);
-    assert!(has_leader, "told {is_told}, and nobody holds the epoch that the others wait for");
+    assert!(has_leader, "told {is_told}, and no node holds the epoch that the others wait for");
 }
 
-/// After a sync that failed in Async mode the system may forget what it did not write. The machine
+/// After a sync that failed in Async mode the system may drop the unwritten pages. The machine
 /// stays up.
 #[test]
 fn a_failed_sync_in_async_mode_is_not_forgotten() {
@@ -241,7 +242,7 @@ fn a_failed_sync_in_async_mode_is_not_forgotten() {
 
 /// A node lost all it had, says so, and is started again.
 #[test]
-fn who_lost_everything_still_knows_it_at_the_next_start() {
+fn a_node_that_lost_everything_still_knows_it_at_the_next_start() {
     let disks = machines(1);
     let params = Machine::params(true, 1);
     let storage = Storage::open_damaged(disks[0].disks(), params).unwrap();
@@ -275,7 +276,7 @@ fn an_old_checkpoint_does_not_take_the_place_of_a_new_life() {
     let mut own = settings(0, &[1]);
     own.identity = Identity::new(0, 7_777);
     mini.reboot(own, storage);
-    // It is somebody new, and the one who had all the rank is gone: an operator decides.
+    // The node is a new incarnation, and the one with all the rank is gone: an operator decides.
     mini.run(2_000);
     assert_eq!(mini.leader(), None);
     let token = mini.operate(0, AdminRequest::Recover);
@@ -304,7 +305,7 @@ fn a_checkpoint_from_before_does_not_count_in_a_new_epoch() {
     let checkpoint = mini.nodes[0].checkpoints.pop().unwrap();
     let token = mini.operate(0, AdminRequest::Recover);
     assert!(matches!(mini.nodes[0].answers.get(&token), Some(AdminAnswer::Recovered(_))));
-    // Both were taken in one turn of the keeper: first what is to be stored, then the checkpoint.
+    // Both were taken in one turn of the keeper: first the entries to store, then the checkpoint.
     let storage = mini.nodes[0].storage.as_mut().unwrap();
     if let Some(mut writer) = storage.checkpoint_writer(checkpoint).unwrap() {
         writer.write().unwrap();
@@ -320,9 +321,10 @@ fn a_checkpoint_from_before_does_not_count_in_a_new_epoch() {
     assert!(mini.nodes[0].knows("fact") && mini.nodes[0].knows("new"));
 }
 
-/// What a leader logged may commit after it was killed and came back: only the log can tell then.
+/// A leader's logged entries may still commit after it was killed and came back. Only the log can
+/// decide their outcome then.
 #[test]
-fn who_led_and_comes_back_refuses_nothing_that_it_may_have_logged() {
+fn a_restarted_leader_refuses_nothing_that_it_may_have_logged() {
     let disks = machines(3);
     let mut mini = formed(&[1, 1, 1], &disks, true);
     let leader = mini.leader().unwrap();
@@ -350,10 +352,10 @@ fn who_led_and_comes_back_refuses_nothing_that_it_may_have_logged() {
 
 /// A survivor's disk is full, and an operator forms the cluster again.
 #[test]
-fn what_found_no_room_does_not_hold_up_a_new_beginning() {
+fn entries_that_found_no_room_do_not_hold_up_a_new_epoch() {
     let disks = machines(3);
     let mut mini = formed(&[1, 1, 1], &disks, true);
-    mini.nodes[0].stalled = true; // it is stored here
+    mini.nodes[0].stalled = true; // the test itself calls `store`
     disks[0].log.limit_files(Some(0));
     while mini.store(0) {
         let origin = mini.leader().unwrap_or(1);

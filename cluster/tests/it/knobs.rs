@@ -1,5 +1,5 @@
-//! What the parameters of a cluster do, seen from outside. Those of connections are looked at
-//! beside the transport, those with a time limit in the tests of what the limit is for.
+//! The effects of a cluster's parameters, seen from outside. The parameters of connections are
+//! tested beside the transport, and each time limit with the feature that it limits.
 
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +19,7 @@ use quorate_engine::{
 use quorate_schema::Value;
 
 /// A leader with one window under way for ever, and twelve more transactions of 1000 bytes: how
-/// many windows it closed by now, and after so many ms.
+/// many windows it closed by now, and after `later_ms`.
 fn windows(tweak: fn(&mut ReplicaSettings), later_ms: u64) -> (u64, u64) {
     let mut mini = Mini::start_with(&[1, 1, 1], |settings| {
         (settings.window_bytes, settings.window_transactions) = (1 << 20, 1_000);
@@ -87,7 +87,7 @@ fn conn_pool_factor_is_how_many_commits_are_under_way_before_others_wait() {
             (0..20).map(submit).collect::<Vec<_>>()
         });
         eventually("as many as may are under way", || submitted.load(Ordering::SeqCst) >= 5);
-        // Whoever did not wait would be through long ago.
+        // A client that did not have to wait would have finished long ago.
         thread::sleep(Duration::from_millis(300));
         assert_eq!(submitted.load(Ordering::SeqCst), 5);
         wire.heal();
@@ -108,7 +108,7 @@ fn counters(db: &Database) -> Counters {
     db.cluster_status().unwrap().counters
 }
 
-/// Inserts so many pictures of so many bytes.
+/// Inserts `count` pictures of `bytes` bytes each.
 fn paint(db: &Database, count: u64, bytes: usize) {
     for number in 0..count {
         let fields = [("number", Value::Unsigned(number)), ("bytes", Value::Bytes(vec![7; bytes]))];
@@ -144,7 +144,7 @@ fn sync_rate_holds_the_state_back() {
     assert_eq!(counters(cluster.db(0)).pieces_sent, 1);
 }
 
-/// Bytes that a leader sends a node while that joins with its state, and is sent what is committed.
+/// The bytes that a leader sends to a joining node: the state, and then the committed windows.
 fn sent_to_a_joiner(tweak: fn(ClusterParams) -> ClusterParams) -> u64 {
     let addresses = free_addresses(2);
     let wire = Proxy::to(&addresses[0]);
@@ -158,7 +158,8 @@ fn sent_to_a_joiner(tweak: fn(ClusterParams) -> ClusterParams) -> u64 {
         [start(0), start(1)].into_iter().map(|opener| opener.join().unwrap()).collect();
     paint(&nodes[0].db, 200, 5_000);
     let has_all = |nodes: &[Node]| nodes[1].db.visible_index() >= nodes[0].db.visible_index();
-    eventually("it has all windows", || has_all(&nodes)); // nobody waits for a node without rank
+    // Commits do not wait for a node without rank.
+    eventually("it has all windows", || has_all(&nodes));
     drop(nodes.pop());
     nodes.push(start(1).join().unwrap());
     eventually("it has all", || has_all(&nodes));

@@ -1,5 +1,5 @@
-//! After a conflict the next transaction sees what the last one lost to: at the leader, at its
-//! followers, and at nodes without a rank.
+//! After a conflict the next transaction sees the commit that the last one lost to: at the leader,
+//! at its followers, and at nodes without a rank.
 
 use std::thread;
 
@@ -49,7 +49,7 @@ fn a_conflict_is_told_where_the_winner_shows() {
 }
 
 #[test]
-fn who_comes_in_the_same_turn_hears_at_its_end() {
+fn a_loser_in_the_winners_turn_is_answered_at_the_end_of_that_turn() {
     let mut mini = Mini::start(&[1]);
     let late = mini.prepare(0, "a");
     let id = late.id;
@@ -61,7 +61,7 @@ fn who_comes_in_the_same_turn_hears_at_its_end() {
 }
 
 #[test]
-fn nobody_waits_for_a_winner_that_is_lost_with_its_leader() {
+fn no_loser_waits_for_a_winner_that_is_lost_with_its_leader() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let node = (leader + 1) % 3;
@@ -108,7 +108,7 @@ fn a_node_without_quorum_and_one_that_ends_tell_at_once() {
 }
 
 #[test]
-fn who_gives_way_to_a_reservation_hears_when_something_is_through_or_nothing_comes() {
+fn a_transaction_that_yields_to_a_reservation_is_answered_after_a_commit_or_a_timeout() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let node = (leader + 1) % 3;
@@ -175,13 +175,13 @@ fn compete(databases: [&Database; 3]) {
         let clients = databases.map(|db| scope.spawn(move || add_in_a_loop(db)));
         clients.map(|client| client.join().unwrap()).iter().sum()
     });
-    assert!(conflicts > 0, "nobody was in anybody's way");
+    assert!(conflicts > 0, "the clients never conflicted");
     let all = Some(i64::from(3 * TIMES));
     eventually("all are counted", || amount(databases[0], "hot") == all);
 }
 
 #[test]
-fn no_attempt_reads_again_what_made_the_last_one_lose() {
+fn no_retry_reads_the_stale_data_that_made_it_lose() {
     let cluster = Cluster::start(&[1, 1, 1]);
     compete([0, 1, 2].map(|id| cluster.db(id)));
     cluster.settle();
@@ -189,7 +189,7 @@ fn no_attempt_reads_again_what_made_the_last_one_lose() {
 }
 
 #[test]
-fn nor_does_one_in_a_database_alone_whose_disk_takes_its_time() {
+fn no_retry_reads_stale_data_in_a_database_alone_with_a_slow_disk() {
     let folder = tempfile::tempdir().unwrap();
     let options = Options::default().durable(Durability::sync(folder.path()));
     let db = Database::open("test", dictionary(), options).unwrap();

@@ -1,5 +1,5 @@
-//! The cluster's tests: one program, because each more would be linked with all of the product.
-//! Over MPI they play in `tests/mpi`.
+//! The cluster's tests, in one program because each further program would link the whole product
+//! again. The tests over MPI are in `tests/mpi`.
 
 #![allow(clippy::unwrap_used)]
 

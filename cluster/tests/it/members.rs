@@ -175,7 +175,7 @@ fn the_lead_is_handed_over_and_a_leader_that_is_removed_is_replaced() {
 }
 
 #[test]
-fn a_survivor_goes_on_in_a_new_epoch_and_who_comes_back_joins_it() {
+fn a_survivor_goes_on_in_a_new_epoch_and_returning_nodes_join_it() {
     let mut cluster = Cluster::start(&[1, 1, 1]);
     add_one(cluster.db(0), "before");
     cluster.settle();

@@ -1,5 +1,5 @@
 //! Members added, removed and ranked anew, leaders handed over, a cluster formed again from a
-//! survivor: replicas in one thread, a network in the test's hands.
+//! survivor: replicas in one thread, with the test controlling the network.
 
 use crate::support::mini::{Mini, ranks, ready, set_rank, settings};
 use quorate_cluster::replica::{Input, PeerMessage, Phase, ReplicaSettings, Standing};
@@ -67,7 +67,7 @@ fn a_node_is_added_gets_the_state_and_its_rank() {
 }
 
 #[test]
-fn who_is_not_listed_is_not_taken_in_until_it_is() {
+fn an_unlisted_node_is_not_taken_in_until_it_is_listed() {
     let mut mini = Mini::start(&[1, 1, 1]);
     mini.boot(settings(3, &[1, 1, 1, 1]));
     (0..3).for_each(|node| mini.link(3, node));
@@ -147,13 +147,13 @@ fn ranks_move_up_and_down_and_never_vanish() {
 }
 
 #[test]
-fn a_rank_changed_while_its_node_is_down_is_what_it_comes_back_to() {
+fn a_node_comes_back_to_the_rank_that_was_set_while_it_was_down() {
     let mut mini = Mini::start(&[1, 1, 1, 1]);
     let leader = mini.leader().unwrap();
     let down = (leader + 1) % 4;
     let mut again = settings(down as u32, &[1, 1, 1, 1]);
     again.identity = Identity::new(down as u32, 999);
-    mini.boot(again); // not linked to anybody yet
+    mini.boot(again); // not linked to any node yet
     changed(&mini.operate_now(leader, set_rank(down as u32, 2)));
     (0..4).filter(|node| *node != down).for_each(|node| mini.link(down, node));
     mini.run_until("it is back", |mini| ready(mini, down));
@@ -190,7 +190,7 @@ fn a_change_asked_of_a_dying_leader_is_made_once() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let old = mini.leader().unwrap();
     let asked = (old + 1) % 3;
-    // The leader logs it and tells nobody but the one who asked nothing of it.
+    // The leader logs the change, but none of its messages arrive.
     mini.hold(move |from, to, _| from == old && to != old);
     let token = mini.operate(asked, add("fourth:1", 1));
     mini.settle();
@@ -266,11 +266,11 @@ fn a_survivor_begins_a_new_epoch_and_the_others_join_it() {
 }
 
 #[test]
-fn what_was_under_way_at_a_recovery_is_answered() {
+fn commits_under_way_at_a_recovery_are_answered() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    // It enters the leader's log and nobody else's.
+    // It enters the leader's log only.
     mini.hold(move |from, _, _| from == leader);
     let id = mini.submit(leader, "in the log");
     mini.settle();
@@ -292,7 +292,7 @@ fn a_recovery_names_everything_that_may_be_lost() {
     let known = mini.commit(leader, "known");
     mini.run(100);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    // One more enters the leader's log and nobody else's; the others go on without it.
+    // One more enters the leader's log only; the others go on without it.
     mini.hold(move |from, _, _| from == leader);
     mini.submit(leader, "in one log");
     mini.settle();
@@ -344,8 +344,8 @@ fn one_change_out_of_reach_does_not_hold_up_the_others() {
     assert!(ranks(&mini, leader).contains(&(away as u32, 9)));
 }
 
-/// A cluster of three, and at a follower an operator who waits for a change that cannot take effect
-/// as long as the third node is away: leader, follower, the operator's token.
+/// A cluster of three with one node away. At a follower, an operator waits for a change that cannot
+/// take effect without that node. Also returns the leader, the follower and the operator's token.
 fn waiting_operator() -> (Mini, usize, usize, u64) {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
@@ -358,7 +358,7 @@ fn waiting_operator() -> (Mini, usize, usize, u64) {
 }
 
 #[test]
-fn who_waits_for_a_change_to_take_effect_is_answered_in_time() {
+fn an_operator_waiting_for_a_change_is_answered_in_time() {
     let (mut mini, _, asked, token) = waiting_operator();
     mini.run_until("an answer", |mini| mini.nodes[asked].answers.contains_key(&token));
     let error = refused(mini.nodes[asked].answers[&token].clone());
@@ -366,7 +366,7 @@ fn who_waits_for_a_change_to_take_effect_is_answered_in_time() {
 }
 
 #[test]
-fn who_waits_for_a_change_to_take_effect_is_answered_when_the_node_ends() {
+fn an_operator_waiting_for_a_change_is_answered_when_the_node_ends() {
     let (mut mini, leader, asked, token) = waiting_operator();
     [leader, asked].into_iter().for_each(|node| mini.step(node, Input::Stop));
     mini.run(900); // the third is written off soon
@@ -381,7 +381,7 @@ fn who_waits_for_a_change_to_take_effect_is_answered_when_the_node_ends() {
 }
 
 #[test]
-fn who_waits_for_a_change_to_take_effect_is_answered_in_a_new_epoch() {
+fn an_operator_waiting_for_a_change_is_answered_in_a_new_epoch() {
     for at_the_survivor in [true, false] {
         let (mut mini, leader, asked, token) = waiting_operator();
         mini.cut(leader, asked);
@@ -427,7 +427,7 @@ fn a_node_that_has_seen_many_terms_loses_none_of_its_requests_in_a_new_epoch() {
         panic!("it recovers")
     };
     for _ in 0..2 {
-        (1..3).for_each(|node| mini.link(0, node)); // first as who they were
+        (1..3).for_each(|node| mini.link(0, node)); // first with their old identities
         mini.run(10);
     }
     mini.link(1, 2);
@@ -461,7 +461,7 @@ fn a_removed_node_that_is_refused_a_link_ends() {
     assert_eq!(mini.nodes[away].replica.phase(), Phase::Forming);
 }
 
-/// Whether a newcomer whose image takes longer than its link ever lasts gets its rank.
+/// Whether a newcomer gets its rank although its image takes longer than its link ever lasts.
 fn joins_over_a_link_that_breaks(cut_ms: u64) -> bool {
     let tweak = |settings: &mut ReplicaSettings| {
         settings.image_piece_objects = 1;
@@ -545,7 +545,7 @@ fn a_removed_node_whose_vote_is_needed_is_in_reach_of_newcomers_too() {
     let mut again = settings(2, &[1, 1, 1]);
     again.identity = Identity::new(2, 999);
     mini.boot(again);
-    // What the newcomer gets holds the new roster. It has no rank as long as it does not say so.
+    // The newcomer's image holds the new roster. It has no rank until it reports the installation.
     mini.hold(|from, _, message| {
         let member = matches!(message, PeerMessage::Standing(Standing::Member(..)));
         from == 2 && (member || matches!(message, PeerMessage::Installed { .. }))

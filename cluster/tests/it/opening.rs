@@ -1,4 +1,4 @@
-//! Opening: what it refuses, whom it waits for, and that it leaves nothing behind.
+//! Opening a node: its refusals, the nodes that it waits for, and that it leaves nothing behind.
 
 use std::net::{TcpListener, TcpStream};
 use std::thread;
@@ -24,7 +24,7 @@ fn refused(result: Result<crate::support::Node, OpenError>) -> OpenError {
     }
 }
 
-/// Who is at the other end of a refusal, and the reason.
+/// The other node of a refusal, and the reason.
 fn rejected(error: &OpenError) -> (NodeId, RejectReason) {
     match error {
         OpenError::Rejected { node, reason, .. } => (*node, *reason),
@@ -73,7 +73,7 @@ fn an_address_in_use_is_named() {
 }
 
 #[test]
-fn open_says_whom_it_waited_for_and_frees_its_address() {
+fn open_names_the_nodes_that_it_waited_for_and_frees_its_address() {
     let addresses = free_addresses(3);
     for _ in 0..2 {
         let error = refused(open(params(&addresses, &[1, 1, 1], 0).with_connect(300, 50)));
@@ -119,7 +119,7 @@ fn a_name_and_a_unix_socket_are_addresses_too() {
         drop(nodes);
     }
     // The second round bound the path again, so the first had left nothing that was in its way. A
-    // file left by a process that died is in nobody's way either.
+    // file left by a process that died is no obstacle either.
     drop(std::os::unix::net::UnixListener::bind(&path));
     assert!(path.exists());
     let nodes = open(params(&[addresses[1].clone()], &[1], 0)).unwrap();

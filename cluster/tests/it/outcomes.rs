@@ -1,5 +1,5 @@
 //! Outcomes made final by fences, and commits that wait for every live node: replicas in one
-//! thread, a network in the test's hands.
+//! thread, with the test controlling the network.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -83,7 +83,7 @@ fn a_transaction_in_doubt_is_settled_by_asking_and_never_given_to_a_leader_again
 }
 
 #[test]
-fn outcomes_of_what_committed_are_told_with_the_index_wherever_they_are_asked() {
+fn outcomes_of_commits_are_told_with_the_log_index_on_every_node() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let id = mini.submit(1, "done");
     mini.run_until("it", |mini| mini.nodes[1].completed.contains_key(&id));
@@ -107,7 +107,7 @@ fn outcomes_of_what_committed_are_told_with_the_index_wherever_they_are_asked() 
 }
 
 #[test]
-fn ids_of_lives_that_are_over_are_fenced_too_and_images_of_the_log_agree() {
+fn ids_of_past_incarnations_are_fenced_too_and_images_of_the_log_agree() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let dead = TransactionId { origin: 4_711, sequence: 3 };
     for node in 0..3 {
@@ -121,11 +121,11 @@ fn ids_of_lives_that_are_over_are_fenced_too_and_images_of_the_log_agree() {
 }
 
 #[test]
-fn a_fence_survives_its_leader_and_what_the_old_one_had_is_lost_for_good() {
+fn a_fence_survives_its_leader_and_the_old_leaders_entry_is_lost_for_good() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let [first, second] = others(leader);
-    // The leader has it in its log, and nobody else does.
+    // The leader has it in its log, and no other node does.
     mini.hold(move |from, _, message| from == leader && has_entries(message));
     let id = mini.submit(leader, "alone");
     mini.settle();
@@ -159,7 +159,7 @@ fn an_own_pending_transaction_can_be_given_up() {
     assert_eq!(mini.outcome(origin, id), Outcome::NotCommitted);
     assert_eq!(mini.nodes[origin].completed[&id], Err(CommitError::Fenced(id)));
     mini.release();
-    // One that has not even begun, and the question that happens to bear its name.
+    // A transaction that is not submitted yet, and a question that happens to have its id.
     let prepared = mini.prepare(origin, "fenced before it began");
     let id = prepared.id;
     assert_eq!(mini.outcome(origin, id), Outcome::NotCommitted);
@@ -180,7 +180,7 @@ fn without_a_quorum_an_outcome_stays_open() {
     mini.run(1);
     let refused = &mini.nodes[2].outcomes[&question];
     assert!(matches!(refused, Err(OutcomeError::NoQuorum { .. })), "{refused:?}");
-    // With one, but no way through in time, too; and then the fence itself is in doubt.
+    // The same with a quorum that does not answer in time; the fence itself is then in doubt.
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let [asker, _] = others(leader);
@@ -224,7 +224,7 @@ fn forgets_a_live_node(tweak: fn(&mut ReplicaSettings)) -> bool {
 }
 
 #[test]
-fn all_live_waits_for_the_slowest_live_node_and_holds_up_nobody() {
+fn all_live_waits_for_the_slowest_live_node_and_holds_up_no_other_commit() {
     assert!(!forgets_a_live_node(no_tweak));
 }
 
@@ -264,7 +264,7 @@ fn a_broken_link_that_is_back_is_asked_again() {
 }
 
 #[test]
-fn the_time_limit_of_all_live_says_that_it_committed_and_who_is_missing() {
+fn the_timeout_of_all_live_says_that_it_committed_and_names_the_missing_nodes() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let [late, _] = others(leader);
@@ -280,7 +280,7 @@ fn the_time_limit_of_all_live_says_that_it_committed_and_who_is_missing() {
 }
 
 #[test]
-fn a_quorum_acknowledges_without_saying_who() {
+fn a_quorum_acknowledgement_names_no_nodes() {
     let mut mini = Mini::start(&[1]);
     let id = mini.submit(0, "plain");
     let everywhere = mini.submit_with(0, "everywhere", all_live());
@@ -292,7 +292,7 @@ fn a_quorum_acknowledges_without_saying_who() {
 }
 
 #[test]
-fn a_second_copy_of_what_was_refused_is_refused_too_though_it_could_be_logged_by_now() {
+fn a_second_copy_of_a_refused_commit_is_refused_though_it_could_be_logged_by_now() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
     let [origin, _] = others(leader);

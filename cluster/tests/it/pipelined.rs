@@ -74,7 +74,7 @@ fn a_handle_tells_the_same_again_and_outlives_its_node() {
     let index = first.try_wait().unwrap().unwrap().index;
     assert_eq!(first.try_wait().unwrap().unwrap().index, index);
 
-    // The same key once more: what it is checked against is the snapshot, and that has it.
+    // The same key again: the insert is checked against the snapshot, which has that key.
     let mut con = cluster.db(0).connect().unwrap();
     let held = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     let fields = [("name", Value::Text("raced".into())), ("amount", Value::Signed(1))];

@@ -10,7 +10,7 @@ use quorate_cluster::{CallContext, CallError, CallOptions, Database, Options};
 use quorate_engine::{Error, Outcome, Transaction, TransactionId};
 use quorate_schema::Value;
 
-/// Adds one to the counter that the arguments name, and answers what it is then.
+/// Adds one to the counter that the arguments name, and returns the new value.
 pub(crate) fn count(
     tx: &Transaction<'_>,
     args: &[u8],
@@ -27,7 +27,7 @@ pub(crate) fn count(
     Ok((before + 1).to_string().into_bytes())
 }
 
-/// Counts, and then does what is asked.
+/// Counts, and then fails in the way that the arguments ask for.
 fn spoil(tx: &Transaction<'_>, args: &[u8], context: &CallContext<'_>) -> Result<Vec<u8>, Error> {
     count(tx, b"spoilt", context)?;
     match args {
@@ -210,7 +210,8 @@ fn a_procedure_that_does_not_return_stops_calls_only() {
     let Err(CallError::InDoubt(id)) = other else { panic!("{other:?}") };
     over.store(1, Ordering::Relaxed);
     caller.join().unwrap().unwrap();
-    // It was waiting at the leader, and nobody took it back: done, unless the fence was first.
+    // The call was waiting at the leader and was not withdrawn: it ran, unless the fence came
+    // first.
     let outcome = cluster.db(2).outcome(id).unwrap();
     cluster.settle();
     let done = matches!(outcome, Outcome::Committed(_));

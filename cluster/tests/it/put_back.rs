@@ -1,5 +1,5 @@
-//! Folders that are put back to an earlier state: what the node acknowledged since is not lost, and
-//! no transaction gets the id of another.
+//! Folders that are put back to an earlier state: commits that the node acknowledged since are not
+//! lost, and no transaction gets the id of another.
 
 use std::fs;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn put_back(disks: &Disks, copied: &Path, node: u32) {
     copy(copied, &disks.path(node));
 }
 
-/// As a snapshot of the whole disk: nothing shows that the files are not those that they were.
+/// Restores a folder like an image of the whole disk: nothing shows that the files were replaced.
 fn put_back_unseen(disks: &Disks, copied: &Path, node: u32) {
     put_back(disks, copied, node);
     fs::remove_file(disks.path(node).join("log/seen")).unwrap();
@@ -49,7 +49,7 @@ fn all_have(nodes: &[Node], name: &str) {
     eventually("all have what was acknowledged", all);
 }
 
-/// A cluster of so many nodes ran; a copy was made of the last one's folder; then some of them ran.
+/// Runs a cluster of `count` nodes, copies the last node's folder, then runs the nodes in `later`.
 fn ran(count: u32, later: &[u32]) -> (Disks, std::path::PathBuf) {
     let disks = Disks::new(count as usize);
     let all: Vec<u32> = (0..count).collect();
@@ -67,10 +67,10 @@ fn ran(count: u32, later: &[u32]) -> (Disks, std::path::PathBuf) {
 }
 
 #[test]
-fn a_node_that_was_put_back_waits_for_those_who_may_know_more() {
+fn a_node_that_was_put_back_waits_for_nodes_that_may_know_more() {
     let (disks, copied) = ran(3, &[1, 2]);
     put_back(&disks, &copied, 2);
-    // Node 0 was away: these two cannot know what was acknowledged.
+    // Node 0 was away: these two cannot know which commits were acknowledged.
     let open = |id: u32| {
         let params = params(&disks.addresses, &[1; 3], id).with_connect(1_500, 50);
         open(&disks.path(id), params).map(|node| node.id)
@@ -130,7 +130,7 @@ fn a_cluster_whose_folders_were_all_copied_goes_on() {
 }
 
 #[test]
-fn a_copied_folder_can_be_all_that_is_left_whatever_the_rank_of_its_node() {
+fn a_copied_folder_of_any_rank_can_be_all_that_is_left() {
     for ranks in [[1, 1], [3, 1]] {
         let disks = Disks::new(2);
         let open = |id| open(&disks.path(id), params(&disks.addresses, &ranks, id)).unwrap();
@@ -158,9 +158,9 @@ fn a_copied_folder_can_be_all_that_is_left_whatever_the_rank_of_its_node() {
     }
 }
 
-/// Its old list of members names a self of the other node that is gone.
+/// The node's old list of members names an incarnation of the other node that is gone.
 #[test]
-fn a_node_that_was_put_back_asks_those_who_are_there_now() {
+fn a_node_that_was_put_back_asks_the_current_incarnations() {
     let (disks, ranks) = (Disks::new(2), [2, 1]);
     let open = |id| open(&disks.path(id), params(&disks.addresses, &ranks, id)).unwrap();
     let open_both = || {
@@ -187,7 +187,7 @@ fn a_node_that_was_put_back_asks_those_who_are_there_now() {
 /// Nodes 1 and 2 lost their disks once, and got others. Then the old ones come back, first that of
 /// node 2, and the one of node 1 remembers that it had more.
 #[test]
-fn a_cluster_does_not_stop_for_what_an_old_disk_remembers() {
+fn a_cluster_does_not_stop_for_the_memory_of_an_old_disk() {
     let disks = Disks::new(3);
     let run = || disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
     let [first, second] = [1, 2].map(|id| disks.folder.path().join(format!("old {id}")));
@@ -208,7 +208,7 @@ fn a_cluster_does_not_stop_for_what_an_old_disk_remembers() {
     all_have(&nodes, "afterwards");
 }
 
-/// Commits so often, and gives the ids and indexes.
+/// Commits `times` times, and returns the ids and log indexes.
 fn commit(node: &Node, names: &str, times: usize) -> Vec<(TransactionId, Index)> {
     let mut con = node.db.connect().unwrap();
     let commit = |number| {

@@ -145,13 +145,14 @@ fn nodes_start_one_by_one_with_other_names() {
 }
 
 #[test]
-fn so_do_nodes_that_keep_their_data() {
+fn nodes_with_disks_start_one_by_one_with_other_names() {
     roll(true);
 }
 
-/// Nothing is lost to a program that leaves a word out, and nothing changes for the others.
+/// A program that omits a declaration without `drop` destroys nothing, and nothing changes for the
+/// others.
 #[test]
-fn a_program_that_drops_without_a_word_is_refused() {
+fn a_program_that_drops_without_declaring_it_is_refused() {
     let program = Program::new(false);
     let mut nodes = start(&program, OLDER);
     write_and_find(nodes[0].as_ref().unwrap(), &OLD, "first", [1, 9]);

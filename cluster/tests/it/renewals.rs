@@ -1,5 +1,5 @@
-//! Newer dictionaries among commits, lost links and late messages: replicas in one thread, with the
-//! network in the hands of a seed.
+//! Schema changes among commits, lost links and late messages: replicas in one thread, with a seed
+//! controlling the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,10 +40,10 @@ struct World {
     cut: BTreeSet<(usize, usize)>,
     newest: u32,
     boots: u128,
-    /// What was begun at which node, and not submitted yet.
+    /// Transactions that are prepared but not submitted yet, with their nodes.
     begun: Vec<(usize, String, Submission)>,
     submitted: Vec<(usize, String, TransactionId)>,
-    /// What nodes were told before they began anew.
+    /// The results that nodes received before they restarted.
     told: Vec<(String, bool)>,
     facts: usize,
 }
@@ -95,7 +95,7 @@ impl World {
     fn begin(&mut self) {
         let node = self.any();
         if self.mini.nodes[node].replica.core().is_none() {
-            return; // nobody can write where `open` has not returned
+            return; // a program cannot write before `open` has returned
         }
         let name = format!("fact {}", self.facts);
         self.facts += 1;
@@ -148,7 +148,7 @@ impl World {
         (0..count).filter(|other| *other != id).for_each(|other| self.mini.link(id, other));
     }
 
-    /// Remembers what the callers of a node, or of all, were told.
+    /// Records the results that the callers of one node, or of all nodes, received.
     fn note_told(&mut self, at: Option<usize>) {
         let is_asked = |node: usize| at.is_none_or(|at| at == node);
         for (node, name, id) in self.submitted.extract_if(.., |(node, ..)| is_asked(*node)) {
@@ -157,14 +157,14 @@ impl World {
                 Some(Err(CommitError::InDoubt(_))) | None => {}
                 Some(Err(error)) => {
                     let is_read = !matches!(error, CommitError::Rejected { .. });
-                    assert!(is_read, "{error}: who wrote under another dictionary may try again");
+                    assert!(is_read, "{error}: a write under an older schema may be retried");
                     self.told.push((name, false));
                 }
             }
         }
     }
 
-    /// Everybody comes back, and all are told the truth.
+    /// Brings all nodes back, and checks that every result was true.
     fn end(mut self) -> BTreeMap<&'static str, u64> {
         self.mini.release();
         self.mend();
@@ -174,7 +174,7 @@ impl World {
         self.mini.run_until("all have all", |mini| {
             mini.nodes.iter().all(|node| node.database.visible_index() >= last)
         });
-        self.mini.run(6_000); // whoever waits gives up
+        self.mini.run(6_000); // waiting callers give up
         self.note_told(None);
         for (name, is_there) in &self.told {
             for node in &self.mini.nodes {
@@ -208,7 +208,7 @@ fn run(seed: u64, tweak: fn(&mut ReplicaSettings)) -> BTreeMap<&'static str, u64
 }
 
 #[test]
-fn newer_dictionaries_lose_and_repeat_nothing() {
+fn schema_changes_lose_and_repeat_nothing() {
     let mut sums = BTreeMap::new();
     for seed in 0..80 {
         for (name, count) in run(seed, |_| {}) {
@@ -220,7 +220,7 @@ fn newer_dictionaries_lose_and_repeat_nothing() {
 
 #[cfg(feature = "planted-bugs")]
 #[test]
-fn a_planted_leader_that_overtakes_a_dictionary_is_found() {
+fn a_planted_leader_that_overtakes_a_schema_change_is_found() {
     use quorate_cluster::replica::ReplicaBug;
     let overtake = |settings: &mut ReplicaSettings| {
         settings.bug = Some(ReplicaBug::DictionaryOvertaken);
@@ -229,10 +229,10 @@ fn a_planted_leader_that_overtakes_a_dictionary_is_found() {
     assert!((0..80).any(is_found));
 }
 
-/// The node that asked has not heard of its commit when a newer dictionary comes behind it, and
-/// asks again: in words that the leader cannot read any more.
+/// A schema change follows a commit whose node has not received the result. The node submits again,
+/// in a form that the leader can no longer read.
 #[test]
-fn a_commit_that_is_asked_for_again_behind_a_newer_dictionary_is_not_refused() {
+fn a_commit_that_is_submitted_again_after_a_schema_change_is_not_refused() {
     let mut mini = Mini::start_with(&[1; 5], |_| {});
     let leader = mini.leader().unwrap();
     let [late, newer] = [1, 2].map(|step| (leader + step) % 5);
@@ -263,9 +263,10 @@ fn a_commit_that_is_asked_for_again_behind_a_newer_dictionary_is_not_refused() {
     assert!(answer.is_ok(), "{answer:?}");
 }
 
-/// A new epoch begins with a survivor that never saw the newer dictionary of those who come back.
+/// A new epoch begins with a survivor that never saw the schema change that the returning nodes
+/// have.
 #[test]
-fn a_new_epoch_with_an_older_dictionary_is_asked_for_the_newer() {
+fn a_new_epoch_with_an_older_schema_is_asked_for_the_newer() {
     use quorate_cluster::{AdminAnswer, AdminRequest};
     let mut mini = Mini::start_with(&[1; 5], |_| {});
     mini.commit(0, "one");

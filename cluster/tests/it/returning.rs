@@ -1,5 +1,5 @@
-//! Nodes that come back from their folders: when they say that they are ready, the others can do
-//! without somebody else at once.
+//! Nodes that come back from their folders: once such a node is ready, the cluster can lose another
+//! node at once.
 
 use std::thread;
 
@@ -56,7 +56,7 @@ fn a_node_that_comes_back_is_ready_when_it_has_all_and_counts() {
         let mut mini = returned(way, its_rank);
         for _ in 0..1_000 {
             mini.run(1);
-            assert!(!ready(&mini, 1), "{way:?}: ready with what it found on its disk");
+            assert!(!ready(&mini, 1), "{way:?}: ready with only the data on its disk");
         }
         mini.release();
         mini.run_until("it is ready", |mini| ready(mini, 1));
@@ -71,7 +71,7 @@ fn a_node_that_comes_back_is_ready_when_it_has_all_and_counts() {
 }
 
 #[test]
-fn after_a_restart_of_all_nobody_needs_to_be_asked() {
+fn after_a_restart_of_all_no_node_needs_to_be_asked() {
     let disks: Vec<Machine> = (0..3).map(|_| Machine::default()).collect();
     let mut mini = Mini::open(&[1, 1, 1], &disks, true);
     mini.link_all();
@@ -123,9 +123,9 @@ fn nodes_are_restarted_one_after_the_other_without_a_pause() {
     }
 }
 
-/// A node asked what others know of its disk, and what it asked last is heard on its next link.
+/// A node asked the others about its disk, and its last question arrives on its next link.
 #[test]
-fn a_question_that_comes_late_cuts_nobody_off() {
+fn a_late_question_cuts_no_node_off() {
     let mut mini = Mini::start(&[1, 1, 1]);
     mini.link_all();
     mini.run_until("a leader", |mini| mini.leader().is_some());

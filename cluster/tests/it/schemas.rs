@@ -77,14 +77,14 @@ impl Program {
     }
 }
 
-/// Ends a node without a word.
+/// Ends a node abruptly.
 pub(crate) fn kill(node: &mut Option<Node>) {
     let Node { db, listener, .. } = node.take().unwrap();
     drop(db);
     assert!(listener.join().is_err());
 }
 
-/// Runs `work` while the nodes that are there add to a counter; gives how much they were told.
+/// Runs `work` while the running nodes add to a counter; also returns the acknowledged sum.
 fn while_others_add<R>(nodes: &[Option<Node>], work: impl FnOnce() -> R) -> (R, i64) {
     let (is_over, sum) = (AtomicBool::new(false), AtomicI64::new(0));
     let result = thread::scope(|scope| {
@@ -95,7 +95,7 @@ fn while_others_add<R>(nodes: &[Option<Node>], work: impl FnOnce() -> R) -> (R, 
                     add(&mut con, "shared", 1).unwrap();
                     sum.fetch_add(1, Ordering::Relaxed);
                     if is_over.load(Ordering::Relaxed) {
-                        break; // everybody adds at least once
+                        break; // every node adds at least once
                     }
                 }
             });
@@ -143,7 +143,7 @@ fn restart_one_by_one(is_on_disk: bool) {
             .unwrap();
         }
     }
-    // The older program is no newer one, whatever could be undone.
+    // Starting the older program again undoes no schema change, not even one that could be undone.
     kill(&mut nodes[1]);
     nodes[1] = Some(program.open(1, DDL).unwrap());
     all_are_equal(&nodes, sum);
@@ -160,7 +160,7 @@ fn nodes_start_one_by_one_with_a_newer_schema() {
 }
 
 #[test]
-fn so_do_nodes_that_have_disks() {
+fn nodes_with_disks_start_one_by_one_with_a_newer_schema() {
     restart_one_by_one(true);
 }
 
@@ -199,18 +199,18 @@ fn refuse(is_on_disk: bool) {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_disturbs_nobody() {
+fn a_schema_that_does_not_fit_is_refused_and_disturbs_no_node() {
     refuse(false);
 }
 
 #[test]
-fn it_is_refused_to_nodes_that_have_disks() {
+fn a_schema_that_does_not_fit_is_refused_to_nodes_with_disks() {
     refuse(true);
 }
 
 /// The nodes that run could not refuse it any more, and would all have to end.
 #[test]
-fn a_schema_under_which_the_data_is_too_large_ends_nobody() {
+fn a_schema_under_which_the_data_is_too_large_ends_no_node() {
     let mut program = Program::new(false);
     program.database = DatabaseParams::default().with_segment_size_bytes(4 << 20);
     let mut nodes = program.start();
@@ -234,9 +234,10 @@ fn a_schema_under_which_the_data_is_too_large_ends_nobody() {
     all_are_equal(&nodes, sum);
 }
 
-/// Of two that do not go together one is first; the other is told what the cluster has by now.
+/// One of two incompatible schemas comes first; the other node is told the cluster's schema by
+/// then.
 #[test]
-fn of_two_newer_schemas_one_wins() {
+fn one_of_two_competing_schema_changes_wins() {
     let program = Program::new(true);
     let mut nodes = program.start();
     add(&mut nodes[0].as_ref().unwrap().db.connect().unwrap(), "shared", 1).unwrap();
@@ -272,7 +273,7 @@ fn a_whole_cluster_comes_back_with_a_newer_schema() {
     }
 }
 
-/// What was refused once for its records is asked for again when they allow it.
+/// A schema change that the records did not allow is requested again once they do.
 fn repaired(is_on_disk: bool, whole: bool) {
     let program = Program::new(is_on_disk);
     let mut nodes = program.start();
@@ -307,17 +308,17 @@ fn repaired(is_on_disk: bool, whole: bool) {
 }
 
 #[test]
-fn what_was_refused_is_taken_when_the_records_allow_it() {
+fn a_refused_schema_is_taken_once_the_records_allow_it() {
     repaired(false, false);
 }
 
 #[test]
-fn so_it_is_by_nodes_that_have_disks() {
+fn a_refused_schema_is_taken_later_by_nodes_with_disks() {
     repaired(true, false);
 }
 
 #[test]
-fn so_it_is_when_all_come_back_with_it() {
+fn a_refused_schema_is_taken_later_when_all_nodes_come_back_with_it() {
     repaired(true, true);
 }
 
@@ -469,7 +470,7 @@ fn an_index_stays_while_an_older_program_uses_it() {
     assert!(matches!(insert_item(&nodes[0], 2), Err(Error::UniqueViolation { .. })));
 }
 
-/// Three releases that come from one: each lacks what the others bring.
+/// Three releases that come from one: each lacks the others' additions.
 #[test]
 fn programs_with_different_parts_work_side_by_side() {
     let first = "declare database test;
@@ -527,7 +528,7 @@ class Item { unsigned<4> x; Kind kind; Place place; list; };";
 /// Two programs that contradict each other are not joined, and nothing changes for the one that is
 /// there.
 #[test]
-fn what_two_programs_call_alike_must_be_alike() {
+fn declarations_of_the_same_name_must_agree_between_programs() {
     let program = Program::new(false);
     let opened = program.open_all(&[(0, INDEXED), (1, INDEXED), (2, INDEXED)]);
     let mut nodes: Vec<_> = opened.into_iter().map(Result::unwrap).map(Some).collect();

@@ -1,4 +1,4 @@
-//! Commits that all live nodes have applied, and outcomes of those in doubt, between real nodes.
+//! Commits that all live nodes have applied, and outcomes of commits in doubt, between real nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ fn all_live() -> CommitOptions {
 }
 
 #[test]
-fn what_all_live_nodes_acknowledged_is_read_on_each_without_asking() {
+fn an_all_live_commit_is_visible_on_each_node_without_a_fresh_read() {
     let cluster = Cluster::start(&[1, 1, 1]);
     for round in 0..60 {
         let name = format!("round {round}");
@@ -86,7 +86,7 @@ fn a_stopped_member_is_named_and_a_dead_one_leaves_by_silence() {
 }
 
 /// Keeps many commits under way, each with so little time that a leader's death leaves it in doubt.
-/// Gives those that ended so.
+/// Returns the commits that ended in doubt.
 fn write_in_bursts(db: &Database, writer: u32, done: &AtomicBool) -> Vec<(TransactionId, String)> {
     let hasty = CommitOptions::default().limit(Duration::from_millis(3));
     let mut doubts = Vec::new();
@@ -113,7 +113,7 @@ fn write_in_bursts(db: &Database, writer: u32, done: &AtomicBool) -> Vec<(Transa
 }
 
 #[test]
-fn outcomes_of_what_a_leaders_death_left_in_doubt_are_final_and_true() {
+fn outcomes_of_commits_left_in_doubt_by_a_leaders_death_are_final_and_true() {
     let mut cluster = Cluster::start(&[1, 1, 1]);
     let leader = cluster.db(0).cluster_status().unwrap().leader.unwrap().0;
     let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];

@@ -1,4 +1,4 @@
-//! Unix sockets as addresses: the files they are, and what else may stand in their place.
+//! Unix sockets as addresses: their files, and other files at the same path.
 
 mod addresses;
 mod forks;
@@ -26,7 +26,7 @@ fn refused(path: &Path) -> OpenError {
 }
 
 #[test]
-fn what_is_no_socket_stays_and_is_named() {
+fn a_file_that_is_no_socket_stays_and_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     fs::write(at("thesis.txt"), "years of work").unwrap();
@@ -34,7 +34,7 @@ fn what_is_no_socket_stays_and_is_named() {
     assert!(Command::new("mkfifo").arg(at("fifo")).status().unwrap().success());
     symlink(at("thesis.txt"), at("link")).unwrap();
     symlink(at("nowhere"), at("dangling")).unwrap();
-    // What a program that was killed leaves behind, by another name.
+    // The stale socket of a killed program, under another name.
     drop(UnixListener::bind(at("left")).unwrap());
     symlink(at("left"), at("link to left")).unwrap();
     for (name, what) in [
@@ -56,10 +56,10 @@ fn what_is_no_socket_stays_and_is_named() {
 }
 
 #[test]
-fn only_a_socket_that_nobody_has_is_taken_over() {
+fn only_a_stale_socket_is_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
-    // Of programs that live: they go on, whether they are asked or send letters.
+    // The sockets of live programs keep working, both stream and datagram sockets.
     let listener = UnixListener::bind(at("alive")).unwrap();
     let error = refused(&at("alive"));
     assert!(matches!(error, OpenError::AddrInUse { .. }), "{error}");
@@ -80,7 +80,7 @@ fn a_node_that_closes_leaves_its_successor_the_address() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("node");
     let first = open_at(&path).unwrap();
-    fs::remove_file(&path).unwrap(); // somebody tidies up
+    fs::remove_file(&path).unwrap(); // another program tidies up
     let second = open_at(&path).unwrap();
     let close = |node: Node| {
         drop(node.db);
@@ -91,7 +91,7 @@ fn a_node_that_closes_leaves_its_successor_the_address() {
     UnixStream::connect(&path).unwrap();
     close(second);
     assert!(!path.exists(), "its own it takes along");
-    // Nor does it take along what somebody put there since.
+    // A closing node does not remove a file that another program put there since.
     let third = open_at(&path).unwrap();
     fs::remove_file(&path).unwrap();
     fs::write(&path, "a note").unwrap();

@@ -1,4 +1,4 @@
-//! Who goes on when nodes die, and how they come back.
+//! Which nodes continue when others die, and how the dead come back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -166,8 +166,8 @@ fn two_of_three_are_not_enough_to_lose() {
 }
 
 #[test]
-fn ranks_decide_who_goes_on() {
-    // Of 2 + 1 + 1 the two small ones are half, which is not more than half.
+fn ranks_decide_which_nodes_go_on() {
+    // With ranks 2 + 1 + 1, the two small nodes have exactly half, which is no quorum.
     let mut cluster = Cluster::start_with(&[2, 1, 1], impatient);
     cluster.kill(0);
     nobody_commits(&cluster);

@@ -1,4 +1,4 @@
-//! Three nodes in one process: everything that they do over MPI too, and who may end how.
+//! Three nodes in one process: the scenarios that also run over MPI, and the ways to end a node.
 
 use std::thread;
 

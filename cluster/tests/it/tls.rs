@@ -38,7 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
-/// A CA, and the folder with what it issued.
+/// A CA, and the folder with its certificates.
 pub(crate) struct Ca {
     folder: TempDir,
     issuer: Issuer,
@@ -100,7 +100,7 @@ fn address(node: &Node) -> String {
     node.db.cluster_status().unwrap().members[node.id as usize].info.addr.clone()
 }
 
-/// What the nodes of this process traced.
+/// The log of this process's nodes.
 fn log() -> String {
     static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
     static BEGIN: Once = Once::new();
@@ -128,7 +128,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Takes any certificate for good.
+/// Accepts any certificate.
 #[derive(Debug)]
 struct Careless;
 
@@ -171,7 +171,7 @@ fn certificates(tls: &TlsParams) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_file_iter(&tls.cert_file_pem).unwrap().map(Result::unwrap).collect()
 }
 
-/// Connects with this certificate, or without any, whatever the node shows.
+/// Connects with this certificate, or without any, and accepts any certificate of the node.
 fn connect(addr: &str, tls: Option<&TlsParams>) -> StreamOwned<ClientConnection, TcpStream> {
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
@@ -337,7 +337,7 @@ fn a_certificate_is_of_no_use_under_another_node_id() {
     let ca = Ca::new();
     let nodes = ca.cluster(2);
     let operator = ca.named("operator");
-    // *.quorate is a name like any other, and nobody's.
+    // *.quorate is a name like any other, and matches no node.
     let any = ca.issue("any", &["*.quorate".to_owned()], &ca.issuer, (2020, 3000));
     for tls in [ca.node(2), operator, any] {
         let reason = refusal(&address(&nodes[0]), &tls, &hello(1, 0));
@@ -356,11 +356,11 @@ fn a_certificate_is_of_no_use_under_another_node_id() {
 }
 
 #[test]
-fn who_dials_speaks_to_the_node_it_means_or_to_nobody() {
+fn a_dialer_talks_only_to_the_node_that_it_dialled() {
     log();
     let ca = Ca::new();
     let addresses = free_addresses(2);
-    // At the place of node 0 listens somebody with another node's certificate.
+    // A server with another node's certificate listens at node 0's address.
     let listener = TcpListener::bind(&addresses[0]).unwrap();
     let shown = ca.node(5);
     let key = PrivateKeyDer::from_pem_file(&shown.pkey_file_pem).unwrap();
@@ -413,7 +413,7 @@ fn operators_need_a_certificate_of_their_own() {
     for _ in 0..3 {
         client.request(&AdminRequest::Status).unwrap();
     }
-    // With a node's certificate nobody gets so far as to ask.
+    // A client with a node's certificate is refused before it can send a request.
     let error = AdminClient::connect_tls(&one, PATIENCE, &ca.node(1)).unwrap_err();
     assert!(error.to_string().contains("operator.quorate"), "{error}");
     let both = ["operator.quorate".to_owned()];
@@ -446,7 +446,7 @@ fn a_server_that_says_one_byte_after_the_other_holds_no_operator() {
 }
 
 #[test]
-fn the_log_says_who_asked_for_a_change() {
+fn the_log_names_the_operator_that_asked_for_a_change() {
     log();
     let ca = Ca::new();
     let nodes = ca.cluster(1);
@@ -497,7 +497,7 @@ fn renewed_files_count_from_the_next_connection_and_bad_ones_never() {
 }
 
 #[test]
-fn what_cannot_work_is_refused_by_name_before_anything_is_opened() {
+fn unusable_tls_parameters_are_refused_by_name_before_anything_is_opened() {
     let ca = Ca::new();
     let far = ["10.1.2.3:7000".to_owned(), "10.1.2.4:7000".to_owned()];
     let open = |tls: TlsParams| ClusterParams::new(0, node_list(&far, &[1, 1])).with_tls(tls);
@@ -545,7 +545,7 @@ fn nodes_and_operators_take_the_text_of_their_files() {
     crate::support::stop(vec![node]);
 }
 
-/// Errors and parameters end up in logs, whatever was given in place of what.
+/// Errors and parameters end up in logs, even if a key was passed in the wrong field.
 #[test]
 fn no_error_and_no_debug_has_any_of_a_key() {
     let ca = Ca::new();

@@ -18,7 +18,7 @@ fn counters(db: &Database) -> Counters {
     db.cluster_status().unwrap().counters
 }
 
-/// Adds so many counters, many in one transaction.
+/// Adds `records` counters, many per transaction.
 fn fill(db: &Database, records: i64) {
     let names: Vec<i64> = (0..records).collect();
     for names in names.chunks(1_000) {
@@ -48,7 +48,7 @@ fn slow(params: ClusterParams) -> ClusterParams {
     params.with_sync_msg_objects(100).with_sync_rate(400_000)
 }
 
-/// Nodes 0 and 1 with so many records, the wires through which node 2 reaches them, and the
+/// Nodes 0 and 1 with `records` records, the wires through which node 2 reaches them, and the
 /// parameters with which node 2, which has left, opens again.
 fn with_a_node_to_come_back(records: i64) -> (Vec<Node>, [Proxy; 2], ClusterParams) {
     let addresses = free_addresses(3);
@@ -95,7 +95,7 @@ fn a_transfer_goes_on_where_its_link_broke() {
     assert_eq!(sum(&nodes, |c| c.transfers_resumed), 2);
     assert_eq!(sum(&nodes, |c| c.pieces_sent), got.pieces_received, "each was made once");
     assert!(got.pieces_received >= 100, "{got:?}");
-    // What was on its way when the wires broke came twice; all of it again would be half as much.
+    // Only the bytes in flight when the wires broke came twice; a restart would add half an image.
     let image_bytes = node.db.applier().image_stream().total_bytes();
     assert!(carried < image_bytes * 5 / 4, "{carried} bytes for an image of {image_bytes}");
     eventually("it has all", || amount(&node.db, "meanwhile") == Some(2));
@@ -126,7 +126,7 @@ impl Drop for StopWriters<'_> {
 }
 
 #[test]
-fn who_joins_under_load_gets_there_however_short_the_log() {
+fn a_node_joins_under_load_however_short_the_log() {
     let short = |params: ClusterParams| params.with_sync_msg_objects(50).with_log_keep(1);
     let mut cluster = Cluster::start_with(&RANKS, short);
     fill(cluster.db(0), 10_000);

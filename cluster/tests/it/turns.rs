@@ -1,4 +1,4 @@
-//! Whoever comes in one turn of a node goes together; readers are in `fresh_reads`.
+//! All commits of one turn of a node are batched; `fresh_reads` tests the same for readers.
 
 use crate::support::mini::Mini;
 use quorate_cluster::replica::Input;
@@ -18,7 +18,7 @@ fn commits_of_one_turn_share_a_window() {
 }
 
 #[test]
-fn who_is_a_quorum_alone_is_done_when_the_turn_is_over() {
+fn a_single_node_quorum_has_committed_when_the_turn_is_over() {
     let mut mini = Mini::start(&[1]);
     let options = CommitOptions::default().acknowledge(Acknowledge::AllLive);
     let everywhere = mini.submit_with(0, "everywhere", options);

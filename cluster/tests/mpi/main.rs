@@ -24,8 +24,8 @@ macro_rules! by_name {
 
 const SCENARIOS: &[(&str, Scenario)] = with_all_scenarios!(by_name);
 
-/// Every process says a number, and hears all. Without pauses it would take the processor from
-/// those who still have something to do.
+/// Every process contributes a number, and receives all numbers. Without pauses the wait would take
+/// the processor from processes that still have work.
 fn exchange(world: &SimpleCommunicator, says: u64) -> Vec<u64> {
     let mut all = vec![0; world.size() as usize];
     let start = Instant::now();

@@ -1,4 +1,4 @@
-//! Which guests a node lets in, and what it takes from them.
+//! The admission of guests, and the checks of their requests.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

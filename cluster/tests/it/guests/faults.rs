@@ -1,4 +1,4 @@
-//! Guests whose node dies or loses its quorum, whose connection breaks, or that are too slow.
+//! Guests under faults: a node that dies or loses its quorum, a broken connection, a slow guest.
 
 use std::thread;
 
@@ -145,7 +145,7 @@ fn a_guest_that_reads_nothing_hinders_no_commit_and_starts_again() {
 }
 
 #[test]
-fn an_image_that_nobody_reads_gives_its_memory_to_commits() {
+fn an_unread_image_gives_its_memory_to_commits() {
     let options = Options::default()
         .database(DatabaseParams::default().with_segment_size_bytes(64 << 20))
         .cluster(params(&free_addresses(1), &[1], 0));

@@ -1,4 +1,4 @@
-//! A wire for one connection of a guest, which keeps what the node sent and can lose a commit or
+//! A wire for one connection of a guest, which records the node's bytes and can lose a commit or
 //! its answer.
 
 use std::io::{Read, Write};

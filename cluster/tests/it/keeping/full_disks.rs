@@ -1,5 +1,5 @@
-//! Nodes whose disks take nothing for a while, as others write on: they are silent, take no state
-//! again and again, and are back by themselves when there is room.
+//! A node's disk accepts no writes for a while, as the others keep committing. The node stays
+//! silent, is not sent image after image, and recovers by itself when there is room.
 
 use std::io::ErrorKind;
 
@@ -34,7 +34,7 @@ fn formed(machines: &[Machine]) -> Mini {
     mini
 }
 
-/// Nodes whose disks take nothing for now, as this one knows; each with a reason.
+/// The nodes that `node` knows to have a stuck disk; each must have a reason.
 fn ill_disks(mini: &Mini, node: usize) -> Vec<usize> {
     let waiting_for = mini.nodes[node].replica.status().waiting_for;
     let ill = waiting_for.iter().filter(|(_, why)| why.contains("no storage space"));
@@ -59,7 +59,7 @@ fn is_back(does_stand_still: bool) {
     let mut mini = formed(&disks);
     let leader = mini.leader().unwrap();
     let (ill, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    mini.nodes[ill].stalled = true; // it is stored here
+    mini.nodes[ill].stalled = true; // the test itself calls `store`
     if !does_stand_still {
         fill(&disks[ill]);
     }
@@ -126,7 +126,7 @@ fn a_state_that_was_half_stored_is_stored_to_its_end() {
         assert!(tries < 9, "{tries} tries for 3 errors");
         mini.nodes[ill].stalled = false;
         mini.run_until("it has all", |mini| mini.nodes[ill].knows(&fact(number)));
-        // All nodes lose their power, and it has what it said that it had.
+        // All nodes lose their power, and the node still has everything that it acknowledged.
         drop(mini);
         for Machine { log, checkpoints: [a, b] } in &disks {
             [log, a, b].iter().for_each(|disk| disk.lose_power(&mut Chance(after)));

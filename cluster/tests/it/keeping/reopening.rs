@@ -21,7 +21,7 @@ fn kill(node: Node) {
 
 /// A damaged log was put aside, and that start failed for another reason (the port was taken).
 #[test]
-fn who_had_a_damaged_log_does_not_begin_empty_at_the_second_try() {
+fn a_node_with_a_damaged_log_does_not_begin_empty_at_the_second_try() {
     let folder = tempfile::tempdir().unwrap();
     let addresses = free_addresses(1);
     let node = open_one(folder.path(), &addresses).unwrap();
@@ -42,12 +42,13 @@ fn who_had_a_damaged_log_does_not_begin_empty_at_the_second_try() {
     let taken = TcpListener::bind(&addresses[0]).unwrap();
     assert!(matches!(open_one(folder.path(), &addresses), Err(OpenError::AddrInUse { .. })));
     drop(taken);
-    // The one that had all the rank is gone, so somebody has to decide. It does not begin anew.
+    // The incarnation with all the rank is gone, so an operator has to decide. The node does not
+    // start empty.
     let second = open_one(folder.path(), &addresses);
-    assert!(matches!(second, Err(OpenError::Timeout { .. })), "over what was there");
+    assert!(matches!(second, Err(OpenError::Timeout { .. })), "it started empty");
 }
 
-/// The last one leaves, as all did before it.
+/// The last node detaches, as all others did before it.
 #[test]
 fn the_last_one_that_detached_can_be_opened_again() {
     let folder = tempfile::tempdir().unwrap();

@@ -55,7 +55,8 @@ fn end_and_open(seed: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Each stops, detaches or does nothing at some time; in half of the cases all end in order.
+/// Each node stops, detaches or does nothing, at a random time; in half of the cases all end in
+/// order.
 fn end_somehow(mini: &mut Mini, chance: &mut Chance) {
     let (count, is_orderly) = (mini.nodes.len(), chance.below(2) == 0);
     let least = u64::from(is_orderly);
@@ -91,7 +92,7 @@ fn cut_power(disks: &[Machine], chance: &mut Chance) {
     }
 }
 
-/// Where each node is.
+/// Describes the state of each node.
 fn described(mini: &Mini) -> String {
     let node = |node: &crate::support::mini::MiniNode| {
         let (status, core) = (node.replica.status(), node.replica.core());
@@ -101,7 +102,7 @@ fn described(mini: &Mini) -> String {
     mini.nodes.iter().map(node).collect()
 }
 
-/// Links all that are not linked as who they are now.
+/// Runs for `ms`, and links all nodes anew whenever an identity changes.
 fn run_linked(mini: &mut Mini, ms: u64, known: &mut Vec<Identity>) {
     for _ in 0..ms {
         mini.run(1);

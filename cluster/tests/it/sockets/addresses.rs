@@ -1,4 +1,5 @@
-//! Where nodes listen, where others look for them, and what they say when the two do not match.
+//! The address that a node listens on, the address that others dial, and the warnings when the two
+//! differ.
 
 use crate::support::log::Log;
 use crate::support::proxy::Proxy;
@@ -10,7 +11,7 @@ fn refused(result: Result<Node, OpenError>) -> String {
 }
 
 #[test]
-fn a_node_that_waits_says_for_whom_and_why() {
+fn a_waiting_node_names_the_missing_nodes_and_the_reason() {
     let addresses = free_addresses(3);
     let log = Log::default();
     let waits = params(&addresses, &[1, 1, 1], 1).with_connect(2_300, 50);
@@ -70,7 +71,7 @@ fn a_node_that_is_not_where_the_cluster_looks_for_it_is_told() {
 #[test]
 fn a_node_that_only_its_own_machine_reaches_warns_if_another_is_elsewhere() {
     let own = free_addresses(1).remove(0);
-    // Node 0 is called and calls nobody: nothing is sent to that address.
+    // Node 0 dials no node, so nothing is sent to that address.
     let list = [own, "192.0.2.1:7000".to_owned()];
     let log = Log::default();
     log.of(|| refused(open(params(&list, &[1, 1], 0).with_insecure(true).with_connect(50, 50))));

@@ -3,7 +3,7 @@
 //! The process is this test's own program, started again for a test that does nothing unless it is
 //! told to: it opens a node on disk, forks, and waits.
 
-#![allow(unsafe_code)] // forking is what is tested
+#![allow(unsafe_code)] // the test has to fork
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -21,7 +21,7 @@ use quorate_cluster::{Database, Durability, Options};
 const FOLDER: &str = "QUORATE_TEST_FOLDER";
 const ADDRESSES: &str = "QUORATE_TEST_ADDRESSES";
 
-/// A child that is ended with this.
+/// A child process that is killed when this value is dropped.
 struct Ended(Pid);
 
 impl Drop for Ended {

@@ -1,8 +1,8 @@
 //! Another user of the machine at a unix socket that all may use: neither node nor operator.
 //!
 //! The stranger is this test's own program, started again as another user for a test that does
-//! nothing unless it is told to. Only root can do that; where these tests run as somebody else,
-//! they test nothing.
+//! nothing unless it is told to. Only root can do that; where these tests run as another user, they
+//! test nothing.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -17,8 +17,8 @@ use crate::support::{eventually, open, params};
 use nix::unistd::geteuid;
 use quorate_cluster::{AdminAnswer, AdminClient, AdminClientError, AdminRequest, Canceller};
 
-/// What the stranger is to do: to be a node, by its number, to ask as an operator in vain, or to be
-/// answered as a guest.
+/// The stranger's role: a node with this id, an operator that expects a refusal, or a guest that
+/// expects an answer.
 const ROLE: &str = "QUORATE_TEST_ROLE";
 const FOLDER: &str = "QUORATE_TEST_FOLDER";
 
@@ -29,7 +29,7 @@ fn addresses(folder: &Path) -> [String; 2] {
     ["0", "1"].map(|name| format!("unix:{}", folder.join(name).display()))
 }
 
-/// Asks what an operator may ask.
+/// Sends an operator's request.
 fn ask(addr: &str) -> Result<AdminAnswer, AdminClientError> {
     AdminClient::connect(addr, Duration::from_secs(10))?.request(&AdminRequest::Status)
 }
@@ -47,7 +47,7 @@ fn stranger() {
         ask(&addresses[0]).expect_err("it was answered").to_string()
     } else {
         let node = role.parse().unwrap();
-        // Node 0 is called and calls nobody, so it hears nothing: it is there until it is killed.
+        // Node 0 dials no node, so it never sees a refusal: it runs until it is killed.
         let limit_ms = if node == 0 { 60_000 } else { 3_000 };
         let opened = open(params(&addresses, &[1, 1], node).with_connect(limit_ms, 50));
         opened.map(|_| ()).expect_err("it took part").to_string()
@@ -55,7 +55,7 @@ fn stranger() {
     assert!(error.contains("belongs to user 0"), "{error}");
 }
 
-/// Starts the stranger, who can use all that is in the folder.
+/// Starts the stranger, with access to everything in the folder.
 fn start(role: &str, folder: &Path) -> Child {
     Command::new(env::current_exe().unwrap())
         .args(["--exact", "--nocapture", "sockets::users::stranger"])
@@ -95,7 +95,7 @@ fn another_user_does_not_ask_a_node() {
 }
 
 #[test]
-fn another_user_is_no_node_whoever_calls() {
+fn another_user_is_no_node_in_either_direction() {
     if !geteuid().is_root() {
         return;
     }

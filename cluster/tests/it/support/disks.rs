@@ -1,4 +1,4 @@
-//! Clusters whose nodes have folders, and can be opened again.
+//! Clusters of nodes with folders, which can be opened again.
 
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -45,7 +45,7 @@ pub fn open(folder: &Path, params: ClusterParams) -> Result<Node, OpenError> {
     Ok(Node { id, db, listener })
 }
 
-/// Ends a node without a word.
+/// Ends a node abruptly.
 pub fn kill(node: Node) {
     drop(node.db);
     assert!(node.listener.join().is_err());

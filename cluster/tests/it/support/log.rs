@@ -1,11 +1,11 @@
-//! What a program's log says.
+//! Captures a program's log.
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
 use tracing::subscriber::with_default;
 
-/// What was traced in one thread, and in those that it started for that.
+/// The log of one thread, and of the threads that it started with its subscriber.
 #[derive(Clone, Default)]
 pub struct Log(Arc<Mutex<Vec<u8>>>);
 

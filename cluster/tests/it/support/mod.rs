@@ -21,8 +21,8 @@ use quorate_cluster::{
 use quorate_engine::{Access, CommitError, Error, Isolation};
 use quorate_schema::{Dictionary, Value};
 
-/// How long a test waits for what must happen before it calls it a failure. It bounds a broken
-/// run; no test passes or fails by how fast something is.
+/// How long a test waits for an expected event before it fails. This bounds a broken run; no test
+/// passes or fails by speed.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A counter per name.
@@ -40,8 +40,8 @@ pub fn dictionary() -> Dictionary {
     Dictionary::parse(DDL).unwrap()
 }
 
-/// Addresses that were free a moment ago, and that the system gives to nobody who wants just any:
-/// neither to a proxy, nor as a connection's own end. Processes begin at different places.
+/// Addresses that were free a moment ago, on ports that the system never assigns by itself, to a
+/// proxy or to an outgoing connection. Each process starts at a different port.
 pub fn free_addresses(count: usize) -> Vec<String> {
     static TRIED: AtomicU32 = AtomicU32::new(0);
     let begin = std::process::id().wrapping_mul(64);
@@ -70,7 +70,7 @@ pub struct Node {
 /// How the nodes of a test are opened.
 pub type Tweak = fn(ClusterParams) -> ClusterParams;
 
-/// A cluster whose nodes can be killed and opened again.
+/// A cluster of nodes that can be killed and opened again.
 pub struct Cluster {
     pub addresses: Vec<String>,
     pub ranks: Vec<u32>,
@@ -128,7 +128,7 @@ impl Cluster {
         &self.nodes[id as usize].as_ref().unwrap().db
     }
 
-    /// Ends a node without a word, as far as that goes inside one process.
+    /// Ends a node abruptly, as far as that goes inside one process.
     pub fn kill(&mut self, id: u32) {
         let Node { db, listener, .. } = self.nodes[id as usize].take().unwrap();
         drop(db);
@@ -223,7 +223,7 @@ pub fn try_add(db: &Database, name: &str, amount: i64) -> Result<(), CommitError
     tx.commit().map(|_| ())
 }
 
-/// What a counter holds on this node.
+/// A counter's value on this node.
 pub fn amount(db: &Database, name: &str) -> Option<i64> {
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
@@ -234,7 +234,7 @@ pub fn amount(db: &Database, name: &str) -> Option<i64> {
     })
 }
 
-/// Adds 1 to the counter `shared` on this node, so many times.
+/// Adds 1 to the counter `shared` on this node, `times` times.
 pub fn add_times(node: &Node, times: i64) {
     let mut con = node.db.connect().unwrap();
     (0..times).for_each(|_| add(&mut con, "shared", 1).unwrap());

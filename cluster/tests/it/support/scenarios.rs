@@ -1,4 +1,5 @@
-//! What a cluster of three does when nobody dies, as [scenarios](super::site) for any network.
+//! The behaviour of a cluster of three in which no process dies, as [scenarios](super::site) for
+//! any network.
 
 use std::time::Duration;
 
@@ -20,11 +21,11 @@ macro_rules! with_all_scenarios {
     ($then:ident) => {
         $then! {
             commits_of_all_nodes_are_on_all_nodes
-            of_two_writers_of_one_record_one_loses
+            one_of_two_writers_of_a_record_loses
             write_skew_is_refused_if_serializable
             large_transactions_commit_from_every_node
-            a_fresh_read_sees_what_anybody_committed
-            what_all_live_nodes_acknowledged_is_on_each
+            a_fresh_read_sees_the_commits_of_every_node
+            an_all_live_commit_is_visible_on_each_node
             calls_of_all_nodes_run_at_the_leader
             each_node_tells_of_all_changes_in_order
             a_node_that_detaches_leaves_the_others_working
@@ -43,7 +44,7 @@ pub fn commits_of_all_nodes_are_on_all_nodes(site: &Site<'_>) {
     for round in 0..100 {
         add(&mut con, "shared", 1).unwrap();
         add(&mut con, &format!("own {} {round}", site.id), 1).unwrap();
-        // What this node committed is visible here at once.
+        // This node's own commit is visible here at once.
         assert_eq!(amount(&node.db, &format!("own {} {round}", site.id)), Some(1));
     }
     site.settle(&node.db);
@@ -54,7 +55,7 @@ pub fn commits_of_all_nodes_are_on_all_nodes(site: &Site<'_>) {
     site.stop(node);
 }
 
-pub fn of_two_writers_of_one_record_one_loses(site: &Site<'_>) {
+pub fn one_of_two_writers_of_a_record_loses(site: &Site<'_>) {
     let node = site.open([1, 1, 1]);
     if site.id == 0 {
         add(&mut node.db.connect().unwrap(), "shared", 1).unwrap();
@@ -78,7 +79,7 @@ pub fn of_two_writers_of_one_record_one_loses(site: &Site<'_>) {
     site.stop(node);
 }
 
-/// Each reads what the next one writes: at least one of them did not see what it should have.
+/// Each node reads the record that the next one writes, so at least one of them misses a write.
 pub fn write_skew_is_refused_if_serializable(site: &Site<'_>) {
     let node = site.open([1, 1, 1]);
     let mut con = node.db.connect().unwrap();
@@ -97,8 +98,8 @@ pub fn write_skew_is_refused_if_serializable(site: &Site<'_>) {
     site.stop(node);
 }
 
-/// Each is a frame that travels in many pieces, and is larger than what may wait to be sent; so one
-/// comes after the other.
+/// Each transaction is a frame that travels in many pieces and exceeds the send limit, so they are
+/// committed one after the other.
 pub fn large_transactions_commit_from_every_node(site: &Site<'_>) {
     let params = site.params([1, 1, 1]).with_sync_msg_size(512 << 10);
     let node = super::open(params.with_cluster_buffers(8 << 20, 256 << 10)).unwrap();
@@ -120,7 +121,7 @@ pub fn large_transactions_commit_from_every_node(site: &Site<'_>) {
     site.stop(node);
 }
 
-pub fn a_fresh_read_sees_what_anybody_committed(site: &Site<'_>) {
+pub fn a_fresh_read_sees_the_commits_of_every_node(site: &Site<'_>) {
     let node = site.open([1, 1, 1]);
     let mut con = node.db.connect().unwrap();
     for round in 0..15 {
@@ -135,7 +136,7 @@ pub fn a_fresh_read_sees_what_anybody_committed(site: &Site<'_>) {
     site.stop(node);
 }
 
-pub fn what_all_live_nodes_acknowledged_is_on_each(site: &Site<'_>) {
+pub fn an_all_live_commit_is_visible_on_each_node(site: &Site<'_>) {
     let node = site.open([1, 1, 1]);
     let mut con = node.db.connect().unwrap();
     for round in 0..9 {
@@ -241,7 +242,7 @@ pub fn all_nodes_can_detach_at_once(site: &Site<'_>) {
     }
 }
 
-/// As after a death, but for the process, which lives on: its node goes without a word.
+/// A node ends abruptly, as in a crash, although its process lives on.
 pub fn a_node_without_state_is_taken_in_again(site: &Site<'_>) {
     let mut node = site.open([1, 1, 1]);
     for round in 0..3 {
@@ -277,13 +278,13 @@ pub fn another_dictionary_is_refused_by_name(site: &Site<'_>) {
     let options = Options::default().cluster(params);
     let error = Database::open("test", dictionaries[own].clone(), options).unwrap_err();
     let OpenError::Rejected { node, reason, .. } = error else { panic!("{error}") };
-    // Each side is told what the other one has.
+    // Each side is told the other side's schema.
     let expected = RejectReason::OtherDictionary { digest: digests[theirs] };
     assert_eq!((node, reason), (NodeId(theirs as u32), expected));
     site.meet();
 }
 
-/// Each asks the next one what became of its last transaction.
+/// Each node asks the next one for the outcome of its last transaction.
 pub fn an_outcome_is_known_on_every_node(site: &Site<'_>) {
     let node = site.open([1, 1, 1]);
     let mut con = node.db.connect().unwrap();

@@ -17,7 +17,7 @@ pub struct Site<'a> {
     exchange: &'a dyn Fn(u64) -> Vec<u64>,
 }
 
-/// What every node does, in the order in which all do it.
+/// The script that every node runs, in the same order.
 pub type Scenario = fn(&Site<'_>);
 
 impl<'a> Site<'a> {
@@ -41,7 +41,7 @@ impl<'a> Site<'a> {
         self.try_open(ranks).unwrap()
     }
 
-    /// Waits for all others, and hears what each says.
+    /// Waits for all other nodes, and returns the number that each contributed.
     pub fn exchange(&self, says: u64) -> Vec<u64> {
         (self.exchange)(says)
     }
@@ -51,7 +51,7 @@ impl<'a> Site<'a> {
         self.exchange(0);
     }
 
-    /// Waits until this node has applied what any has, and checks that all hold the same.
+    /// Waits until this node has caught up with all others, and checks that all hold the same.
     pub fn settle(&self, db: &Database) {
         let newest = self.exchange(db.visible_index().0).into_iter().max().unwrap();
         eventually("a node applies what another has", || db.visible_index().0 >= newest);

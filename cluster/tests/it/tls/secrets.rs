@@ -1,5 +1,5 @@
-//! Clusters with a secret: programs that know it take part and operate them, and nobody else counts
-//! for anything. It comes and changes while the cluster runs.
+//! Clusters with a secret: only programs that know it can be nodes or operators. The secret can be
+//! introduced and changed while the cluster runs.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -58,7 +58,7 @@ fn works(cluster: &Cluster) {
 }
 
 #[test]
-fn who_knows_the_secret_is_node_and_operator_and_nobody_else() {
+fn only_a_program_with_the_secret_is_node_or_operator() {
     let mut cluster = Cluster::start_with(&[1, 1, 1], with_secret);
     works(&cluster);
     let addresses = cluster.addresses.clone();
@@ -143,7 +143,7 @@ fn written(hello: &Hello) -> Vec<u8> {
     writer.finish()
 }
 
-/// As the first release says it: a byte for what it reads, and nothing about a secret or its disk.
+/// A hello of the first release: one byte of capabilities, and nothing about a secret or the disk.
 fn old_hello(node: u32) -> Vec<u8> {
     let card = card(node, Epoch { counter: 7, bits: 1 });
     let provenance = None;
@@ -159,7 +159,8 @@ fn a_stranger_learns_and_changes_nothing() {
     let mut cluster = Cluster::start_with(&[1, 1, 1], with_secret);
     let addr = cluster.addresses[0].clone();
     let offer = Some(Offer { random: 1, demands: true });
-    // Not even who is there: as a node that is connected, that is not listed, or as node 0 itself.
+    // The stranger does not even learn which nodes exist, whether it claims a connected id, an
+    // unlisted id or node 0's own.
     for node in [0, 1, 2, 500] {
         assert_eq!(Stranger::say(&addr, &hello(node, None)).reason(), RejectReason::NoSecret);
         assert_eq!(Stranger::say(&addr, &old_hello(node)).reason(), RejectReason::NoTls);
@@ -185,9 +186,9 @@ fn a_stranger_learns_and_changes_nothing() {
     cluster.stop();
 }
 
-/// A program that took the address of a node welcomes whoever comes.
+/// A program that took the address of a node welcomes every caller.
 #[test]
-fn a_node_believes_only_who_knows_the_secret() {
+fn a_node_believes_only_answers_that_prove_the_secret() {
     let addresses = free_addresses(2);
     let listener = TcpListener::bind(&addresses[0]).unwrap();
     thread::spawn(move || {
@@ -291,7 +292,7 @@ fn a_bad_secret_is_refused_and_no_secret_is_shown() {
     assert!(error.contains("has 7 bytes") && !error.contains("hunter2"), "{error}");
 }
 
-/// In a process of another user: neither node nor operator, with what it finds as its own secret.
+/// In a process of another user: neither node nor operator, with that user's own secret.
 #[test]
 fn stranger() {
     let Ok(addr) = env::var(ADDRESS) else { return };

@@ -38,7 +38,7 @@ proptest! {
         channel in prop::sample::select(Channel::ALL.as_slice()), provenance in provenance(),
         segment_bytes in any::<u64>(),
     ) {
-        // A node that says the second says the first.
+        // A node that sends its segment's size also sends its provenance.
         let segment_bytes = provenance.map_or(0, |_| segment_bytes);
         let hello = Hello { provenance, segment_bytes, ..Hello::new(card, NodeId(to), channel) };
         let mut writer = Writer::new();
@@ -57,7 +57,7 @@ proptest! {
     }
 }
 
-/// What is sent as a frame of its own kind.
+/// A payload with its own kind of frame.
 #[derive(Clone, Debug)]
 enum Said {
     Message { message: PeerMessage, compressed: bool },
@@ -133,8 +133,8 @@ fn said() -> impl Strategy<Value = Said> {
     prop_oneof![6 => message, 1 => hello, 1 => welcome, 1 => reject, 2 => fixed]
 }
 
-/// One change that keeps most of the structure: what decoders trip over is a wrong number in the
-/// right place, or a right part in the wrong one.
+/// One change that keeps most of the structure: decoders trip over a wrong number in the right
+/// place, or a right part in the wrong one.
 #[derive(Clone, Debug)]
 enum Change {
     Flip(Index, u8),
@@ -187,7 +187,7 @@ fn apply(change: &Change, bytes: &mut Vec<u8>) {
     }
 }
 
-/// Makes length and checksums right again, so that what is behind them is reached.
+/// Makes length and checksums right again, so that the payload's decoder is reached.
 fn seal(frame: &mut [u8]) {
     let length = (frame.len() - HEADER_BYTES) as u32;
     frame[..4].copy_from_slice(&length.to_le_bytes());
@@ -197,7 +197,7 @@ fn seal(frame: &mut [u8]) {
     frame[52..56].copy_from_slice(&all.to_le_bytes());
 }
 
-/// Takes bytes as they may arrive. What is accepted must be what a correct peer would have sent.
+/// Receives arbitrary bytes. An accepted frame must be one that a correct peer could have sent.
 fn receive(bytes: &[u8], limit: usize) {
     let mut incoming = Incoming::new();
     for piece in bytes.chunks(1_000) {
@@ -256,7 +256,7 @@ proptest! {
     #[test]
     fn a_compressed_message_is_the_same_message(message in message(), zeros in 0..70_000usize) {
         let message = match message {
-            // Something that gets shorter, among what does not.
+            // One compressible message among incompressible ones.
             PeerMessage::Submit { term, id, copy, .. } => {
                 let request = Request::Transaction(Arc::from(vec![0; zeros]));
                 PeerMessage::Submit { term, id, copy, request }

@@ -1,4 +1,4 @@
-//! Any message, and any word of a handshake.
+//! Strategies for any message, including the handshake.
 
 use std::sync::Arc;
 
@@ -265,7 +265,7 @@ fn testimony() -> impl Strategy<Value = Testimony> {
     ]
 }
 
-/// What a node says of its state; the first release says nothing.
+/// A node's provenance; the first release sends none.
 pub(crate) fn provenance() -> impl Strategy<Value = Option<Provenance>> {
     let trust = prop::sample::select(vec![Trust::Plain, Trust::InQuestion, Trust::Cleared]);
     let said = (any::<u32>(), any::<u32>(), entry_index(), trust);

@@ -1,4 +1,4 @@
-//! The codec of peer messages: what goes in comes out, and no bytes can harm it.
+//! The codec of peer messages: messages round-trip, and no bytes can harm it.
 
 mod codec;
 mod messages;
@@ -129,7 +129,7 @@ fn mutated_messages_are_decoded_or_refused_and_never_harm() {
         }
         match decode(&bytes) {
             Ok(message) => {
-                // What is accepted is a message like any other.
+                // Accepted bytes encode back to themselves.
                 assert_eq!(payload_bytes(&message), bytes);
                 accepted += 1;
             }

@@ -14,7 +14,7 @@ use quorate_schema::Value;
 use super::{Mini, MiniNode};
 
 impl Mini {
-    /// An operator asks a node; names its answer.
+    /// Sends an operator's request to a node; returns the token of the answer.
     pub fn operate(&mut self, node: usize, request: AdminRequest) -> u64 {
         self.nodes[node].next_token += 1;
         let token = self.nodes[node].next_token;
@@ -31,7 +31,7 @@ impl Mini {
         self.nodes[node].answers[&token].clone()
     }
 
-    /// A transaction that writes a fact begins its way.
+    /// Submits a transaction that writes a fact.
     pub fn submit(&mut self, node: usize, name: &str) -> TransactionId {
         self.submit_with(node, name, CommitOptions::default())
     }
@@ -48,14 +48,14 @@ impl Mini {
         id
     }
 
-    /// Somebody at `node` asks what became of a transaction; names the question.
+    /// Asks `node` for the outcome of a transaction; returns the question's sequence.
     pub fn ask_outcome(&mut self, node: usize, wanted: TransactionId, limit_ms: u64) -> u64 {
         let (id, _) = self.nodes[node].path.next_id();
         self.step(node, Input::Outcome { id, wanted, limit_ms });
         id.sequence
     }
 
-    /// Somebody at `node` calls a procedure.
+    /// Calls a procedure at `node`.
     pub fn call(&mut self, node: usize, name: &str, args: &[u8]) -> TransactionId {
         let (id, low_water) = self.nodes[node].path.next_id();
         let (name, args) = (name.to_owned(), args.to_vec());
@@ -64,7 +64,7 @@ impl Mini {
         id
     }
 
-    /// What became of a call, in whatever time it takes.
+    /// Runs until a call has its result.
     pub fn called(&mut self, node: usize, id: TransactionId) -> Result<CallResult, CallError> {
         self.run_until("a call", |mini| mini.nodes[node].called.contains_key(&id));
         self.nodes[node].called[&id].clone()
@@ -80,7 +80,7 @@ impl Mini {
         true
     }
 
-    /// What became of a transaction, in whatever time it takes to know.
+    /// Asks for the outcome of a transaction, and runs until it is known.
     pub fn outcome(&mut self, node: usize, wanted: TransactionId) -> Outcome {
         let question = self.ask_outcome(node, wanted, 10_000);
         self.run_until("the outcome", |mini| mini.nodes[node].outcomes.contains_key(&question));
@@ -103,7 +103,7 @@ impl Mini {
         path.take().unwrap()
     }
 
-    /// Commits a fact, in whatever time it takes.
+    /// Commits a fact, and runs until it is acknowledged.
     pub fn commit(&mut self, node: usize, name: &str) -> Index {
         self.commit_all(node, &[name])
     }
@@ -117,7 +117,7 @@ impl Mini {
         self.nodes[node].completed[&id].clone().unwrap().index
     }
 
-    /// A reader begins to wait; its token.
+    /// Starts a fresh read; returns its token.
     pub fn ask(&mut self, node: usize, freshness: Freshness, limit_ms: u64) -> u64 {
         self.nodes[node].next_token += 1;
         let token = self.nodes[node].next_token;

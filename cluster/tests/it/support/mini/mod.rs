@@ -1,5 +1,5 @@
-//! A cluster of replicas in one thread, with a network that a test holds in its hands: it says
-//! which messages wait, and when time passes. No socket, no clock, no chance.
+//! A cluster of replicas in one thread. The test controls the network: it decides which messages
+//! wait and when time passes. There are no sockets, no clock and no randomness.
 
 mod clients;
 #[path = "../../../../../log/tests/support/disk.rs"]
@@ -25,7 +25,7 @@ struct Flying {
 /// Which messages wait: from, to, message.
 type Hold = Box<dyn Fn(usize, usize, &PeerMessage) -> bool>;
 
-/// See the module.
+/// The nodes, the network between them and the clock.
 pub struct Mini {
     pub nodes: Vec<MiniNode>,
     flying: VecDeque<Flying>,
@@ -77,7 +77,7 @@ pub fn set_rank(node: u32, rank: u32) -> AdminRequest {
     AdminRequest::SetRank { node: NodeId(node), rank }
 }
 
-/// What the programs of all nodes bring, unless they are told otherwise.
+/// The default schema of all nodes.
 pub const DDL: &str = "declare database mini;
     class Fact { string name; unique hash<name> by_name; };";
 
@@ -92,7 +92,7 @@ impl Mini {
         Self::open_again(ranks, machines, is_sync, 0)
     }
 
-    /// As `open`; who is somebody new is so in each life.
+    /// As `open`; a node that needs a new incarnation gets a different one for each `life`.
     pub fn open_again(ranks: &[u32], machines: &[Machine], is_sync: bool, life: u128) -> Self {
         Self::open_with(ranks, machines, is_sync, |settings| {
             let id = u128::from(settings.identity.node.0);
@@ -137,7 +137,7 @@ impl Mini {
         (0..self.nodes.len()).for_each(|a| (0..a).for_each(|b| self.link(a, b)));
     }
 
-    /// As `boot`, with what is on disk.
+    /// As `boot`, with the state on a disk.
     pub fn reboot(&mut self, settings: ReplicaSettings, storage: Storage) {
         let id = settings.identity.node.0 as usize;
         self.flying.retain(|flying| flying.from != id && flying.to != id);
@@ -148,8 +148,8 @@ impl Mini {
         }
     }
 
-    /// The disk stores what waits for it. False if it takes nothing for now, which the replica
-    /// hears.
+    /// Stores a node's queued writes. False if the disk accepts nothing for now, which the replica
+    /// is told.
     pub fn store(&mut self, node: usize) -> bool {
         let this = &mut self.nodes[node];
         let Some(storage) = &mut this.storage else { return true };
@@ -208,7 +208,7 @@ impl Mini {
         }
     }
 
-    /// Breaks a link; what was on it is lost.
+    /// Breaks a link; the messages on it are lost.
     pub fn cut(&mut self, a: usize, b: usize) {
         self.flying.retain(|flying| ![(a, b), (b, a)].contains(&(flying.from, flying.to)));
         for (this, that) in [(a, b), (b, a)] {
@@ -217,13 +217,13 @@ impl Mini {
         }
     }
 
-    /// Starts a process under this id: the next one, or that of one that is replaced. It is not
-    /// linked to anybody.
+    /// Starts an unlinked process: a new node with the next id, or the replacement of an existing
+    /// node.
     pub fn boot(&mut self, settings: ReplicaSettings) {
         self.boot_with(settings, DDL);
     }
 
-    /// The same with a program that brings this dictionary.
+    /// As `boot`, with a program that brings this schema.
     pub fn boot_with(&mut self, settings: ReplicaSettings, ddl: &str) {
         let id = settings.identity.node.0 as usize;
         self.flying.retain(|flying| flying.from != id && flying.to != id);
@@ -238,17 +238,17 @@ impl Mini {
         }
     }
 
-    /// From now on these messages wait, but for those that no longer do.
+    /// Holds the messages that match from now on, and releases all others.
     pub fn hold(&mut self, hold: impl Fn(usize, usize, &PeerMessage) -> bool + 'static) {
         self.hold = Some(Box::new(hold));
     }
 
-    /// Nothing waits any more.
+    /// Releases all held messages.
     pub fn release(&mut self) {
         self.hold = None;
     }
 
-    /// The leader of the newest term that is up to date and followed by itself.
+    /// The leader of the newest term, once it has committed an entry in that term.
     pub fn leader(&self) -> Option<usize> {
         let leads =
             |node: &&MiniNode| node.replica.core().is_some_and(|core| core.role() == Role::Leader);
@@ -261,12 +261,12 @@ impl Mini {
         core.has_committed_in_term().then_some(newest.identity.node.0 as usize)
     }
 
-    /// What time it is, ms.
+    /// The current time, ms.
     pub fn now(&self) -> u64 {
         self.now
     }
 
-    /// Runs for so many ms.
+    /// Runs for `ms` milliseconds.
     pub fn run(&mut self, ms: u64) {
         let all: Vec<usize> = (0..self.nodes.len()).collect();
         self.run_only(&all, ms);
@@ -286,7 +286,7 @@ impl Mini {
         }
     }
 
-    /// Runs until it is so.
+    /// Runs until the condition holds.
     pub fn run_until(&mut self, what: &str, is_so: impl Fn(&Mini) -> bool) {
         for _ in 0..20_000 {
             if is_so(self) {
@@ -297,7 +297,7 @@ impl Mini {
         panic!("in vain: {what}");
     }
 
-    /// Delivers whatever does not wait, until nothing is left. No time passes.
+    /// Delivers every message that is not held, until none is left. No time passes.
     pub fn settle(&mut self) {
         for node in 0..self.nodes.len() {
             self.step(node, Input::Flush);
@@ -317,7 +317,7 @@ impl Mini {
         }
     }
 
-    /// Gives a node an input and takes what comes out.
+    /// Gives a node an input, and handles its outputs.
     pub fn step(&mut self, node: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.nodes[node].replica.step(self.now, input, &mut outputs);

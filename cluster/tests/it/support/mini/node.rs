@@ -52,13 +52,13 @@ impl Machine {
     }
 }
 
-/// One node and what it said.
+/// One node and its recorded outputs.
 pub struct MiniNode {
-    /// Its disk, if it has one, and what waits for it.
+    /// The node's disk, if it has one; `queue` holds the writes that wait for it.
     pub storage: Option<Storage>,
     pub queue: VecDeque<Persist>,
     pub stored_early: Option<u64>,
-    /// The disk does not get to what waits.
+    /// The disk makes no progress on the queue.
     pub stalled: bool,
     pub checkpoints: Vec<Checkpoint>,
     pub identity: Identity,
@@ -66,22 +66,22 @@ pub struct MiniNode {
     pub database: Database,
     pub(super) connection: Connection,
     pub(super) path: Arc<Capture>,
-    /// What became of its transactions.
+    /// The results of the node's transactions.
     pub completed: BTreeMap<TransactionId, Result<Acknowledged, CommitError>>,
-    /// What it said of the outcomes it was asked for, by the question's sequence.
+    /// The answers to questions for outcomes, by the question's sequence.
     pub outcomes: BTreeMap<u64, Result<Outcome, OutcomeError>>,
-    /// Which of its transactions wait for other nodes only, or did.
+    /// The transactions that wait, or waited, only for other nodes.
     pub through: Vec<TransactionId>,
-    /// What became of those in doubt.
+    /// The outcomes of commits that were in doubt.
     pub settled: BTreeMap<TransactionId, Option<Index>>,
-    /// What its readers heard, by token.
+    /// The results of fresh reads, by token.
     pub fresh: BTreeMap<u64, Result<Index, FreshError>>,
     pub events: Vec<ClusterEvent>,
-    /// It wanted all its links made anew; tests do that.
+    /// The node asked for all its links to be made anew, which the test has to do.
     pub wants_links: bool,
     /// The state of its disk, as its handshakes describe it.
     pub provenance: Provenance,
-    /// What operators heard, by token.
+    /// The answers to operators, by token.
     pub answers: BTreeMap<u64, AdminAnswer>,
     /// The nodes it was last told to look for.
     pub listed: Vec<Option<NodeInfo>>,
@@ -90,7 +90,7 @@ pub struct MiniNode {
     pub clock_ms: u64,
     /// Batches it wants run, while they are held.
     pub batches: VecDeque<CallBatch>,
-    /// What its callers heard.
+    /// The results of calls.
     pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
     /// How it ended.
     pub finished: Option<Result<(), ClusterError>>,
