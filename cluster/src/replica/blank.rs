@@ -16,7 +16,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::{Identity, Member, NodeId, Ticks};
+use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
 
 use super::message::{DeclineReason, Genesis, PeerMessage, Standing};
 use super::node::Node;
@@ -202,12 +202,15 @@ fn other_dictionary(from: Identity, digest: u128) -> ClusterError {
 }
 
 /// The members of a cluster that would begin now.
-fn members(node: &Node) -> Vec<Member> {
+fn members(node: &Node) -> Vec<ConfigMember> {
     let own = node.identity();
     let linked = node.links.values().map(|link| link.identity);
-    let mut members: Vec<Member> = std::iter::once(own)
+    let mut members: Vec<ConfigMember> = std::iter::once(own)
         .chain(linked)
-        .map(|identity| Member { identity, rank: node.settings.ranks[identity.node.0 as usize] })
+        .map(|identity| ConfigMember {
+            identity,
+            rank: node.settings.ranks[identity.node.0 as usize],
+        })
         .collect();
     members.sort_by_key(|member| member.identity);
     members

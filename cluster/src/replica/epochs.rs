@@ -57,7 +57,7 @@ impl Replica {
         }
         self.give_up_pending(false);
         self.rebirths += 1;
-        self.node.is_at_home = false;
+        self.node.schema_settled = false;
         let own = self.node.identity().node;
         let identity = Identity { node: own, incarnation: self.next_incarnation() };
         self.node.settings.identity = identity;
@@ -142,7 +142,7 @@ impl Replica {
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
             let limit_ms = self.node.settings.stop_limit_ms;
-            member.end_errands(&mut self.node, &AdminError::TimedOut { limit_ms });
+            member.end_operator_requests(&mut self.node, &AdminError::TimedOut { limit_ms });
         }
         for sequence in self.node.pending.sequences() {
             let id = self.node.transaction_id(sequence);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use quorate_consensus::{
-    Config, EntryIndex, Identity, Member, Message, MessageBody, NodeId, Payload, Term,
+    Config, EntryIndex, Identity, Member as ConfigMember, Message, MessageBody, NodeId, Payload,
+    Term,
 };
 use quorate_engine::{Index, TransactionId};
 
@@ -171,7 +172,7 @@ pub struct Genesis {
     /// 128 random bits.
     pub cluster_id: u128,
     /// The first members, in node order.
-    pub members: Vec<Member>,
+    pub members: Vec<ConfigMember>,
     /// Their addresses according to the node that formed the cluster; one for each member.
     pub addresses: Vec<String>,
     /// Digest of the dictionary with which all of them were opened.

@@ -26,6 +26,7 @@ mod member;
 mod message;
 mod node;
 mod offline;
+mod operator_request;
 mod pending;
 mod roster;
 mod status;
@@ -278,7 +279,7 @@ impl Replica {
     pub fn headway(&self) -> Option<Headway> {
         let is_under_way = match &self.stage {
             Stage::Joining(joining) => joining.receiving.is_some(),
-            Stage::Member(member) => !member.is_current() || !self.node.is_at_home,
+            Stage::Member(member) => !member.is_current() || !self.node.schema_settled,
             Stage::Blank(_) | Stage::Ended => false,
         };
         let has_arrived = matches!(&self.stage, Stage::Member(member) if member.has_arrived());
@@ -651,7 +652,7 @@ impl Replica {
             member.end_reads(&mut self.node, &FreshError::Stopped);
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
-            member.end_errands(&mut self.node, &AdminError::Stopped);
+            member.end_operator_requests(&mut self.node, &AdminError::Stopped);
         }
         self.stage = Stage::Ended;
         for sequence in self.node.pending.sequences() {

@@ -9,8 +9,8 @@ use quorate_schema::Dictionary;
 
 use super::api::{Output, ReplicaSettings};
 use super::lineage::Lineage;
-use super::member::{Errand, error_of_commit};
 use super::message::{PeerMessage, Standing};
+use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::Pending;
 use super::roster::Roster;
 #[cfg(doc)]
@@ -64,7 +64,7 @@ pub(super) struct Node {
     /// The program's own dictionary.
     pub(super) brought: Arc<Dictionary>,
     /// The program can work with the cluster's dictionary.
-    pub(super) is_at_home: bool,
+    pub(super) schema_settled: bool,
     /// The schema of the applied state, and its history.
     pub(super) lineage: Lineage,
     /// At most one link per node.
@@ -82,7 +82,7 @@ pub(super) struct Node {
     /// The number of the newest batch of calls.
     pub(super) newest_batch: u64,
     /// Operators' requests that the log will answer, by sequence.
-    pub(super) errands: BTreeMap<u64, Errand>,
+    pub(super) errands: BTreeMap<u64, OperatorRequest>,
     /// The cluster's epoch, as far as this node belongs to it.
     pub(super) epoch: Epoch,
     /// The roster as of the newest applied entry; before the first, this node's own node list.
@@ -122,7 +122,7 @@ impl Node {
             applier,
             lineage: Lineage::new(Arc::clone(&dictionary)),
             brought: dictionary,
-            is_at_home: false,
+            schema_settled: false,
             links: BTreeMap::new(),
             witness,
             pending: Pending::default(),
@@ -261,7 +261,7 @@ impl Node {
     /// Answers an operator if the request failed. A logged change is answered when it takes effect.
     fn complete_errand(
         &mut self,
-        errand: &Errand,
+        errand: &OperatorRequest,
         sequence: u64,
         result: Result<Index, CommitError>,
     ) {

@@ -34,14 +34,14 @@ struct Waiting {
     /// How many copies were given to leaders.
     copies: u32,
     /// How the caller waits.
-    wish: Wish,
+    wait: CommitWait,
     /// The caller got `InDoubt`.
     answered: bool,
 }
 
 /// How the caller of a request waits for its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wish {
+pub(super) struct CommitWait {
     /// When the caller must be answered at the latest.
     pub(super) deadline: Ticks,
     /// The caller waits until all live nodes have applied the commit.
@@ -61,7 +61,7 @@ pub(super) struct Asked {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ended {
     /// How its caller waited.
-    pub(super) wish: Wish,
+    pub(super) wait: CommitWait,
     /// The caller got `InDoubt` before.
     pub(super) answered: bool,
 }
@@ -115,12 +115,12 @@ impl Waiting {
 
 impl Pending {
     /// Adds a waiting request.
-    pub(super) fn insert(&mut self, sequence: u64, request: Request, wish: Wish) {
-        let waiting = Waiting { request, asked: None, copies: 0, wish, answered: false };
+    pub(super) fn insert(&mut self, sequence: u64, request: Request, wait: CommitWait) {
+        let waiting = Waiting { request, asked: None, copies: 0, wait, answered: false };
         let before = self.requests.insert(sequence, waiting);
         assert!(before.is_none(), "sequence {sequence} was submitted twice");
         self.waiting.insert(sequence);
-        self.deadlines.insert((wish.deadline, sequence));
+        self.deadlines.insert((wait.deadline, sequence));
     }
 
     /// True if all requests together take no more than about `limit_bytes` on the wire. Takes time
@@ -201,8 +201,8 @@ impl Pending {
     pub(super) fn remove(&mut self, sequence: u64) -> Option<Ended> {
         let request = self.requests.remove(&sequence)?;
         self.waiting.remove(&sequence);
-        self.deadlines.remove(&(request.wish.deadline, sequence));
-        Some(Ended { wish: request.wish, answered: request.answered })
+        self.deadlines.remove(&(request.wait.deadline, sequence));
+        Some(Ended { wait: request.wait, answered: request.answered })
     }
 
     /// All sequences that have not been settled.
@@ -273,14 +273,14 @@ impl Pending {
 mod tests {
     use super::*;
 
-    fn wish(deadline: Ticks) -> Wish {
-        Wish { deadline, everywhere: false }
+    fn wait(deadline: Ticks) -> CommitWait {
+        CommitWait { deadline, everywhere: false }
     }
 
     fn pending(sequences: &[u64]) -> Pending {
         let mut pending = Pending::default();
         for &sequence in sequences {
-            pending.insert(sequence, Request::Stop, wish(100));
+            pending.insert(sequence, Request::Stop, wait(100));
         }
         pending
     }
@@ -328,8 +328,8 @@ mod tests {
     #[test]
     fn a_later_sequence_with_an_earlier_deadline_is_answered_in_time() {
         let mut pending = Pending::default();
-        pending.insert(6, Request::Stop, wish(100));
-        pending.insert(5, Request::Stop, wish(200));
+        pending.insert(6, Request::Stop, wait(100));
+        pending.insert(5, Request::Stop, wait(200));
         assert_eq!(pending.next_deadline(), Some(100));
         assert_eq!(pending.expire(100), Expired { refused: vec![6], in_doubt: vec![] });
         assert_eq!(pending.next_deadline(), Some(200));
@@ -339,7 +339,7 @@ mod tests {
     fn requests_count_with_their_bytes_until_they_are_settled() {
         let mut pending = pending(&[1, 2]);
         assert!(pending.fits_into(256) && !pending.fits_into(255));
-        pending.insert(3, Request::Transaction(vec![0; 5_000].into()), wish(100));
+        pending.insert(3, Request::Transaction(vec![0; 5_000].into()), wait(100));
         assert!(pending.fits_into(6_000) && !pending.fits_into(5_000));
         pending.remove(3);
         assert!(pending.fits_into(256));

@@ -197,7 +197,7 @@ impl Replica {
         if !member.is_current() {
             reasons.push((own, "a leader, and its newest entries".to_string()));
         }
-        if !self.node.is_at_home {
+        if !self.node.schema_settled {
             reasons.push((own, "the log to take over its newer schema".to_string()));
         }
         if member.has_returned(&self.node) {

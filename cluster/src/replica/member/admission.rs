@@ -76,12 +76,12 @@ impl Member {
         if (last_term, last) > (term, entry) && self.core.config().contains(node.identity()) {
             return;
         }
-        self.told_out = self.told_out.max(entry);
+        self.farewell.told_out = self.farewell.told_out.max(entry);
         if matches!(node.ending, Ending::Detach { .. }) {
             self.end_detached(node);
         } else if !self.is_leading() {
             // A leader is a member, so it ignores the stale notice.
-            self.out_as_of = Some(entry);
+            self.farewell.out_as_of = Some(entry);
         }
     }
 
@@ -89,7 +89,7 @@ impl Member {
     /// its way. If it still holds, the leader repeats it.
     pub(super) fn note_append(&mut self, from: Identity) {
         if self.core.leader() == Some(from) {
-            self.out_as_of = None;
+            self.farewell.out_as_of = None;
         }
     }
 
@@ -153,7 +153,7 @@ impl Member {
         if matches!(node.ending, Ending::Detach { .. }) {
             return false;
         }
-        if self.out_as_of.is_some() {
+        if self.farewell.out_as_of.is_some() {
             return true;
         }
         let wanted = node.roster.rank(node.identity().node);
@@ -180,7 +180,7 @@ impl Member {
             node.broadcast(&PeerMessage::Standing(self.standing(node)));
             let is_out = !self.applied_config.contains(node.identity());
             let own = if is_out { self.applied_entry } else { EntryIndex(0) };
-            let out_as_of = self.out_as_of.unwrap_or_default().max(own);
+            let out_as_of = self.farewell.out_as_of.unwrap_or_default().max(own);
             node.broadcast(&PeerMessage::Join { out_as_of });
         }
     }

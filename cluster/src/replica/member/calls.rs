@@ -28,7 +28,7 @@ use super::super::api::{Output, is_of};
 use super::super::calls::Line;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::Wish;
+use super::super::pending::CommitWait;
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use super::leading::{Leading, reason};
@@ -169,8 +169,8 @@ impl Member {
             return node.complete(sequence, Err(CommitError::Fenced(id)));
         }
         let limit_ms = limit_ms.unwrap_or(node.settings.commit_limit_ms);
-        let wish = Wish { deadline: node.now.saturating_add(limit_ms), everywhere: false };
-        node.pending.insert(sequence, Request::Call(request), wish);
+        let wait = CommitWait { deadline: node.now.saturating_add(limit_ms), everywhere: false };
+        node.pending.insert(sequence, Request::Call(request), wait);
         self.give_waiting(node);
     }
 

@@ -98,12 +98,12 @@ impl Member {
     /// requested it.
     pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
         const KEPT: usize = 16;
-        self.refused_dictionaries.truncate(KEPT - 1);
-        self.refused_dictionaries.push_front((dictionary_digest(wanted), error.clone()));
+        self.renewal.refused_dictionaries.truncate(KEPT - 1);
+        self.renewal.refused_dictionaries.push_front((dictionary_digest(wanted), error.clone()));
     }
 
     fn refusal_of(&self, digest: u128) -> Option<&EvolveError> {
-        let mut refused = self.refused_dictionaries.iter();
+        let mut refused = self.renewal.refused_dictionaries.iter();
         refused.find(|(known, _)| *known == digest).map(|(_, error)| error)
     }
 }

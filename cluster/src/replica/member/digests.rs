@@ -255,14 +255,15 @@ impl Member {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_consensus::Member as Voter;
+    use quorate_consensus::Member as ConfigMember;
 
     fn identity(node: u32) -> Identity {
         Identity::new(node, u128::from(node) + 7)
     }
 
     fn config(ranks: &[u32]) -> Config {
-        let voter = |(node, rank): (u32, &u32)| Voter { identity: identity(node), rank: *rank };
+        let voter =
+            |(node, rank): (u32, &u32)| ConfigMember { identity: identity(node), rank: *rank };
         Config { current: (0..).zip(ranks).map(voter).collect(), next: None }
     }
 

@@ -37,7 +37,7 @@ pub(super) struct Everywhere {
     /// Since when a member is not linked.
     unlinked: BTreeMap<Identity, Ticks>,
     /// Peers that asked for this node's applied log index, and up to which index.
-    curious: BTreeMap<Identity, Index>,
+    watchers: BTreeMap<Identity, Index>,
 }
 
 impl Everywhere {
@@ -55,7 +55,7 @@ impl Everywhere {
 
     pub(super) fn link_broke(&mut self, peer: Identity, now: Ticks) {
         self.asked.remove(&peer);
-        self.curious.remove(&peer);
+        self.watchers.remove(&peer);
         self.applied.remove(&peer);
         self.unlinked.insert(peer, now);
     }
@@ -151,21 +151,21 @@ impl Member {
 
     /// A peer asks for reports of this node's applied log index.
     pub(super) fn applied_asked(&mut self, node: &mut Node, from: Identity, index: Index) {
-        let until = self.everywhere.curious.entry(from).or_default();
+        let until = self.everywhere.watchers.entry(from).or_default();
         *until = index.max(*until);
-        self.tell_curious(node);
+        self.notify_apply_watchers(node);
     }
 
     /// Reports the applied log index to the peers that asked for it.
-    pub(super) fn tell_curious(&mut self, node: &mut Node) {
-        if self.everywhere.curious.is_empty() {
+    pub(super) fn notify_apply_watchers(&mut self, node: &mut Node) {
+        if self.everywhere.watchers.is_empty() {
             return;
         }
         let index = node.applier.applied();
-        for peer in self.everywhere.curious.keys() {
+        for peer in self.everywhere.watchers.keys() {
             node.send(*peer, PeerMessage::Applied { index });
         }
-        self.everywhere.curious.retain(|_, until| *until > index);
+        self.everywhere.watchers.retain(|_, until| *until > index);
     }
 
     pub(super) fn applied_told(&mut self, from: Identity, index: Index) {

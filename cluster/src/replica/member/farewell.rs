@@ -16,7 +16,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_consensus::{Config, EntryIndex, Identity, Ticks};
+use quorate_consensus::{Config, EntryIndex, Identity, Member as ConfigMember, Ticks};
 
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Request};
@@ -51,6 +51,12 @@ pub(super) struct Farewell {
     ended_at: Option<Ticks>,
     /// Since when no peer is linked.
     alone_since: Option<Ticks>,
+    /// This node was taken out of the cluster, and knows it.
+    pub(super) is_removed: bool,
+    /// A leader reported that this node is out of the configuration, and has not admitted it yet.
+    pub(super) out_as_of: Option<EntryIndex>,
+    /// The newest entry for which any peer reported that.
+    pub(super) told_out: EntryIndex,
 }
 
 impl Farewell {
@@ -85,7 +91,11 @@ impl Farewell {
     /// voter or asked to leave, and its node's place is now empty. An incarnation that had no rank
     /// yet, or lost its place to another incarnation of its node, did not ask to leave and may be
     /// the one that is alive: it may ask to be admitted again.
-    pub(super) fn configured(&mut self, before: &Config, (entry, config): (EntryIndex, &Config)) {
+    pub(super) fn config_changed(
+        &mut self,
+        before: &Config,
+        (entry, config): (EntryIndex, &Config),
+    ) {
         let members = config.identities();
         let has_place = |who: &Identity| members.iter().any(|member| member.node == who.node);
         let left = |who: &Identity| before.rank_of(*who) > 0 || self.leaving.contains(who);
@@ -327,14 +337,14 @@ impl Member {
 
     fn finish_detach(&mut self, node: &mut Node, deadline: Ticks) {
         let identity = node.identity();
-        let holds =
-            |half: &[quorate_consensus::Member]| half.iter().any(|m| m.identity == identity);
+        let holds = |half: &[ConfigMember]| half.iter().any(|m| m.identity == identity);
         let config = &self.applied_config;
         let out = !holds(&config.current) && !config.next.as_deref().is_some_and(holds);
         // A node that was taken out while it was away may have been admitted again, in a part of
         // the log that it has yet to apply.
-        let out =
-            out && !self.core.config().contains(identity) && self.applied_entry > self.told_out;
+        let out = out
+            && !self.core.config().contains(identity)
+            && self.applied_entry > self.farewell.told_out;
         // A peer that says goodbye saw the end of the whole cluster: there is nothing left to
         // leave.
         if out || !self.farewell.goodbyes.is_empty() {
@@ -405,14 +415,14 @@ impl Member {
 
 #[cfg(test)]
 mod tests {
-    use quorate_consensus::{Incarnation, Member as Ranked, NodeId};
+    use quorate_consensus::{Incarnation, NodeId};
 
     use super::*;
 
     fn of(ranks: &[(u32, u32)]) -> Config {
         let member = |&(node, rank)| {
             let identity = Identity { node: NodeId(node), incarnation: Incarnation(1) };
-            Ranked { identity, rank }
+            ConfigMember { identity, rank }
         };
         Config { current: ranks.iter().map(member).collect(), next: None }
     }
@@ -422,7 +432,7 @@ mod tests {
         let (all, without) = (of(&[(0, 2), (1, 1)]), of(&[(1, 1)]));
         let leaver = all.current[0].identity;
         let mut farewell = Farewell::default();
-        farewell.configured(&all, (EntryIndex(28), &without));
+        farewell.config_changed(&all, (EntryIndex(28), &without));
         assert!(!farewell.wants_in(leaver, EntryIndex(0)), "that was said before it left");
 
         farewell.installed(&without, Vec::new());

@@ -127,7 +127,7 @@ impl Member {
         }
         self.answer(node, done);
         self.answer_reads(node);
-        self.tell_curious(node);
+        self.notify_apply_watchers(node);
         self.resolve(node);
         self.compact(node);
     }
@@ -150,12 +150,12 @@ impl Member {
             Body::Noop => Ok(()),
             Body::Config(config) => {
                 node.counters.configs += 1;
-                self.configured = true;
+                self.config_changed = true;
                 node.counters.joint_configs += u64::from(config.next.is_some());
                 let before = std::mem::replace(&mut self.applied_config, config.clone());
                 let mut removed = before.identities();
                 removed.retain(|who| !config.contains(*who));
-                self.farewell.configured(&before, (entry.index, config));
+                self.farewell.config_changed(&before, (entry.index, config));
                 self.joiners.retain(|who, _| !removed.contains(who));
                 self.tell_removed(node, &removed);
                 self.forget_former_members();

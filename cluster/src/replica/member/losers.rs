@@ -102,8 +102,8 @@ impl Member {
         };
         match node.pending.remove(sequence) {
             Some(Ended { answered: true, .. }) => node.settled(sequence, None),
-            Some(Ended { wish, .. }) => {
-                let loser = Loser { error, term, deadline: wish.deadline.min(latest) };
+            Some(Ended { wait, .. }) => {
+                let loser = Loser { error, term, deadline: wait.deadline.min(latest) };
                 self.losers.insert((index, sequence), loser);
             }
             None => {}

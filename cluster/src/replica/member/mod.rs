@@ -64,9 +64,9 @@ use farewell::Farewell;
 use leading::Leading;
 use log::Kept;
 use losers::Losers;
-use operators::{Effect, Handover};
-pub(super) use operators::{Errand, error_of_commit};
+use operators::Operators;
 use reads::Reads;
+use renewal::Renewal;
 use transfer::Transfers;
 pub(super) use transfer::{ReceivedImage, Receiving, receive_piece};
 
@@ -103,33 +103,14 @@ pub(super) struct Member {
     /// When this node last did its periodic work.
     last_round: Ticks,
     announced: Announced,
-    /// Logged roster changes that operators wait to see in effect.
-    effects: Vec<Effect>,
-    handover: Option<Handover>,
-    /// This node was taken out of the cluster, and knows it.
-    is_removed: bool,
-    /// A leader reported that this node is out of the configuration, and has not admitted it yet.
-    out_as_of: Option<EntryIndex>,
-    /// The newest entry for which any peer reported that.
-    told_out: EntryIndex,
+    operators: Operators,
+    renewal: Renewal,
     /// Requests that came more than once, with the number of the newest copy.
     repeated: BTreeMap<TransactionId, u32>,
-    /// The term and the time of this node's last schema request.
-    asked_dictionary: Option<(Term, Ticks)>,
-    /// The digest of a dictionary under which the data does not fit into memory, and when that was
-    /// found.
-    too_large: Option<(u128, Ticks)>,
-    /// The digests of the last logged dictionaries to which the records could not be converted,
-    /// with the reasons.
-    refused_dictionaries: std::collections::VecDeque<(u128, quorate_engine::EvolveError)>,
-    /// The end of the log at this node's first schema request. A later refusal is its answer.
-    asked_behind: Option<EntryIndex>,
-    /// A schema change that drops something is applied, and a checkpoint is due.
-    has_dropped: bool,
     /// Waiting requests may find a leader now.
-    eager: bool,
+    retry_waiting: bool,
     /// The configuration changed, so joiners may take their next step.
-    configured: bool,
+    config_changed: bool,
     /// The result with which the node ends.
     end: Option<Result<(), ClusterError>>,
 }
@@ -195,19 +176,11 @@ impl Member {
             unable_since: None,
             last_round: node.now,
             announced: Announced::default(),
-            effects: Vec::new(),
-            handover: None,
-            is_removed: false,
-            out_as_of: None,
-            told_out: EntryIndex(0),
+            operators: Operators::default(),
+            renewal: Renewal::default(),
             repeated: BTreeMap::new(),
-            asked_dictionary: None,
-            too_large: None,
-            refused_dictionaries: Default::default(),
-            asked_behind: None,
-            has_dropped: false,
-            eager: false,
-            configured: false,
+            retry_waiting: false,
+            config_changed: false,
             end: None,
         };
         member.adopt_roster(node, roster);
@@ -414,10 +387,10 @@ impl Member {
         self.announce(node);
         let able = self.may_commit(node) && self.core.leader().is_some();
         self.unable_since = if able { None } else { self.unable_since.or(Some(node.now)) };
-        if std::mem::take(&mut self.eager) {
+        if std::mem::take(&mut self.retry_waiting) {
             self.give_waiting(node);
         }
-        if std::mem::take(&mut self.configured) {
+        if std::mem::take(&mut self.config_changed) {
             self.admit(node);
         }
         self.look_at_arrival(node);
@@ -451,8 +424,8 @@ impl Member {
             || self.wants_rank(node)
             || self.reads.is_asking()
             || self.everywhere.is_waiting()
-            || self.has_errands()
-            || !node.is_at_home;
+            || self.has_operator_requests()
+            || !node.schema_settled;
         let round = if busy { self.last_round + ROUND_MS } else { NEVER };
         let deadline = node.pending.next_deadline().unwrap_or(NEVER);
         let reads = self.reads.next_deadline().unwrap_or(NEVER);

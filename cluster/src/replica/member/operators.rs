@@ -2,27 +2,26 @@
 //! transfers of leadership.
 
 use quorate_consensus::{NodeId, Ticks};
-use quorate_engine::{CommitError, Index};
+use quorate_engine::Index;
 
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::Wish;
+use super::super::operator_request::{OperatorRequest, error_of_refusal, roster_change};
+use super::super::pending::CommitWait;
 use super::super::roster::{RosterChange, RosterError};
 use super::Member;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 
-/// An operator's request that enters the log.
-#[derive(Clone, Debug)]
-pub(in super::super) struct Errand {
-    /// Identifies the request in the answer.
-    pub(in super::super) token: u64,
-    /// The requested change.
-    pub(in super::super) change: RosterChange,
+/// The requests of operators that wait for more than the log.
+#[derive(Debug, Default)]
+pub(super) struct Operators {
+    effects: Vec<Effect>,
+    handover: Option<Handover>,
 }
 
 /// A logged change of the roster that waits to take effect in the configuration.
 #[derive(Clone, Debug)]
-pub(super) struct Effect {
+struct Effect {
     token: u64,
     change: RosterChange,
     index: Index,
@@ -31,7 +30,7 @@ pub(super) struct Effect {
 
 /// A transfer of leadership that an operator waits for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Handover {
+struct Handover {
     token: u64,
     to: NodeId,
     asked_at: Ticks,
@@ -47,16 +46,13 @@ impl Member {
         (sequence, low_water): (u64, u64),
         request: AdminRequest,
     ) {
-        let change = match request {
-            AdminRequest::AddNode { addr, rank } => RosterChange::Add { addr, rank },
-            AdminRequest::RemoveNode { node } => RosterChange::Remove { node },
-            AdminRequest::SetRank { node, rank } => RosterChange::SetRank { node, rank },
-            AdminRequest::SetAddress { node, addr } => RosterChange::SetAddress { node, addr },
-            AdminRequest::TransferLeadership { to } => {
+        let change = match roster_change(request) {
+            Ok(change) => change,
+            Err(AdminRequest::TransferLeadership { to }) => {
                 node.settled(sequence, None);
                 return self.begin_handover(node, token, to);
             }
-            request => {
+            Err(request) => {
                 node.settled(sequence, None);
                 let what = format!("{request:?}");
                 return node.admin_refused(token, AdminError::Unsupported { what });
@@ -74,9 +70,9 @@ impl Member {
             return node.admin_refused(token, error);
         }
         let deadline = node.now + node.settings.commit_limit_ms;
-        let wish = Wish { deadline, everywhere: false };
-        node.errands.insert(sequence, Errand { token, change: change.clone() });
-        node.pending.insert(sequence, Request::Change { low_water, change }, wish);
+        let wait = CommitWait { deadline, everywhere: false };
+        node.errands.insert(sequence, OperatorRequest { token, change: change.clone() });
+        node.pending.insert(sequence, Request::Change { low_water, change }, wait);
         self.give_waiting(node);
     }
 
@@ -87,28 +83,28 @@ impl Member {
         }
         // An operator that already got a timeout is not answered again.
         if let Some(errand) = node.errands.remove(&sequence) {
-            node.admin_refused(errand.token, error_of(error, &errand.change));
+            node.admin_refused(errand.token, error_of_refusal(error, &errand.change));
         }
         node.settled(sequence, None);
     }
 
     /// A change is in the log and applied here.
-    pub(super) fn errand_done(&mut self, node: &mut Node, errand: Errand, index: Index) {
-        let Errand { token, change } = errand;
+    pub(super) fn await_effect(&mut self, node: &mut Node, errand: OperatorRequest, index: Index) {
+        let OperatorRequest { token, change } = errand;
         let give_up_at = node.now + node.settings.stop_limit_ms;
-        self.effects.push(Effect { token, change, index, give_up_at });
+        self.operators.effects.push(Effect { token, change, index, give_up_at });
         self.note_effects(node);
     }
 
     /// Answers the operators of changes that have taken effect or timed out.
     pub(super) fn note_effects(&mut self, node: &mut Node) {
-        let (done, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.effects)
+        let (done, waiting): (Vec<_>, Vec<_>) = std::mem::take(&mut self.operators.effects)
             .into_iter()
             .partition(|effect| self.in_effect(node, &effect.change));
         let limit_ms = node.settings.stop_limit_ms;
         let (late, waiting): (Vec<_>, Vec<_>) =
             waiting.into_iter().partition(|effect| effect.give_up_at <= node.now);
-        self.effects = waiting;
+        self.operators.effects = waiting;
         for Effect { token, .. } in late {
             node.admin_refused(token, AdminError::TimedOut { limit_ms });
         }
@@ -137,18 +133,18 @@ impl Member {
 
     /// Answers all waiting operators, because the node ends or gives up its identity. Changes that
     /// are not known to have taken effect get `error`.
-    pub(in super::super) fn end_errands(&mut self, node: &mut Node, error: &AdminError) {
+    pub(in super::super) fn end_operator_requests(&mut self, node: &mut Node, error: &AdminError) {
         self.note_effects(node);
         let own = node.identity().node;
-        for effect in std::mem::take(&mut self.effects) {
+        for effect in std::mem::take(&mut self.operators.effects) {
             // A node that is out of the configuration never receives the entry that says so.
-            if self.is_removed && effect.change == (RosterChange::Remove { node: own }) {
+            if self.farewell.is_removed && effect.change == (RosterChange::Remove { node: own }) {
                 self.say_done(node, vec![effect]);
             } else {
                 node.admin_refused(effect.token, error.clone());
             }
         }
-        if let Some(handover) = self.handover.take() {
+        if let Some(handover) = self.operators.handover.take() {
             node.admin_refused(handover.token, error.clone());
         }
     }
@@ -179,7 +175,7 @@ impl Member {
         let voter = config.iter().any(|m| m.identity.node == to && m.rank > 0);
         let error = if node.roster.rank(to).is_none() {
             Some(AdminError::UnknownNode { node: to })
-        } else if self.handover.is_some() {
+        } else if self.operators.handover.is_some() {
             Some(AdminError::Busy)
         } else if !self.core.connected_quorum() {
             Some(AdminError::NoQuorum { reason: self.why_no_quorum(node) })
@@ -194,19 +190,19 @@ impl Member {
         }
         let patience = 4 * node.settings.core.election_timeout;
         let give_up_at = node.now + patience;
-        self.handover = Some(Handover { token, to, asked_at: node.now, give_up_at });
+        self.operators.handover = Some(Handover { token, to, asked_at: node.now, give_up_at });
         self.ask_for_handover(node);
         self.note_handover(node);
     }
 
     /// Repeats the request, which may be lost, and answers when the target leads or time is up.
     pub(super) fn note_handover(&mut self, node: &mut Node) {
-        let Some(handover) = self.handover else { return };
+        let Some(handover) = self.operators.handover else { return };
         if self.core.leader().is_some_and(|leader| leader.node == handover.to) {
-            self.handover = None;
+            self.operators.handover = None;
             node.admin_answer(handover.token, AdminAnswer::Transferred);
         } else if node.now >= handover.give_up_at {
-            self.handover = None;
+            self.operators.handover = None;
             let reason =
                 "it did not win in time; its log may lag, or it is not reached".to_string();
             node.admin_refused(
@@ -214,13 +210,15 @@ impl Member {
                 AdminError::CannotLead { node: handover.to, reason },
             );
         } else if node.now >= handover.asked_at + node.settings.core.election_timeout {
-            self.handover = Some(Handover { asked_at: node.now, ..handover });
+            self.operators.handover = Some(Handover { asked_at: node.now, ..handover });
             self.ask_for_handover(node);
         }
     }
 
     fn ask_for_handover(&mut self, node: &mut Node) {
-        let (Some(Handover { to, .. }), Some(leader)) = (self.handover, self.core.leader()) else {
+        let (Some(Handover { to, .. }), Some(leader)) =
+            (self.operators.handover, self.core.leader())
+        else {
             return;
         };
         if leader == node.identity() {
@@ -231,37 +229,7 @@ impl Member {
     }
 
     /// True while an operator waits for something of this node.
-    pub(super) fn has_errands(&self) -> bool {
-        self.handover.is_some() || !self.effects.is_empty()
-    }
-}
-
-/// Translates a commit's error for an operator.
-pub(in super::super) fn error_of_commit(error: CommitError, limit_ms: Ticks) -> AdminError {
-    match error {
-        CommitError::InDoubt(_) => AdminError::TimedOut { limit_ms },
-        CommitError::NoQuorum { reason } => AdminError::NoQuorum { reason },
-        CommitError::Stopped => AdminError::Stopped,
-        CommitError::NotListening => AdminError::NotListening,
-        other => AdminError::Invalid { what: other.to_string() },
-    }
-}
-
-fn error_of(error: RosterError, change: &RosterChange) -> AdminError {
-    match error {
-        RosterError::UnknownNode { node } => AdminError::UnknownNode { node },
-        RosterError::NoRank => match change.node() {
-            Some(node) => AdminError::LastVoter { node },
-            None => AdminError::Invalid { what: error.to_string() },
-        },
-        RosterError::TooManyNodes { limit } => AdminError::TooManyNodes { limit: limit as usize },
-        RosterError::DuplicateAddress { node } => {
-            let addr = match change {
-                RosterChange::Add { addr, .. } | RosterChange::SetAddress { addr, .. } => addr,
-                RosterChange::Remove { .. } | RosterChange::SetRank { .. } => "",
-            };
-            AdminError::AddressTaken { addr: addr.to_string(), node }
-        }
-        other => AdminError::Invalid { what: other.to_string() },
+    pub(super) fn has_operator_requests(&self) -> bool {
+        self.operators.handover.is_some() || !self.operators.effects.is_empty()
     }
 }

@@ -13,7 +13,7 @@ use quorate_engine::{CommitError, Outcome, TransactionId};
 use super::super::api::is_of;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::Wish;
+use super::super::pending::CommitWait;
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use quorate_consensus::{Identity, Term, Ticks};
@@ -40,8 +40,8 @@ impl Member {
             return node.complete(sequence, Err(error));
         }
         let deadline: Ticks = node.now.saturating_add(limit_ms);
-        let wish = Wish { deadline, everywhere: false };
-        node.pending.insert(sequence, Request::Fence(wanted), wish);
+        let wait = CommitWait { deadline, everywhere: false };
+        node.pending.insert(sequence, Request::Fence(wanted), wait);
         self.give_waiting(node);
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::{Identity, Member as Voter, NodeId};
+use quorate_consensus::{Identity, Member as ConfigMember, NodeId};
 
 use super::super::node::Node;
 use super::Member;
@@ -46,7 +46,8 @@ impl Member {
         for half in halves {
             let (connected_rank, total_rank) = ranks(node, half);
             if 2 * connected_rank <= total_rank {
-                let absent = |voter: &&Voter| voter.rank > 0 && !reaches(node, voter.identity);
+                let absent =
+                    |voter: &&ConfigMember| voter.rank > 0 && !reaches(node, voter.identity);
                 let missing = half.iter().filter(absent).map(|voter| voter.identity.node).collect();
                 return QuorumReason::NotConnected { missing, connected_rank, total_rank };
             }
@@ -79,7 +80,7 @@ impl Member {
     pub(in super::super) fn without_their_data(&self, node: &Node) -> Vec<NodeId> {
         let config = self.core.config();
         let voters = config.current.iter().chain(config.next.iter().flatten());
-        let is_lost = |voter: &&Voter| {
+        let is_lost = |voter: &&ConfigMember| {
             let of_node = node.links.get(&voter.identity.node);
             voter.rank > 0 && of_node.is_some_and(|link| link.identity != voter.identity)
         };
@@ -99,8 +100,8 @@ fn reaches(node: &Node, identity: Identity) -> bool {
 }
 
 /// The reachable rank and the total rank of one half of a configuration.
-fn ranks(node: &Node, half: &[Voter]) -> (u64, u64) {
-    let sum = |wanted: &dyn Fn(&Voter) -> bool| {
+fn ranks(node: &Node, half: &[ConfigMember]) -> (u64, u64) {
+    let sum = |wanted: &dyn Fn(&ConfigMember) -> bool| {
         half.iter().filter(|voter| wanted(voter)).map(|voter| u64::from(voter.rank)).sum()
     };
     (sum(&|voter| reaches(node, voter.identity)), sum(&|_| true))

@@ -21,10 +21,10 @@
 //! change impossible (two records share a key that is to be unique). All nodes find that alike when
 //! they apply it, and keep their schema; the node that asked ends and reports the reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_consensus::{Entry, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_consensus::{Entry, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
 use quorate_engine::{EvolveError, Index, TransactionId, dictionary_digest};
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
@@ -55,6 +55,23 @@ const TOLD_MS: Ticks = 3 * TELL_MS;
 /// The prefix of a report of a program's dictionary. It is sent as a [`Request::Renew`], which
 /// nodes of the first release refuse because the text is not canonical.
 const PROGRAM: &str = "// The program of node ";
+
+/// A member's state for schema changes, which outlasts terms.
+#[derive(Debug, Default)]
+pub(super) struct Renewal {
+    /// The term and the time of this node's last schema request.
+    asked_dictionary: Option<(Term, Ticks)>,
+    /// The digest of a dictionary under which the data does not fit into memory, and when that was
+    /// found.
+    too_large: Option<(u128, Ticks)>,
+    /// The digests of the last logged dictionaries to which the records could not be converted,
+    /// with the reasons.
+    pub(super) refused_dictionaries: VecDeque<(u128, EvolveError)>,
+    /// The end of the log at this node's first schema request. A later refusal is its answer.
+    asked_behind: Option<EntryIndex>,
+    /// A schema change that drops something is applied, and a checkpoint is due.
+    has_dropped: bool,
+}
 
 /// A leader's state for schema changes: the pending change and the requests that it defers.
 #[derive(Debug, Default)]
@@ -96,11 +113,11 @@ impl Member {
     /// Checks whether the cluster's dictionary serves this node's program, and requests a schema
     /// change if the program needs more.
     pub(super) fn settle_dictionary(&mut self, node: &mut Node) {
-        if node.is_at_home || self.end.is_some() {
+        if node.schema_settled || self.end.is_some() {
             return;
         }
         match node.lineage.judge(&node.brought) {
-            Verdict::Fits => node.is_at_home = true,
+            Verdict::Fits => node.schema_settled = true,
             // Entries that are not applied yet may adopt this dictionary, or an ancestor of it.
             Verdict::Refused(_) if !self.is_current() => {}
             Verdict::Refused(diff) => {
@@ -114,11 +131,11 @@ impl Member {
     /// whether it has more than the program needs.
     fn look_at_dictionary(&mut self, node: &mut Node) {
         let is_recent = |(_, at): (Term, Ticks)| node.now < at + TELL_MS;
-        let is_due = node.is_at_home && !self.asked_dictionary.is_some_and(is_recent);
+        let is_due = node.schema_settled && !self.renewal.asked_dictionary.is_some_and(is_recent);
         if !is_due || !self.is_current() || self.end.is_some() {
             return;
         }
-        self.asked_dictionary = Some((self.core.term(), node.now));
+        self.renewal.asked_dictionary = Some((self.core.term(), node.now));
         let (data, program) = (&node.lineage.dictionary, &node.brought);
         let words = program.in_words_of(data);
         if !data.serves(&words) {
@@ -160,12 +177,13 @@ impl Member {
     fn ask_for_dictionary(&mut self, node: &mut Node, wanted: &Dictionary) {
         let term = self.core.term();
         let is_asked = self
+            .renewal
             .asked_dictionary
             .is_some_and(|(asked, at)| asked == term && node.now < at + REPEAT_MS);
         // Entries that this node has not applied yet may already hold the change.
         if !is_asked && self.is_current() {
-            self.asked_dictionary = Some((term, node.now));
-            self.asked_behind.get_or_insert(self.core.last().0);
+            self.renewal.asked_dictionary = Some((term, node.now));
+            self.renewal.asked_behind.get_or_insert(self.core.last().0);
             self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
         }
     }
@@ -201,13 +219,13 @@ impl Member {
         }
         let digest = dictionary_digest(wanted);
         let is_known = |(large, at)| large == digest && node.now < at + LOOK_AGAIN_MS;
-        if self.too_large.is_some_and(is_known) {
+        if self.renewal.too_large.is_some_and(is_known) {
             return Ok(());
         }
         if !node.applier.has_room_to_renew(&Arc::new(dictionary)) {
             // Every node would have to end.
             warn!("the data does not fit into memory under the newer schema that a node brought");
-            self.too_large = Some((digest, node.now));
+            self.renewal.too_large = Some((digest, node.now));
             return Ok(());
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
@@ -237,7 +255,7 @@ impl Member {
             Ok(()) => {
                 node.lineage = next;
                 node.counters.dictionaries += 1;
-                self.has_dropped |= !wanted.is_as_stored();
+                self.renewal.has_dropped |= !wanted.is_as_stored();
             }
             Err(EvolveError::Memory) => {
                 return Err(malformed("a newer schema, and no memory for all records twice"));
@@ -246,8 +264,9 @@ impl Member {
                 node.applier.skip(index);
                 self.note_refusal(&wanted, &error);
                 let is_own = node.lineage.judge(&node.brought) == Verdict::Wants(Box::new(wanted));
-                let is_answer = self.asked_behind.is_some_and(|last| self.applied_entry >= last);
-                if is_own && !node.is_at_home && is_answer {
+                let is_answer =
+                    self.renewal.asked_behind.is_some_and(|last| self.applied_entry >= last);
+                if is_own && !node.schema_settled && is_answer {
                     self.end = Some(Err(ClusterError::Schema(error)));
                 }
             }
@@ -259,7 +278,7 @@ impl Member {
     /// the deferred requests are handled.
     pub(super) fn lift_barrier(&mut self, node: &mut Node) {
         self.look_at_dictionary(node);
-        if std::mem::take(&mut self.has_dropped) {
+        if std::mem::take(&mut self.renewal.has_dropped) {
             // The first release cannot read such an item. With a checkpoint after it, this node's
             // folder can be downgraded to that release.
             self.checkpoint_due(node);

@@ -12,7 +12,7 @@ use quorate_schema::bytes::Writer;
 use super::super::api::is_of;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::{Asked, Ended, Freed, Wish};
+use super::super::pending::{Asked, CommitWait, Ended, Freed};
 use super::Member;
 
 /// A local request that an applied item settled, by its sequence.
@@ -47,12 +47,12 @@ impl Member {
         let mut writer = Writer::new();
         submission.encode(&mut writer);
         let limit_ms = options.limit.map_or(node.settings.commit_limit_ms, ticks);
-        let wish = Wish {
+        let wait = CommitWait {
             deadline: node.now.saturating_add(limit_ms),
             everywhere: options.acknowledge == Acknowledge::AllLive,
         };
         let request = Request::Transaction(Arc::from(writer.finish()));
-        node.pending.insert(sequence, request, wish);
+        node.pending.insert(sequence, request, wait);
         self.give_waiting(node);
     }
 
@@ -174,11 +174,11 @@ impl Member {
         if let (Some(Ended { answered: false, .. }), Ok(index)) = (&ended, &result)
             && let Some(errand) = node.errands.get(&sequence).cloned()
         {
-            self.errand_done(node, errand, *index);
+            self.await_effect(node, errand, *index);
         }
         match (ended, result) {
             (Some(Ended { answered: true, .. }), result) => node.settled(sequence, result.ok()),
-            (Some(Ended { wish: Wish { deadline, everywhere: true }, .. }), Ok(index)) => {
+            (Some(Ended { wait: CommitWait { deadline, everywhere: true }, .. }), Ok(index)) => {
                 self.await_everywhere(node, (index, sequence), deadline);
             }
             (Some(_), result) => node.complete(sequence, result),
@@ -210,7 +210,7 @@ impl Member {
     pub(super) fn resolve(&mut self, node: &mut Node) {
         let lost = node.pending.resolve(self.settled_term(node));
         node.counters.resubmissions += lost.again as u64;
-        self.eager |= lost.again > 0;
+        self.retry_waiting |= lost.again > 0;
         for sequence in lost.settled {
             node.settled(sequence, None);
         }

@@ -1,11 +1,11 @@
 //! Tests of the rules by which a node in question has enough answers, and skips runs.
 
-use quorate_consensus::Member;
+use quorate_consensus::Member as ConfigMember;
 
 use super::*;
 
-fn members(ranks: &[u32]) -> Vec<Member> {
-    let member = |(node, rank): (usize, &u32)| Member {
+fn members(ranks: &[u32]) -> Vec<ConfigMember> {
+    let member = |(node, rank): (usize, &u32)| ConfigMember {
         identity: Identity::new(node as u32, 1),
         rank: *rank,
     };

@@ -386,7 +386,7 @@ impl Member {
         self.promise(node, from, PeerMessage::Installed { last });
         self.answer_from_image(node);
         self.answer_reads(node);
-        self.tell_curious(node);
+        self.notify_apply_watchers(node);
         self.forget_former_members();
     }
 }

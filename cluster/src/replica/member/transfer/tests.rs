@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use quorate_consensus::{Config, EntryIndex, Identity, Member, Term, Ticks};
+use quorate_consensus::{Config, EntryIndex, Identity, Member as ConfigMember, Term, Ticks};
 use quorate_engine::{Applier, Database, DatabaseParams, Isolation};
 use quorate_schema::{Dictionary, Value};
 
@@ -38,7 +38,7 @@ fn database(records: u64) -> Database {
 
 fn sending(applier: &Applier) -> Sending {
     let identity = Identity::new(0, 1);
-    let members = vec![Member { identity, rank: 1 }];
+    let members = vec![ConfigMember { identity, rank: 1 }];
     let head = ImageHead {
         last_term: Term(1),
         config: Config { current: members.clone(), next: None },
