@@ -148,11 +148,11 @@ impl Replica {
             let id = self.node.transaction_id(sequence);
             let asked = self.node.pending.was_asked(sequence);
             let ended = self.node.pending.remove(sequence);
-            if ended.is_some_and(|ended| !ended.answered) {
+            if let Some(kind) = ended.and_then(|ended| ended.kind) {
                 let reason = "the cluster was formed again meanwhile; begin anew".into();
                 let unasked = CommitError::NoQuorum { reason };
                 let error = if asked { CommitError::InDoubt(id) } else { unasked };
-                self.node.complete(sequence, Err(error));
+                self.node.complete(sequence, kind, Err(error));
             }
             if asked && whole_log {
                 self.node.settled(sequence, None);

@@ -20,6 +20,7 @@
 mod api;
 mod blank;
 mod calls;
+mod clients;
 mod epochs;
 mod lineage;
 mod member;
@@ -37,17 +38,14 @@ mod witness;
 use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
-use quorate_engine::{
-    Applier, CommitError, CommitOptions, EvolveError, Index, Submission, TransactionId,
-};
+use quorate_engine::{Applier, CommitError, EvolveError, Index};
 use quorate_schema::Dictionary;
 
-use crate::admin::{AdminAnswer, AdminError, AdminRequest};
+use crate::admin::AdminError;
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
-use crate::fresh::{FreshError, Freshness};
-use crate::procedure::{BatchContext, CallRequest, Procedures};
-use crate::reason::QuorumReason;
+use crate::fresh::FreshError;
+use crate::procedure::{BatchContext, Procedures};
 use crate::text::printable;
 use blank::{Blank, Next};
 use lineage::Verdict;
@@ -551,46 +549,6 @@ impl Replica {
         self.stage = Stage::Blank(Box::default());
     }
 
-    fn submit(&mut self, submission: &Submission, options: CommitOptions) {
-        if submission.id.origin != self.node.origin() {
-            let reason = "the cluster was formed again meanwhile; begin anew".into();
-            let result = Err(CommitError::NoQuorum { reason });
-            return self.node.output(Output::Complete { id: submission.id, result });
-        }
-        if let Stage::Member(member) = &mut self.stage {
-            return member.submit(&mut self.node, submission, options);
-        }
-        let reason = QuorumReason::NoState.to_string();
-        let sequence = submission.id.sequence;
-        self.node.complete(sequence, Err(CommitError::NoQuorum { reason }));
-    }
-
-    fn call(&mut self, sequence: u64, request: Arc<CallRequest>, limit_ms: Option<u64>) {
-        if let Stage::Member(member) = &mut self.stage {
-            return member.call(&mut self.node, sequence, request, limit_ms);
-        }
-        self.node.calls.insert(sequence, None);
-        let reason = QuorumReason::NoState.to_string();
-        self.node.complete(sequence, Err(CommitError::NoQuorum { reason }));
-    }
-
-    fn outcome(&mut self, id: TransactionId, wanted: TransactionId, limit_ms: u64) {
-        if let Stage::Member(member) = &mut self.stage {
-            return member.ask_outcome(&mut self.node, id, wanted, limit_ms);
-        }
-        self.node.outcomes.insert(id.sequence, wanted);
-        let reason = QuorumReason::NoState.to_string();
-        self.node.complete(id.sequence, Err(CommitError::NoQuorum { reason }));
-    }
-
-    fn fresh(&mut self, token: u64, freshness: Freshness, limit_ms: u64) {
-        if let Stage::Member(member) = &mut self.stage {
-            return member.fresh(&mut self.node, token, freshness, limit_ms);
-        }
-        let reason = QuorumReason::NoState;
-        self.node.fresh(token, Err(FreshError::NoQuorum { reason }));
-    }
-
     fn begin_end(&mut self, orderly: bool) {
         if self.node.ending != Ending::No {
             return;
@@ -602,24 +560,6 @@ impl Replica {
             Stage::Member(member) => member.begin_end(&mut self.node),
             _ => self.end(Ok(())),
         }
-    }
-
-    fn admin(&mut self, token: u64, id: (u64, u64), request: AdminRequest, random: u64) {
-        let error = match &mut self.stage {
-            Stage::Member(_) if request == AdminRequest::Recover => {
-                self.node.settled(id.0, None);
-                let answer = match self.recover(random) {
-                    Ok(recovery) => AdminAnswer::Recovered(recovery),
-                    Err(error) => AdminAnswer::Refused(error),
-                };
-                return self.node.admin_answer(token, answer);
-            }
-            Stage::Member(member) => return member.operator(&mut self.node, token, id, request),
-            Stage::Blank(_) | Stage::Joining(_) => AdminError::NotMember,
-            Stage::Ended => AdminError::Stopped,
-        };
-        self.node.settled(id.0, None);
-        self.node.admin_refused(token, error);
     }
 
     fn belongs_to(&self, genesis: &Genesis) -> bool {
@@ -658,33 +598,12 @@ impl Replica {
         for sequence in self.node.pending.sequences() {
             let id = self.node.transaction_id(sequence);
             let asked = self.node.pending.was_asked(sequence);
-            if self.node.pending.remove(sequence).is_some_and(|ended| !ended.answered) {
+            if let Some(kind) = self.node.pending.remove(sequence).and_then(|ended| ended.kind) {
                 let error = if asked { CommitError::InDoubt(id) } else { CommitError::Stopped };
-                self.node.complete(sequence, Err(error));
+                self.node.complete(sequence, kind, Err(error));
             }
         }
         self.node.output(Output::Finished(result));
-    }
-
-    fn refuse_after_end(&mut self, input: Input) {
-        match input {
-            Input::Submit(submission, _) => {
-                self.node.complete(submission.id.sequence, Err(CommitError::Stopped));
-            }
-            Input::Fresh { token, .. } => self.node.fresh(token, Err(FreshError::Stopped)),
-            Input::Call { id, .. } => {
-                self.node.calls.insert(id.sequence, None);
-                self.node.complete(id.sequence, Err(CommitError::Stopped));
-            }
-            Input::Outcome { id, wanted, .. } => {
-                self.node.outcomes.insert(id.sequence, wanted);
-                self.node.complete(id.sequence, Err(CommitError::Stopped));
-            }
-            Input::Admin { token, request, id, low_water, random } => {
-                self.admin(token, (id.sequence, low_water), request, random);
-            }
-            _ => {}
-        }
     }
 
     fn node_id(&self) -> NodeId {

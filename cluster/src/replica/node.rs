@@ -11,7 +11,7 @@ use super::api::{Output, ReplicaSettings};
 use super::lineage::Lineage;
 use super::message::{PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
-use super::pending::Pending;
+use super::pending::{Pending, RequestKind};
 use super::roster::Roster;
 #[cfg(doc)]
 use super::stored::Persist;
@@ -71,18 +71,12 @@ pub(super) struct Node {
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
-    /// This node's outcome queries, with the transaction that each asks about.
-    pub(super) outcomes: BTreeMap<u64, TransactionId>,
-    /// This node's calls, with their answers once those are applied.
-    pub(super) calls: BTreeMap<u64, Option<CallAnswer>>,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
     /// Used only to find the queue of a call: a replica runs no procedure.
     pub(super) procedures: Arc<Procedures>,
     /// The number of the newest batch of calls.
     pub(super) newest_batch: u64,
-    /// Operators' requests that the log will answer, by sequence.
-    pub(super) errands: BTreeMap<u64, OperatorRequest>,
     /// The cluster's epoch, as far as this node belongs to it.
     pub(super) epoch: Epoch,
     /// The roster as of the newest applied entry; before the first, this node's own node list.
@@ -116,7 +110,6 @@ impl Node {
         let witness = Witness::new(&settings);
         Self {
             roster,
-            errands: BTreeMap::new(),
             epoch: Epoch::default(),
             settings,
             applier,
@@ -126,8 +119,6 @@ impl Node {
             links: BTreeMap::new(),
             witness,
             pending: Pending::default(),
-            outcomes: BTreeMap::new(),
-            calls: BTreeMap::new(),
             logged_time_ms: 0,
             procedures: Arc::default(),
             newest_batch: 0,
@@ -216,19 +207,25 @@ impl Node {
 
     /// Answers a request of this node: a transaction, a call, an operator's request or an outcome
     /// query.
-    pub(super) fn complete(&mut self, sequence: u64, result: Result<Index, CommitError>) {
-        if let Some(errand) = self.errands.remove(&sequence) {
-            return self.complete_errand(&errand, sequence, result);
+    pub(super) fn complete(
+        &mut self,
+        sequence: u64,
+        kind: RequestKind,
+        result: Result<Index, CommitError>,
+    ) {
+        match kind {
+            RequestKind::Transaction => {
+                self.complete_with(sequence, result.map(Acknowledged::from))
+            }
+            RequestKind::Call(answer) => self.complete_call(answer, sequence, result),
+            RequestKind::Operator(request) => self.complete_operator(&request, sequence, result),
+            RequestKind::Outcome(wanted) => {
+                let id = self.transaction_id(sequence);
+                let result = result.map(|_| self.settled_outcome(wanted));
+                self.outbox
+                    .push(Output::Outcome { id, result: result.map_err(OutcomeError::from) });
+            }
         }
-        if let Some(answer) = self.calls.remove(&sequence) {
-            return self.complete_call(answer, sequence, result);
-        }
-        let Some(wanted) = self.outcomes.remove(&sequence) else {
-            return self.complete_with(sequence, result.map(Acknowledged::from));
-        };
-        let id = self.transaction_id(sequence);
-        let result = result.map(|_| self.settled_outcome(wanted)).map_err(OutcomeError::from);
-        self.outbox.push(Output::Outcome { id, result });
     }
 
     /// Answers a transaction of this node.
@@ -259,16 +256,16 @@ impl Node {
     }
 
     /// Answers an operator if the request failed. A logged change is answered when it takes effect.
-    fn complete_errand(
+    fn complete_operator(
         &mut self,
-        errand: &OperatorRequest,
+        request: &OperatorRequest,
         sequence: u64,
         result: Result<Index, CommitError>,
     ) {
         let in_doubt = matches!(result, Err(CommitError::InDoubt(_)));
         if let Err(error) = result {
             let limit_ms = self.settings.commit_limit_ms;
-            self.admin_refused(errand.token, error_of_commit(error, limit_ms));
+            self.admin_refused(request.token, error_of_commit(error, limit_ms));
         }
         if !in_doubt {
             self.settled(sequence, None);

@@ -23,6 +23,8 @@ use quorate_consensus::{Term, Ticks};
 use quorate_engine::TransactionId;
 
 use super::message::Request;
+use super::operator_request::OperatorRequest;
+use crate::procedure::CallAnswer;
 
 /// One request on its way.
 #[derive(Debug)]
@@ -35,8 +37,22 @@ struct Waiting {
     copies: u32,
     /// How the caller waits.
     wait: CommitWait,
-    /// The caller got `InDoubt`.
-    answered: bool,
+    /// `None` once the caller got `InDoubt`.
+    kind: Option<RequestKind>,
+}
+
+/// The kind of a request, with the data that its answer needs. Answering consumes it, so a caller
+/// cannot be answered twice.
+#[derive(Debug, PartialEq)]
+pub(super) enum RequestKind {
+    /// The commit of a transaction.
+    Transaction,
+    /// A call of a procedure, with its answer once that is applied.
+    Call(Option<CallAnswer>),
+    /// A query for the outcome of this transaction.
+    Outcome(TransactionId),
+    /// An operator's change of the roster.
+    Operator(OperatorRequest),
 }
 
 /// How the caller of a request waits for its answer.
@@ -58,12 +74,12 @@ pub(super) struct Asked {
 }
 
 /// A request that was removed because it has an outcome.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Ended {
     /// How its caller waited.
     pub(super) wait: CommitWait,
-    /// The caller got `InDoubt` before.
-    pub(super) answered: bool,
+    /// `None` if the caller got `InDoubt` before.
+    pub(super) kind: Option<RequestKind>,
 }
 
 /// All requests of this node, by sequence.
@@ -78,12 +94,12 @@ pub(super) struct Pending {
 }
 
 /// The requests that passed their deadline.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq)]
 pub(super) struct Expired {
     /// Requests that no leader can have logged.
-    pub(super) refused: Vec<u64>,
+    pub(super) refused: Vec<(u64, RequestKind)>,
     /// Requests that a leader may have logged.
-    pub(super) in_doubt: Vec<u64>,
+    pub(super) in_doubt: Vec<(u64, RequestKind)>,
 }
 
 /// The state of a request after a leader refused a copy of it.
@@ -115,8 +131,14 @@ impl Waiting {
 
 impl Pending {
     /// Adds a waiting request.
-    pub(super) fn insert(&mut self, sequence: u64, request: Request, wait: CommitWait) {
-        let waiting = Waiting { request, asked: None, copies: 0, wait, answered: false };
+    pub(super) fn insert(
+        &mut self,
+        sequence: u64,
+        request: Request,
+        kind: RequestKind,
+        wait: CommitWait,
+    ) {
+        let waiting = Waiting { request, asked: None, copies: 0, wait, kind: Some(kind) };
         let before = self.requests.insert(sequence, waiting);
         assert!(before.is_none(), "sequence {sequence} was submitted twice");
         self.waiting.insert(sequence);
@@ -150,7 +172,7 @@ impl Pending {
         let mut asked = Vec::with_capacity(waiting.len());
         for sequence in waiting {
             let request = self.requests.get_mut(&sequence).expect("waiting requests exist");
-            assert!(!request.answered, "an answered request waited");
+            assert!(request.kind.is_some(), "answered request {sequence} waited");
             request.asked = Some(term);
             asked.push(request.another_copy(sequence));
         }
@@ -170,7 +192,7 @@ impl Pending {
         if request.asked != Some(term) || request.copies != copy {
             return Freed::Unknown;
         }
-        if request.answered {
+        if request.kind.is_none() {
             self.requests.remove(&sequence);
             return Freed::Settled;
         }
@@ -192,6 +214,14 @@ impl Pending {
         }
     }
 
+    /// Keeps the applied answer of a call until its caller is answered.
+    pub(super) fn note_answer(&mut self, sequence: u64, answer: CallAnswer) {
+        let kind = self.requests.get_mut(&sequence).and_then(|request| request.kind.as_mut());
+        if let Some(RequestKind::Call(place)) = kind {
+            *place = Some(answer);
+        }
+    }
+
     /// True if a leader may have a copy.
     pub(super) fn was_asked(&self, sequence: u64) -> bool {
         self.requests.get(&sequence).is_some_and(|request| request.asked.is_some())
@@ -202,7 +232,7 @@ impl Pending {
         let request = self.requests.remove(&sequence)?;
         self.waiting.remove(&sequence);
         self.deadlines.remove(&(request.wait.deadline, sequence));
-        Some(Ended { wait: request.wait, answered: request.answered })
+        Some(Ended { wait: request.wait, kind: request.kind })
     }
 
     /// All sequences that have not been settled.
@@ -211,12 +241,13 @@ impl Pending {
     }
 
     /// Ends every waiting request: without a quorum none can be taken.
-    pub(super) fn refuse_waiting(&mut self) -> Vec<u64> {
-        let waiting: Vec<u64> = self.waiting.iter().copied().collect();
-        for &sequence in &waiting {
-            self.remove(sequence).expect("waiting requests exist");
-        }
-        waiting
+    pub(super) fn refuse_waiting(&mut self) -> Vec<(u64, RequestKind)> {
+        let waiting = std::mem::take(&mut self.waiting);
+        let end = |sequence| {
+            let kind = self.remove(sequence).and_then(|ended| ended.kind);
+            (sequence, kind.expect("waiting requests exist and are unanswered"))
+        };
+        waiting.into_iter().map(end).collect()
     }
 
     /// The log is applied up to an entry of `term`. So requests that were asked in earlier terms
@@ -230,7 +261,7 @@ impl Pending {
         let earlier = |request: &Waiting| request.asked.is_some_and(|asked| asked < term);
         for (&sequence, request) in self.requests.iter_mut().filter(|(_, r)| earlier(r)) {
             request.asked = None;
-            if request.answered {
+            if request.kind.is_none() {
                 lost.settled.push(sequence);
             } else {
                 lost.again += 1;
@@ -243,7 +274,8 @@ impl Pending {
         lost
     }
 
-    /// Answers the requests whose deadline is over.
+    /// Takes out the kinds of the requests that passed their deadline, so that their callers can be
+    /// answered. A request that a leader may have logged stays until it is settled.
     pub(super) fn expire(&mut self, now: Ticks) -> Expired {
         let mut expired = Expired::default();
         while let Some(&(deadline, sequence)) = self.deadlines.first() {
@@ -251,13 +283,13 @@ impl Pending {
                 break;
             }
             let request = self.requests.get_mut(&sequence).expect("unanswered requests exist");
+            let kind = request.kind.take().expect("a request with a deadline is unanswered");
             if request.asked.is_some() {
-                request.answered = true;
                 self.deadlines.remove(&(deadline, sequence));
-                expired.in_doubt.push(sequence);
+                expired.in_doubt.push((sequence, kind));
             } else {
                 self.remove(sequence);
-                expired.refused.push(sequence);
+                expired.refused.push((sequence, kind));
             }
         }
         expired
@@ -277,10 +309,19 @@ mod tests {
         CommitWait { deadline, everywhere: false }
     }
 
+    fn empty() -> Request {
+        Request::Transaction(Vec::new().into())
+    }
+
+    fn expired(refused: &[u64], in_doubt: &[u64]) -> Expired {
+        let list = |all: &[u64]| all.iter().map(|one| (*one, RequestKind::Transaction)).collect();
+        Expired { refused: list(refused), in_doubt: list(in_doubt) }
+    }
+
     fn pending(sequences: &[u64]) -> Pending {
         let mut pending = Pending::default();
         for &sequence in sequences {
-            pending.insert(sequence, Request::Stop, wait(100));
+            pending.insert(sequence, empty(), RequestKind::Transaction, wait(100));
         }
         pending
     }
@@ -298,7 +339,7 @@ mod tests {
     fn a_request_in_doubt_is_never_asked_again() {
         let mut pending = pending(&[1]);
         pending.ask_all(Term(3));
-        assert_eq!(pending.expire(100), Expired { refused: vec![], in_doubt: vec![1] });
+        assert_eq!(pending.expire(100), expired(&[], &[1]));
         assert_eq!(pending.wait_again(1, (Term(3), 1)), Freed::Settled);
         assert!(pending.ask_all(Term(4)).is_empty());
         let mut pending = self::pending(&[2]);
@@ -315,7 +356,7 @@ mod tests {
         // The refusal of copy 1 left the leader before copy 2 arrived, on either link.
         assert_eq!(pending.ask_again(Term(3)).first().map(|asked| asked.copy), Some(2));
         assert_eq!(pending.wait_again(1, (Term(3), 1)), Freed::Unknown);
-        assert_eq!(pending.expire(100), Expired { refused: vec![], in_doubt: vec![1] });
+        assert_eq!(pending.expire(100), expired(&[], &[1]));
         assert_eq!(pending.wait_again(1, (Term(3), 1)), Freed::Unknown);
         assert_eq!(pending.wait_again(1, (Term(3), 2)), Freed::Settled);
         let mut pending = self::pending(&[2]);
@@ -328,10 +369,10 @@ mod tests {
     #[test]
     fn a_later_sequence_with_an_earlier_deadline_is_answered_in_time() {
         let mut pending = Pending::default();
-        pending.insert(6, Request::Stop, wait(100));
-        pending.insert(5, Request::Stop, wait(200));
+        pending.insert(6, empty(), RequestKind::Transaction, wait(100));
+        pending.insert(5, empty(), RequestKind::Transaction, wait(200));
         assert_eq!(pending.next_deadline(), Some(100));
-        assert_eq!(pending.expire(100), Expired { refused: vec![6], in_doubt: vec![] });
+        assert_eq!(pending.expire(100), expired(&[6], &[]));
         assert_eq!(pending.next_deadline(), Some(200));
     }
 
@@ -339,10 +380,26 @@ mod tests {
     fn requests_count_with_their_bytes_until_they_are_settled() {
         let mut pending = pending(&[1, 2]);
         assert!(pending.fits_into(256) && !pending.fits_into(255));
-        pending.insert(3, Request::Transaction(vec![0; 5_000].into()), wait(100));
+        pending.insert(
+            3,
+            Request::Transaction(vec![0; 5_000].into()),
+            RequestKind::Transaction,
+            wait(100),
+        );
         assert!(pending.fits_into(6_000) && !pending.fits_into(5_000));
         pending.remove(3);
         assert!(pending.fits_into(256));
+    }
+
+    #[test]
+    fn a_request_gives_out_its_kind_once() {
+        let mut pending = Pending::default();
+        let wanted = TransactionId { origin: 7, sequence: 3 };
+        pending.insert(1, Request::Fence(wanted), RequestKind::Outcome(wanted), wait(100));
+        pending.ask_all(Term(3));
+        pending.note_answer(1, CallAnswer::Done(Vec::new()));
+        assert_eq!(pending.expire(100).in_doubt, [(1, RequestKind::Outcome(wanted))]);
+        assert_eq!(pending.remove(1).map(|ended| ended.kind), Some(None));
     }
 
     #[test]
@@ -351,7 +408,7 @@ mod tests {
         assert_eq!(pending.expire(99), Expired::default());
         pending.waiting.remove(&2);
         pending.requests.get_mut(&2).expect("inserted").asked = Some(Term(1));
-        assert_eq!(pending.expire(100), Expired { refused: vec![1], in_doubt: vec![2] });
+        assert_eq!(pending.expire(100), expired(&[1], &[2]));
         assert_eq!(pending.sequences(), [2]);
     }
 }

@@ -28,7 +28,7 @@ use super::super::api::{Output, is_of};
 use super::super::calls::Line;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::CommitWait;
+use super::super::pending::{CommitWait, RequestKind};
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use super::leading::{Leading, reason};
@@ -155,22 +155,22 @@ impl Member {
         request: Arc<CallRequest>,
         limit_ms: Option<u64>,
     ) {
-        node.calls.insert(sequence, None);
+        let kind = RequestKind::Call(None);
         if node.ending != Ending::No {
-            return node.complete(sequence, Err(CommitError::Stopped));
+            return node.complete(sequence, kind, Err(CommitError::Stopped));
         }
         if !self.may_commit(node) {
             node.counters.no_quorum += 1;
             let error = self.no_quorum(node);
-            return node.complete(sequence, Err(error));
+            return node.complete(sequence, kind, Err(error));
         }
         let id = node.transaction_id(sequence);
         if node.applier.outcome(id) == Outcome::NotCommitted {
-            return node.complete(sequence, Err(CommitError::Fenced(id)));
+            return node.complete(sequence, kind, Err(CommitError::Fenced(id)));
         }
         let limit_ms = limit_ms.unwrap_or(node.settings.commit_limit_ms);
         let wait = CommitWait { deadline: node.now.saturating_add(limit_ms), everywhere: false };
-        node.pending.insert(sequence, Request::Call(request), wait);
+        node.pending.insert(sequence, Request::Call(request), kind, wait);
         self.give_waiting(node);
     }
 
@@ -335,9 +335,7 @@ impl Member {
                 CallAnswer::Done(_) => Ok(index),
                 CallAnswer::Failed(_) => Err(CommitError::Fenced(id)),
             };
-            if let Some(place) = node.calls.get_mut(&id.sequence) {
-                *place = Some(answer);
-            }
+            node.pending.note_answer(id.sequence, answer);
             done.push((id.sequence, result));
         }
     }

@@ -21,7 +21,7 @@ use quorate_engine::{CommitError, Index};
 use super::super::api::NEVER;
 use super::super::message::RefusalReason;
 use super::super::node::Node;
-use super::super::pending::Ended;
+use super::super::pending::{Ended, RequestKind};
 use super::Member;
 
 /// The longest wait for a transaction that has a reservation, ms: it may never come.
@@ -30,6 +30,7 @@ const RESERVED_MS: Ticks = 10;
 /// A transaction that lost.
 #[derive(Debug)]
 struct Loser {
+    kind: RequestKind,
     error: CommitError,
     /// The term of the leader that refused it.
     term: Term,
@@ -101,9 +102,9 @@ impl Member {
             return self.settle_request(node, sequence, Err(error));
         };
         match node.pending.remove(sequence) {
-            Some(Ended { answered: true, .. }) => node.settled(sequence, None),
-            Some(Ended { wait, .. }) => {
-                let loser = Loser { error, term, deadline: wait.deadline.min(latest) };
+            Some(Ended { kind: None, .. }) => node.settled(sequence, None),
+            Some(Ended { wait, kind: Some(kind) }) => {
+                let loser = Loser { kind, error, term, deadline: wait.deadline.min(latest) };
                 self.losers.insert((index, sequence), loser);
             }
             None => {}
@@ -124,14 +125,14 @@ impl Member {
             over.extend(self.losers.take_if(is_over));
         }
         for (sequence, loser) in over {
-            node.complete(sequence, Err(loser.error));
+            node.complete(sequence, loser.kind, Err(loser.error));
         }
     }
 
     /// Answers all losers, because the node ends or gives up its identity.
     pub(in super::super) fn end_losers(&mut self, node: &mut Node) {
         for (sequence, loser) in self.losers.take_if(|_| true) {
-            node.complete(sequence, Err(loser.error));
+            node.complete(sequence, loser.kind, Err(loser.error));
         }
     }
 }

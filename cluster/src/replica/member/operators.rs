@@ -7,7 +7,7 @@ use quorate_engine::Index;
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
 use super::super::operator_request::{OperatorRequest, error_of_refusal, roster_change};
-use super::super::pending::CommitWait;
+use super::super::pending::{CommitWait, RequestKind};
 use super::super::roster::{RosterChange, RosterError};
 use super::Member;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
@@ -71,26 +71,24 @@ impl Member {
         }
         let deadline = node.now + node.settings.commit_limit_ms;
         let wait = CommitWait { deadline, everywhere: false };
-        node.errands.insert(sequence, OperatorRequest { token, change: change.clone() });
-        node.pending.insert(sequence, Request::Change { low_water, change }, wait);
+        let kind = RequestKind::Operator(OperatorRequest { token, change: change.clone() });
+        node.pending.insert(sequence, Request::Change { low_water, change }, kind, wait);
         self.give_waiting(node);
     }
 
     /// The leader refused a change of the roster.
     pub(super) fn roster_refused(&mut self, node: &mut Node, sequence: u64, error: RosterError) {
-        if node.pending.remove(sequence).is_none() {
-            return;
-        }
+        let Some(ended) = node.pending.remove(sequence) else { return };
         // An operator that already got a timeout is not answered again.
-        if let Some(errand) = node.errands.remove(&sequence) {
-            node.admin_refused(errand.token, error_of_refusal(error, &errand.change));
+        if let Some(RequestKind::Operator(request)) = ended.kind {
+            node.admin_refused(request.token, error_of_refusal(error, &request.change));
         }
         node.settled(sequence, None);
     }
 
-    /// A change is in the log and applied here.
-    pub(super) fn await_effect(&mut self, node: &mut Node, errand: OperatorRequest, index: Index) {
-        let OperatorRequest { token, change } = errand;
+    /// A change is applied here. Its operator is answered when it takes effect.
+    pub(super) fn await_effect(&mut self, node: &mut Node, request: OperatorRequest, index: Index) {
+        let OperatorRequest { token, change } = request;
         let give_up_at = node.now + node.settings.stop_limit_ms;
         self.operators.effects.push(Effect { token, change, index, give_up_at });
         self.note_effects(node);

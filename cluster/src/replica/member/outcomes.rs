@@ -13,7 +13,7 @@ use quorate_engine::{CommitError, Outcome, TransactionId};
 use super::super::api::is_of;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::CommitWait;
+use super::super::pending::{CommitWait, RequestKind};
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use quorate_consensus::{Identity, Term, Ticks};
@@ -28,20 +28,20 @@ impl Member {
         limit_ms: u64,
     ) {
         let sequence = id.sequence;
-        node.outcomes.insert(sequence, wanted);
+        let kind = RequestKind::Outcome(wanted);
         if node.applier.outcome(wanted) != Outcome::Unknown {
-            return node.complete(sequence, Ok(node.applier.applied()));
+            return node.complete(sequence, kind, Ok(node.applier.applied()));
         }
         if node.ending != Ending::No {
-            return node.complete(sequence, Err(CommitError::Stopped));
+            return node.complete(sequence, kind, Err(CommitError::Stopped));
         }
         if !self.may_commit(node) {
             let error = self.no_quorum(node);
-            return node.complete(sequence, Err(error));
+            return node.complete(sequence, kind, Err(error));
         }
         let deadline: Ticks = node.now.saturating_add(limit_ms);
         let wait = CommitWait { deadline, everywhere: false };
-        node.pending.insert(sequence, Request::Fence(wanted), wait);
+        node.pending.insert(sequence, Request::Fence(wanted), kind, wait);
         self.give_waiting(node);
     }
 

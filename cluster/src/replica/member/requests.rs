@@ -12,7 +12,7 @@ use quorate_schema::bytes::Writer;
 use super::super::api::is_of;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
-use super::super::pending::{Asked, CommitWait, Ended, Freed};
+use super::super::pending::{Asked, CommitWait, Ended, Freed, RequestKind};
 use super::Member;
 
 /// A local request that an applied item settled, by its sequence.
@@ -33,16 +33,16 @@ impl Member {
         submission: &Submission,
         options: CommitOptions,
     ) {
-        let sequence = submission.id.sequence;
+        let (sequence, kind) = (submission.id.sequence, RequestKind::Transaction);
         if node.ending != Ending::No {
-            return node.complete(sequence, Err(CommitError::Stopped));
+            return node.complete(sequence, kind, Err(CommitError::Stopped));
         }
         if !self.may_commit(node) {
             node.counters.no_quorum += 1;
-            return node.complete(sequence, Err(self.no_quorum(node)));
+            return node.complete(sequence, kind, Err(self.no_quorum(node)));
         }
         if node.applier.outcome(submission.id) == Outcome::NotCommitted {
-            return node.complete(sequence, Err(CommitError::Fenced(submission.id)));
+            return node.complete(sequence, kind, Err(CommitError::Fenced(submission.id)));
         }
         let mut writer = Writer::new();
         submission.encode(&mut writer);
@@ -52,7 +52,7 @@ impl Member {
             everywhere: options.acknowledge == Acknowledge::AllLive,
         };
         let request = Request::Transaction(Arc::from(writer.finish()));
-        node.pending.insert(sequence, request, wait);
+        node.pending.insert(sequence, request, kind, wait);
         self.give_waiting(node);
     }
 
@@ -170,19 +170,16 @@ impl Member {
         sequence: u64,
         result: Result<Index, CommitError>,
     ) {
-        let ended = node.pending.remove(sequence);
-        if let (Some(Ended { answered: false, .. }), Ok(index)) = (&ended, &result)
-            && let Some(errand) = node.errands.get(&sequence).cloned()
-        {
-            self.await_effect(node, errand, *index);
+        let Some(Ended { wait, kind }) = node.pending.remove(sequence) else { return };
+        let Some(kind) = kind else { return node.settled(sequence, result.ok()) };
+        if let (RequestKind::Operator(request), Ok(index)) = (&kind, &result) {
+            self.await_effect(node, request.clone(), *index);
         }
-        match (ended, result) {
-            (Some(Ended { answered: true, .. }), result) => node.settled(sequence, result.ok()),
-            (Some(Ended { wait: CommitWait { deadline, everywhere: true }, .. }), Ok(index)) => {
-                self.await_everywhere(node, (index, sequence), deadline);
+        match result {
+            Ok(index) if wait.everywhere => {
+                self.await_everywhere(node, (index, sequence), wait.deadline)
             }
-            (Some(_), result) => node.complete(sequence, result),
-            (None, _) => {}
+            result => node.complete(sequence, kind, result),
         }
     }
 
@@ -231,14 +228,14 @@ impl Member {
 
     pub(super) fn expire(&mut self, node: &mut Node) {
         let expired = node.pending.expire(node.now);
-        for sequence in expired.refused {
+        for (sequence, kind) in expired.refused {
             node.counters.no_quorum += 1;
-            node.complete(sequence, Err(self.no_quorum(node)));
+            node.complete(sequence, kind, Err(self.no_quorum(node)));
         }
-        for sequence in expired.in_doubt {
+        for (sequence, kind) in expired.in_doubt {
             node.counters.in_doubt += 1;
             let id = node.transaction_id(sequence);
-            node.complete(sequence, Err(CommitError::InDoubt(id)));
+            node.complete(sequence, kind, Err(CommitError::InDoubt(id)));
         }
     }
 
@@ -247,9 +244,9 @@ impl Member {
         if !node.pending.has_waiting() || self.may_commit(node) {
             return;
         }
-        for sequence in node.pending.refuse_waiting() {
+        for (sequence, kind) in node.pending.refuse_waiting() {
             node.counters.no_quorum += 1;
-            node.complete(sequence, Err(self.no_quorum(node)));
+            node.complete(sequence, kind, Err(self.no_quorum(node)));
         }
     }
 
