@@ -8,6 +8,7 @@ use quorate_engine::{
 };
 
 use super::message::PeerMessage;
+use super::planted::ReplicaBug;
 use super::stored::{Checkpoint, Persist};
 use super::witness::{Memory, Provenance};
 use crate::admin::{AdminAnswer, AdminRequest};
@@ -69,6 +70,18 @@ impl ReplicaSettings {
     pub fn origin(&self) -> u128 {
         origin_of(self.identity, self.run)
     }
+
+    /// Whether this replica makes the given mistake on purpose.
+    #[cfg(feature = "planted-bugs")]
+    pub(super) fn planted(&self, bug: ReplicaBug) -> bool {
+        self.bug == Some(bug)
+    }
+
+    #[cfg(not(feature = "planted-bugs"))]
+    #[expect(clippy::unused_self, reason = "the same shape with and without planted bugs")]
+    pub(super) const fn planted(&self, _bug: ReplicaBug) -> bool {
+        false
+    }
 }
 
 /// The origin of the transactions of a node in one of its runs.
@@ -79,44 +92,6 @@ pub fn origin_of(identity: Identity, run: u32) -> u128 {
 /// Whether transactions with this origin belong to this node, in any of its runs.
 pub(super) fn is_of(origin: u128, identity: Identity) -> bool {
     u32::try_from(origin.wrapping_sub(identity.incarnation.0)).is_ok()
-}
-
-/// Faults that a test can plant in a replica.
-#[cfg(feature = "planted-bugs")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReplicaBug {
-    /// A window proved by early commit is applied back to front.
-    ApplyOutOfOrder,
-    /// A commit counts as lost as soon as the node learns of a newer term.
-    LostByTermAlone,
-    /// The leader accepts requests that were meant for another term's leader.
-    AnyTermAccepted,
-    /// A leader answers fresh reads with its own commit index, although followers may be ahead.
-    ReadIndexIsCommit,
-    /// A leader answers fresh reads without confirming that it still leads.
-    ReadWithoutQuorum,
-    /// A fence is logged and answered, but not remembered.
-    FenceNotRemembered,
-    /// `AllLive` does not wait for one of the live members.
-    AllLiveIgnoresOne,
-    /// A batch of calls that failed certification is logged anyway.
-    LostBatchLogged,
-    /// A node that installs an image keeps its old roster.
-    RosterLostInImage,
-    /// A node does not notice that a peer is in a newer epoch.
-    OldEpochAccepted,
-    /// A durable node sends messages before the state that they depend on is stored.
-    SpeaksBeforeStored,
-    /// A leader goes on logging after a schema change that it has not applied.
-    DictionaryOvertaken,
-    /// The item at log index 10 is skipped instead of applied.
-    LosesTheTenth,
-    /// A node that restored its state from disk assumes that this state is current.
-    ReadyTooEarly,
-    /// A caller is told of a conflict before the winning transaction is visible.
-    ConflictToldAtOnce,
-    /// No node notices that a disk was rolled back to an earlier state.
-    OlderDiskAccepted,
 }
 
 /// An event that a replica handles.

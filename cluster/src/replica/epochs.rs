@@ -16,7 +16,7 @@ use quorate_engine::{CommitError, Index};
 use super::api::Output;
 use super::member::{Beginning, Member};
 use super::message::Genesis;
-use super::node::{Ending, Node};
+use super::node::Ending;
 use super::pending::Pending;
 use super::{Joining, Replica, Stage};
 use crate::admin::{AdminError, Recovery};
@@ -176,14 +176,4 @@ impl Joining {
     pub(super) fn new(genesis: Genesis, now: Ticks) -> Self {
         Self { genesis, unlisted: false, receiving: None, last_asked: now, last_member: now }
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-pub(super) fn are_ignored(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-pub(super) fn are_ignored(node: &Node) -> bool {
-    node.settings.bug == Some(super::api::ReplicaBug::OldEpochAccepted)
 }

@@ -29,6 +29,7 @@ mod node;
 mod offline;
 mod operator_request;
 mod pending;
+mod planted;
 mod roster;
 mod status;
 mod stored;
@@ -57,8 +58,6 @@ pub use crate::counters::Counters;
 pub use crate::event::ClusterEvent;
 pub use crate::limits::NODE_IDS_MAX;
 pub use crate::phase::Phase;
-#[cfg(feature = "planted-bugs")]
-pub use api::ReplicaBug;
 pub use api::{Headway, Input, MemberStatus, Output, ReplicaSettings, Status, origin_of};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
@@ -67,6 +66,8 @@ pub use message::{
     Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage, RefusalReason,
     Request, Standing,
 };
+#[cfg(feature = "planted-bugs")]
+pub use planted::ReplicaBug;
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
@@ -425,7 +426,7 @@ impl Replica {
         if let PeerMessage::Standing(Standing::Member(genesis, epoch)) = &message
             && self.belongs_to(genesis)
             && self.node.epoch.compare(*epoch) == Some(std::cmp::Ordering::Less)
-            && !epochs::are_ignored(&self.node)
+            && !self.node.settings.planted(planted::ReplicaBug::OldEpochAccepted)
         {
             return self.newer_epoch(*epoch);
         }

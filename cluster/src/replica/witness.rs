@@ -50,6 +50,7 @@ use tracing::{info, warn};
 
 use super::api::{Output, ReplicaSettings};
 use super::message::PeerMessage;
+use super::planted::ReplicaBug;
 use super::{Replica, Stage};
 
 /// A node's account, in each handshake, of the state that it started with.
@@ -184,7 +185,8 @@ impl Witness {
         end: EntryIndex,
         memory: Memory,
     ) -> Self {
-        let is_in_question = memory.is_in_question && !is_blind(settings);
+        let is_in_question =
+            memory.is_in_question && !settings.planted(ReplicaBug::OlderDiskAccepted);
         let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
         let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
         let says = Provenance { run, tag: settings.run, end, trust };
@@ -267,7 +269,7 @@ impl Replica {
         witness.aside.remove(&peer.node);
         let uncleared = says.filter(|says| says.trust != Trust::Cleared);
         let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says))
-            && !is_blind(&self.node.settings);
+            && !self.node.settings.planted(ReplicaBug::OlderDiskAccepted);
         let is_in_question = says.is_some_and(|says| says.trust == Trust::InQuestion);
         let witness = &mut self.node.witness;
         if !had_more && !is_in_question && !witness.is_in_question() {
@@ -629,16 +631,6 @@ impl Replica {
         self.node.witness.aside.clear();
         self.node.witness.answers.clear();
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn is_blind(_: &ReplicaSettings) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn is_blind(settings: &ReplicaSettings) -> bool {
-    settings.bug == Some(super::api::ReplicaBug::OlderDiskAccepted)
 }
 
 fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {

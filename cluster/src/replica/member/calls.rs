@@ -29,6 +29,7 @@ use super::super::calls::Line;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{CommitWait, RequestKind};
+use super::super::planted::ReplicaBug;
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use super::leading::{Leading, reason};
@@ -271,7 +272,7 @@ impl Member {
             None => applier.certify_batch(tail, &submission, reservations, now).map(drop),
         };
         if let Err(refusal) = certified
-            && !lost_batches_are_logged(node)
+            && !node.settings.planted(ReplicaBug::LostBatchLogged)
         {
             return self.batch_lost(node, queue, calls, refusal);
         }
@@ -401,14 +402,4 @@ impl Leading {
         self.open.push(item);
         self.open_requests.extend(calls.iter().map(|call| (call.from, call.id)));
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn lost_batches_are_logged(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn lost_batches_are_logged(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::LostBatchLogged)
 }

@@ -23,6 +23,7 @@ use quorate_engine::{Acknowledged, CommitError, Index};
 
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::Member;
 
 /// See the module. Bounded by the commits that may wait, and by the number of members.
@@ -99,9 +100,10 @@ impl Member {
         let Some((&(newest, _), _)) = self.everywhere.waiting.last_key_value() else { return };
         let others = self.others(node);
         let live = self.live(node, &others);
-        let counted = counted(node, &live);
+        let ignored = usize::from(node.settings.planted(ReplicaBug::AllLiveIgnoresOne));
         while let Some((&(index, sequence), _)) = self.everywhere.waiting.first_key_value() {
-            if !counted.iter().all(|member| self.everywhere.has_applied(*member, index)) {
+            if !live.iter().skip(ignored).all(|member| self.everywhere.has_applied(*member, index))
+            {
                 break;
             }
             self.everywhere.waiting.pop_first();
@@ -209,17 +211,4 @@ impl Member {
 fn node_ids(members: impl Iterator<Item = Identity>) -> Vec<u32> {
     let ids: BTreeSet<u32> = members.map(|member| member.node.0).collect();
     ids.into_iter().collect()
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn counted(_: &Node, live: &[Identity]) -> Vec<Identity> {
-    live.to_vec()
-}
-
-#[cfg(feature = "planted-bugs")]
-fn counted(node: &Node, live: &[Identity]) -> Vec<Identity> {
-    if node.settings.bug == Some(super::super::api::ReplicaBug::AllLiveIgnoresOne) {
-        return live.iter().skip(1).copied().collect();
-    }
-    live.to_vec()
 }

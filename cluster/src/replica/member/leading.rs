@@ -19,6 +19,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 use super::super::api::{NEVER, is_of};
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::super::roster::{Roster, RosterChange};
 use super::super::window::{Item, OpenWindow, items};
 use super::Member;
@@ -174,7 +175,7 @@ impl Leading {
     /// Nothing with this id may be logged from here on.
     pub(super) fn fence(&mut self, node: &Node, fenced: TransactionId) {
         let next = self.tail.next();
-        if fences_are_forgotten(node) {
+        if node.settings.planted(ReplicaBug::FenceNotRemembered) {
             self.tail.skip(next);
         } else {
             self.tail.fence(next, fenced);
@@ -216,7 +217,8 @@ impl Member {
         // This node's log may hold a copy from when it led that term. Only the log can decide the
         // outcome then, and a refusal would promise too much.
         let leads_it = self.leading.as_ref().is_some_and(|leading| leading.term == term);
-        if !leads_it && term <= self.last_led && !any_term_accepted(node) {
+        if !leads_it && term <= self.last_led && !node.settings.planted(ReplicaBug::AnyTermAccepted)
+        {
             return;
         }
         if let Some(reason) = self.leading.as_ref().and_then(|leading| leading.refusal(id, term)) {
@@ -356,7 +358,7 @@ impl Member {
     pub(super) fn check_term(&self, node: &Node, term: Term) -> Result<(), RefusalReason> {
         let leading = self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?;
         assert_eq!(leading.term, self.core.term(), "the tail belongs to another term");
-        if term == leading.term || any_term_accepted(node) {
+        if term == leading.term || node.settings.planted(ReplicaBug::AnyTermAccepted) {
             return Ok(());
         }
         Err(RefusalReason::WrongTerm)
@@ -486,24 +488,4 @@ pub(super) fn reason(refusal: Refusal) -> RefusalReason {
         }
         _ => RefusalReason::Conflict,
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn any_term_accepted(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn any_term_accepted(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::AnyTermAccepted)
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-pub(super) fn fences_are_forgotten(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-pub(super) fn fences_are_forgotten(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::FenceNotRemembered)
 }

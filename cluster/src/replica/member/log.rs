@@ -9,9 +9,10 @@ use quorate_schema::bytes::Malformed;
 use super::super::calls::Line;
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::super::window::{Item, items};
 use super::Member;
-use super::leading::{Leading, fences_are_forgotten};
+use super::leading::Leading;
 use super::requests::Done;
 use super::transfer::Hold;
 use crate::error::ClusterError;
@@ -167,12 +168,15 @@ impl Member {
                 Ok(())
             }
             Body::Window { first_index, count, payload } => {
-                let items = items(payload)?;
+                let mut items = items(payload)?;
                 let next = node.applier.applied().0 + 1;
                 if items.len() != *count as usize || *first_index != next {
                     return Err(Malformed { what: "indexes of a window", offset: 0 });
                 }
-                for item in in_order(node, items, early) {
+                if early && node.settings.planted(ReplicaBug::ApplyOutOfOrder) {
+                    items.reverse();
+                }
+                for item in items {
                     self.apply_item(node, item, done)?;
                 }
                 Ok(())
@@ -187,7 +191,7 @@ impl Member {
         done: &mut Vec<Done>,
     ) -> Result<(), Malformed> {
         let index = Index(node.applier.applied().0 + 1);
-        if loses_it(node, index) {
+        if node.settings.planted(ReplicaBug::LosesTheTenth) && index == Index(10) {
             node.applier.skip(index);
             return Ok(());
         }
@@ -228,7 +232,7 @@ impl Member {
             }
             Item::Dictionary(text) => self.apply_dictionary(node, index, text)?,
             Item::Fence { id, fenced } => {
-                if fences_are_forgotten(node) {
+                if node.settings.planted(ReplicaBug::FenceNotRemembered) {
                     node.applier.skip(index);
                 } else {
                     node.applier.fence(index, fenced);
@@ -298,29 +302,6 @@ impl Kept {
         };
         self.entries.iter().find(fits).map(|(index, _)| *index)
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn in_order<'a>(_: &Node, items: Vec<Item<'a>>, _: bool) -> Vec<Item<'a>> {
-    items
-}
-
-#[cfg(feature = "planted-bugs")]
-fn in_order<'a>(node: &Node, mut items: Vec<Item<'a>>, early: bool) -> Vec<Item<'a>> {
-    if early && node.settings.bug == Some(super::super::api::ReplicaBug::ApplyOutOfOrder) {
-        items.reverse();
-    }
-    items
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn loses_it(_: &Node, _: Index) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn loses_it(node: &Node, index: Index) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::LosesTheTenth) && index == Index(10)
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use super::super::api::NEVER;
 use super::super::message::RefusalReason;
 use super::super::node::Node;
 use super::super::pending::{Ended, RequestKind};
+use super::super::planted::ReplicaBug;
 use super::Member;
 
 /// The longest wait for a transaction that has a reservation, ms: it may never come.
@@ -139,7 +140,7 @@ impl Member {
 
 /// The log index that should be visible before a refusal is reported, and a deadline for that wait.
 fn awaited(node: &Node, reason: RefusalReason) -> Option<(Index, Ticks)> {
-    if conflicts_are_told_at_once(node) {
+    if node.settings.planted(ReplicaBug::ConflictToldAtOnce) {
         return None;
     }
     match reason {
@@ -148,14 +149,4 @@ fn awaited(node: &Node, reason: RefusalReason) -> Option<(Index, Ticks)> {
         RefusalReason::Reserved { next } => Some((next, node.now + RESERVED_MS)),
         _ => None,
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn conflicts_are_told_at_once(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn conflicts_are_told_at_once(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::ConflictToldAtOnce)
 }

@@ -49,6 +49,7 @@ use quorate_engine::TransactionId;
 use super::api::NEVER;
 use super::message::{Genesis, PeerMessage, Standing};
 use super::node::Node;
+use super::planted::ReplicaBug;
 use super::roster::Roster;
 use super::stored::StoredLog;
 use crate::error::ClusterError;
@@ -168,7 +169,7 @@ impl Member {
             joiners: BTreeMap::new(),
             transfers: Transfers::default(),
             farewell: Farewell::new(stopped),
-            arrival: Arrival::new(is_origin || arrives_at_once(node)),
+            arrival: Arrival::new(is_origin || node.settings.planted(ReplicaBug::ReadyTooEarly)),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -499,14 +500,4 @@ impl Member {
     fn is_leading(&self) -> bool {
         self.core.role() == Role::Leader
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn arrives_at_once(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn arrives_at_once(node: &Node) -> bool {
-    node.settings.bug == Some(super::api::ReplicaBug::ReadyTooEarly)
 }

@@ -41,6 +41,7 @@ use quorate_engine::Index;
 
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::Member;
 use super::arrival::OWN_READER;
 use crate::fresh::{FreshError, Freshness};
@@ -368,7 +369,7 @@ impl Member {
         }
         let Some(number) = self.reads.form_round(self.core.commit()) else { return };
         node.counters.read_rounds += 1;
-        if without_quorum(node) {
+        if node.settings.planted(ReplicaBug::ReadWithoutQuorum) {
             return self.read_ready(node, number, self.core.last().0);
         }
         self.drive(node, CoreInput::ReadIndex { token: number });
@@ -381,7 +382,8 @@ impl Member {
         }
         let Some(round) = self.reads.round.take_if(|round| round.number == number) else { return };
         assert!(index >= round.commit, "read index {index:?} is behind {:?}", round.commit);
-        let index = if index_is_commit(node) { round.commit } else { index };
+        let index =
+            if node.settings.planted(ReplicaBug::ReadIndexIsCommit) { round.commit } else { index };
         let term = self.core.term();
         for (asker, token) in round.askers {
             if asker == node.identity() {
@@ -443,26 +445,6 @@ impl Member {
             self.tell_reader(node, token, Err(error.clone()));
         }
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn index_is_commit(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn index_is_commit(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::ReadIndexIsCommit)
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn without_quorum(_: &Node) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn without_quorum(node: &Node) -> bool {
-    node.settings.bug == Some(super::super::api::ReplicaBug::ReadWithoutQuorum)
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ use tracing::warn;
 use super::super::lineage::{Verdict, parse};
 use super::super::message::{RefusalReason, Request};
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::super::window::Item;
 use super::Member;
 use super::changes::CHANGE;
@@ -87,15 +88,8 @@ pub(super) struct Barrier {
 
 impl Barrier {
     /// True while nothing may be logged.
-    #[cfg(not(feature = "planted-bugs"))]
-    pub(super) fn is_closed(&self, _: &Node) -> bool {
-        self.index.is_some()
-    }
-
-    #[cfg(feature = "planted-bugs")]
     pub(super) fn is_closed(&self, node: &Node) -> bool {
-        let is_overtaken = Some(super::super::api::ReplicaBug::DictionaryOvertaken);
-        self.index.is_some() && node.settings.bug != is_overtaken
+        self.index.is_some() && !node.settings.planted(ReplicaBug::DictionaryOvertaken)
     }
 
     /// Forgets the peer's report. Its node may restart with another program, or with the first

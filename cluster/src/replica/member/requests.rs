@@ -13,6 +13,7 @@ use super::super::api::is_of;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{Asked, CommitWait, Ended, Freed, RequestKind};
+use super::super::planted::ReplicaBug;
 use super::Member;
 
 /// A local request that an applied item settled, by its sequence.
@@ -205,25 +206,14 @@ impl Member {
 
     /// Frees the requests that an applied entry of a later term left out, for the next leader.
     pub(super) fn resolve(&mut self, node: &mut Node) {
-        let lost = node.pending.resolve(self.settled_term(node));
+        let is_hasty = node.settings.planted(ReplicaBug::LostByTermAlone);
+        let term = if is_hasty { self.core.term() } else { self.applied_term };
+        let lost = node.pending.resolve(term);
         node.counters.resubmissions += lost.again as u64;
         self.retry_waiting |= lost.again > 0;
         for sequence in lost.settled {
             node.settled(sequence, None);
         }
-    }
-
-    #[cfg(not(feature = "planted-bugs"))]
-    fn settled_term(&self, _: &Node) -> Term {
-        self.applied_term
-    }
-
-    #[cfg(feature = "planted-bugs")]
-    fn settled_term(&self, node: &Node) -> Term {
-        if node.settings.bug == Some(super::super::api::ReplicaBug::LostByTermAlone) {
-            return self.core.term();
-        }
-        self.applied_term
     }
 
     pub(super) fn expire(&mut self, node: &mut Node) {

@@ -7,10 +7,9 @@ use quorate_consensus::{
 };
 
 use super::super::api::Output;
-#[cfg(feature = "planted-bugs")]
-use super::super::api::ReplicaBug;
 use super::super::message::{ImageHead, PeerMessage};
 use super::super::node::Node;
+use super::super::planted::ReplicaBug;
 use super::super::stored::{Checkpoint, Persist};
 use super::Member;
 
@@ -86,8 +85,7 @@ impl Member {
             node.persisted = node.persisting;
             return;
         }
-        #[cfg(feature = "planted-bugs")]
-        if node.settings.bug == Some(ReplicaBug::SpeaksBeforeStored) {
+        if node.settings.planted(ReplicaBug::SpeaksBeforeStored) {
             node.persisted = node.persisting;
         }
         let entries: Vec<Entry> = append.map_or_else(Vec::new, |(first, last)| {

@@ -10,6 +10,7 @@ use quorate_engine::{ImageBuilder, ImageError};
 
 use super::super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
 use super::super::super::node::Node;
+use super::super::super::planted::ReplicaBug;
 use super::sending::KEEP_MS;
 use crate::event::ClusterEvent;
 
@@ -89,11 +90,14 @@ pub(in super::super::super) fn receive_piece(
     if !current.builder.is_complete() {
         return Ok(None);
     }
+    if node.settings.planted(ReplicaBug::RosterLostInImage) {
+        current.head.roster = node.roster.clone();
+    }
     let whole = receiving.take();
     Ok(whole.map(|Receiving { from, id, head, builder, .. }| ReceivedImage {
         from,
         id,
-        head: as_planted(node, head),
+        head,
         built: builder,
     }))
 }
@@ -146,17 +150,4 @@ impl Receiving {
         let total_bytes = if whole { done_bytes } else { total_bytes.max(done_bytes + 1) };
         node.event(ClusterEvent::StateTransfer { node: self.from.node, done_bytes, total_bytes });
     }
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn as_planted(_: &Node, head: ImageHead) -> ImageHead {
-    head
-}
-
-#[cfg(feature = "planted-bugs")]
-fn as_planted(node: &Node, mut head: ImageHead) -> ImageHead {
-    if node.settings.bug == Some(super::super::super::api::ReplicaBug::RosterLostInImage) {
-        head.roster = node.roster.clone();
-    }
-    head
 }
