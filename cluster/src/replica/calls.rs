@@ -3,7 +3,8 @@
 use quorate_engine::{Settled, TransactionId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
-use super::window::{is_transaction, read_id, write_id};
+use super::window::is_transaction;
+use crate::codec::Wire;
 use crate::procedure::{ANSWER, ARGUMENTS, CallAnswer, CallError, CallRequest, WRITES};
 
 /// The log's record of one call.
@@ -31,7 +32,7 @@ impl Line {
 pub(super) fn write_lines(writer: &mut Writer, lines: &[Line]) {
     writer.u32(u32::try_from(lines.len()).expect("a batch is bounded"));
     for Line { id, low_water, answer } in lines {
-        write_id(writer, *id);
+        id.encode(writer);
         writer.u64(*low_water);
         write_answer(writer, answer);
     }
@@ -41,7 +42,7 @@ pub(super) fn read_lines(reader: &mut Reader<'_>) -> Result<Vec<Line>, Malformed
     let count = reader.count(LINE_BYTES_MIN)?;
     let mut lines = Vec::with_capacity(count);
     for _ in 0..count {
-        let id = read_id(reader)?;
+        let id = TransactionId::decode(reader)?;
         if !is_transaction(id) {
             return Err(reader.malformed("a call without an id"));
         }

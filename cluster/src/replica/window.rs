@@ -7,12 +7,13 @@
 //! A transaction's body is its write set, the same bytes that were certified. A stop, a departure
 //! or a return names an identity. Nothing here looks inside a write set.
 
-use quorate_consensus::{Identity, Incarnation, NodeId, Payload};
+use quorate_consensus::{Identity, Payload};
 use quorate_engine::TransactionId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::calls::{Line, read_lines, write_lines};
 use super::roster::RosterChange;
+use crate::codec::Wire;
 
 const KIND_TRANSACTION: u8 = 0;
 const KIND_STOPPED: u8 = 1;
@@ -89,20 +90,20 @@ impl OpenWindow {
         self.count += 1;
         match item {
             Item::Transaction(bytes) => self.write(KIND_TRANSACTION, bytes),
-            Item::Stopped(identity) => self.write(KIND_STOPPED, &identity_bytes(*identity)),
-            Item::Departed(identity) => self.write(KIND_DEPARTED, &identity_bytes(*identity)),
-            Item::Returned(identity) => self.write(KIND_RETURNED, &identity_bytes(*identity)),
+            Item::Stopped(identity) => self.write_mark(KIND_STOPPED, *identity),
+            Item::Departed(identity) => self.write_mark(KIND_DEPARTED, *identity),
+            Item::Returned(identity) => self.write_mark(KIND_RETURNED, *identity),
             Item::Change { id, low_water, change } => {
                 let mut body = Writer::new();
-                write_id(&mut body, *id);
+                id.encode(&mut body);
                 body.u64(*low_water);
                 change.encode(&mut body);
                 self.write(KIND_CHANGE, body.as_slice());
             }
             Item::Fence { id, fenced } => {
                 let mut body = Writer::new();
-                write_id(&mut body, *id);
-                write_id(&mut body, *fenced);
+                id.encode(&mut body);
+                fenced.encode(&mut body);
                 self.write(KIND_FENCE, body.as_slice());
             }
             Item::Calls { time_ms, lines, write_set } => {
@@ -118,6 +119,12 @@ impl OpenWindow {
                 self.write(KIND_DICTIONARY, body.as_slice());
             }
         }
+    }
+
+    fn write_mark(&mut self, kind: u8, identity: Identity) {
+        let mut body = Writer::new();
+        identity.encode(&mut body);
+        self.write(kind, body.as_slice());
     }
 
     fn write(&mut self, kind: u8, body: &[u8]) {
@@ -167,16 +174,17 @@ fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
     }
     let mut reader = Reader::new(body);
     let item = match kind {
-        KIND_STOPPED => Item::Stopped(read_identity(&mut reader)?),
-        KIND_DEPARTED => Item::Departed(read_identity(&mut reader)?),
-        KIND_RETURNED => Item::Returned(read_identity(&mut reader)?),
+        KIND_STOPPED => Item::Stopped(Identity::decode(&mut reader)?),
+        KIND_DEPARTED => Item::Departed(Identity::decode(&mut reader)?),
+        KIND_RETURNED => Item::Returned(Identity::decode(&mut reader)?),
         KIND_CHANGE => Item::Change {
-            id: read_id(&mut reader)?,
+            id: TransactionId::decode(&mut reader)?,
             low_water: reader.u64()?,
             change: RosterChange::decode(&mut reader)?,
         },
         KIND_FENCE => {
-            let (id, fenced) = (read_id(&mut reader)?, read_id(&mut reader)?);
+            let (id, fenced) =
+                (TransactionId::decode(&mut reader)?, TransactionId::decode(&mut reader)?);
             if !is_transaction(fenced) {
                 return Err(Malformed { what: "a fence for no transaction", offset: 0 });
             }
@@ -194,29 +202,10 @@ fn item(bytes: &[u8]) -> Result<Item<'_>, Malformed> {
     Ok(item)
 }
 
-fn identity_bytes(identity: Identity) -> Vec<u8> {
-    let mut writer = Writer::new();
-    writer.u32(identity.node.0);
-    writer.u128(identity.incarnation.0);
-    writer.finish()
-}
-
-fn read_identity(reader: &mut Reader<'_>) -> Result<Identity, Malformed> {
-    let node = NodeId(reader.u32()?);
-    Ok(Identity { node, incarnation: Incarnation(reader.u128()?) })
-}
-
-pub(super) fn write_id(writer: &mut Writer, id: TransactionId) {
-    writer.u128(id.origin);
-    writer.u64(id.sequence);
-}
-
-pub(super) fn read_id(reader: &mut Reader<'_>) -> Result<TransactionId, Malformed> {
-    Ok(TransactionId { origin: reader.u128()?, sequence: reader.u64()? })
-}
-
 #[cfg(test)]
 mod tests {
+    use quorate_consensus::NodeId;
+
     use super::*;
 
     #[test]
