@@ -9,7 +9,7 @@
 use std::cmp::Ordering;
 
 use quorate_consensus::{
-    Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term, Ticks,
+    Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term,
 };
 use quorate_engine::{CommitError, Index};
 
@@ -18,7 +18,7 @@ use super::member::{Beginning, Member};
 use super::message::Genesis;
 use super::node::Ending;
 use super::pending::Pending;
-use super::{Joining, Replica, Stage};
+use super::{Replica, Stage};
 use crate::admin::{AdminError, Recovery};
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
@@ -169,11 +169,5 @@ impl Replica {
             bits = bits.wrapping_mul(0x2360_ED05_1FC6_5DA4_4385_DF64_9FCC_F645) ^ (bits >> 67);
         }
         Incarnation(bits.max(1))
-    }
-}
-
-impl Joining {
-    pub(super) fn new(genesis: Genesis, now: Ticks) -> Self {
-        Self { genesis, unlisted: false, receiving: None, last_asked: now, last_member: now }
     }
 }

@@ -22,6 +22,7 @@ mod blank;
 mod calls;
 mod clients;
 mod epochs;
+mod joining;
 mod lineage;
 mod member;
 mod message;
@@ -39,7 +40,7 @@ mod witness;
 use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
-use quorate_engine::{Applier, CommitError, EvolveError, Index};
+use quorate_engine::{Applier, CommitError, Index};
 use quorate_schema::Dictionary;
 
 use crate::admin::AdminError;
@@ -49,8 +50,8 @@ use crate::fresh::FreshError;
 use crate::procedure::{BatchContext, Procedures};
 use crate::text::printable;
 use blank::{Blank, Next};
-use lineage::Verdict;
-use member::{Beginning, Member, ReceivedImage, Receiving, receive_piece};
+use joining::Joining;
+use member::{Beginning, Member};
 use node::{Ending, Link, Node};
 use witness::Witness;
 
@@ -92,49 +93,10 @@ enum Stage {
     Ended,
 }
 
-/// A node that asked a running cluster for its state.
-struct Joining {
-    genesis: Genesis,
-    /// The leader said that the roster does not list this node.
-    unlisted: bool,
-    receiving: Option<Receiving>,
-    last_asked: Ticks,
-    /// When a member of that cluster, in this node's epoch, was linked last.
-    last_member: Ticks,
-}
-
-/// How often a joining node repeats its request, ms.
-const JOIN_INTERVAL_MS: Ticks = 50;
-
 /// The operating system's message about a disk, made printable and shortened.
 fn as_text(trouble: &str) -> String {
     const CHARS_MAX: usize = 200;
     printable(trouble).chars().take(CHARS_MAX).collect()
-}
-
-impl Joining {
-    /// Discards a partly received image if its sender stays away.
-    fn look_at_receiving(&mut self, node: &Node) {
-        let Some(receiving) = &mut self.receiving else { return };
-        let linked = node.is_linked(receiving.from());
-        if receiving.is_given_up(node.now, linked) {
-            self.receiving = None;
-        }
-    }
-
-    /// True if no member that could send the state has been linked for a long time.
-    fn is_deserted(&mut self, node: &Node) -> bool {
-        let is_member = |standing: &Option<Standing>| match standing {
-            Some(Standing::Member(genesis, epoch)) => {
-                genesis.cluster_id == self.genesis.cluster_id && *epoch == node.epoch
-            }
-            _ => false,
-        };
-        if self.receiving.is_some() || node.links.values().any(|link| is_member(&link.standing)) {
-            self.last_member = node.now;
-        }
-        node.now >= self.last_member + node.settings.departed_after_ms
-    }
 }
 
 impl Replica {
@@ -254,7 +216,7 @@ impl Replica {
         match &self.stage {
             Stage::Blank(blank) => blank.next_repeat(),
             Stage::Ended => api::NEVER,
-            Stage::Joining(joining) => joining.last_asked + JOIN_INTERVAL_MS,
+            Stage::Joining(joining) => joining.next_request(),
             Stage::Member(member) => {
                 let question = self.next_question().unwrap_or(api::NEVER);
                 member.next_wakeup(&self.node).min(question)
@@ -363,16 +325,8 @@ impl Replica {
         match &mut self.stage {
             Stage::Blank(blank) => blank.repeat(&mut self.node),
             Stage::Member(member) => member.tick(&mut self.node, random),
-            Stage::Joining(joining) if self.node.now >= joining.last_asked + JOIN_INTERVAL_MS => {
-                joining.last_asked = self.node.now;
-                joining.look_at_receiving(&self.node);
-                // A reborn node still holds the state that it gave up, so it cannot become blank.
-                if self.rebirths == 0 && joining.is_deserted(&self.node) {
-                    return self.be_blank();
-                }
-                self.node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
-            }
-            _ => {}
+            Stage::Joining(_) => self.tick_joining(),
+            Stage::Ended => {}
         }
     }
 
@@ -441,56 +395,6 @@ impl Replica {
         }
     }
 
-    fn receive_joining(&mut self, from: Identity, message: PeerMessage) {
-        let Stage::Joining(joining) = &mut self.stage else { return };
-        let piece = match message {
-            PeerMessage::Image(piece) => piece,
-            PeerMessage::AskImage { image } => {
-                let pieces = joining.receiving.as_ref().map_or(0, |r| r.pieces_of(from, image));
-                return self.node.send(from, PeerMessage::Received { image, pieces });
-            }
-            PeerMessage::Declined { reason: DeclineReason::NotListed } => {
-                joining.unlisted = true;
-                return;
-            }
-            PeerMessage::Removed => return self.end(Err(ClusterError::Removed)),
-            _ => return,
-        };
-        let epoch = self.node.epoch;
-        let is_other = |head: &ImageHead| head.genesis != joining.genesis || head.epoch != epoch;
-        if piece.head.as_deref().is_some_and(is_other) {
-            return;
-        }
-        let judge = |head: &ImageHead| head.lineage.judge(&self.node.brought);
-        if let Some(Verdict::Refused(diff)) = piece.head.as_deref().map(judge) {
-            return self.end(Err(ClusterError::Schema(EvolveError::Refused(diff))));
-        }
-        let received = receive_piece(&mut self.node, &mut joining.receiving, from, piece);
-        let installed = received.and_then(|image| {
-            let Some(ReceivedImage { from, id, head, built }) = image else { return Ok(None) };
-            self.node.applier.adopt_built(built).map(|_| Some((from, id.last, head)))
-        });
-        match installed {
-            Ok(None) => {}
-            Ok(Some((from, last, head))) => self.become_member(from, last, head),
-            Err(error) => self.end(Err(ClusterError::Image(error))),
-        }
-    }
-
-    fn become_member(&mut self, from: Identity, last: EntryIndex, head: ImageHead) {
-        let ImageHead { last_term, config, genesis, stopped, roster, time_ms, lineage, .. } = head;
-        self.node.logged_time_ms = time_ms;
-        self.node.lineage = lineage;
-        self.node.counters.images_installed += 1;
-        let stored = None;
-        let is_origin = false;
-        let beginning =
-            Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored };
-        let mut member = Member::new(&mut self.node, beginning);
-        member.promise(&mut self.node, from, PeerMessage::Installed { last });
-        self.stage = Stage::Member(Box::new(member));
-    }
-
     fn follow(&mut self, next: Next) {
         match next {
             Next::Stay => {}
@@ -527,27 +431,6 @@ impl Replica {
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
         self.begin_alone(genesis, EntryIndex(1), Term(1)); // the backup counts as one entry
-    }
-
-    fn join(&mut self, genesis: Genesis, epoch: Epoch) {
-        let cluster_id = genesis.cluster_id;
-        self.node.epoch = epoch;
-        self.node.output(Output::Stamp { cluster_id, epoch });
-        self.node.event(ClusterEvent::Joining);
-        self.node.broadcast(&PeerMessage::Standing(Standing::Joining { cluster_id }));
-        self.node.broadcast(&PeerMessage::Join { out_as_of: EntryIndex(0) });
-        self.stage = Stage::Joining(Box::new(Joining::new(genesis, self.node.now)));
-    }
-
-    /// The cluster that this node asked to join is gone or unreachable, and the node holds none of
-    /// its state. So it may look for another cluster, or the same one again. It was never a voter
-    /// there: that takes an image.
-    fn be_blank(&mut self) {
-        assert_eq!(self.node.applier.applied(), Index(0), "a node with state is not blank");
-        self.node.epoch = Epoch::default();
-        self.node.output(Output::Stamp { cluster_id: 0, epoch: Epoch::default() });
-        self.node.broadcast(&PeerMessage::Standing(Standing::Blank));
-        self.stage = Stage::Blank(Box::default());
     }
 
     fn begin_end(&mut self, orderly: bool) {

@@ -3,10 +3,11 @@
 use quorate_consensus::{NodeId, Role, Term};
 
 use super::api::{MemberStatus, Status};
+use super::joining::Joining;
 use super::member::Member;
 use super::message::Standing;
 use super::roster::Roster;
-use super::{Joining, Replica, Stage};
+use super::{Replica, Stage};
 use crate::reason::{Nodes, QuorumReason};
 
 impl Replica {

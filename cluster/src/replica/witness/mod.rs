@@ -1,0 +1,277 @@
+//! Rolled-back disks: does a node that starts from its disk hold the newest state it ever had?
+//!
+//! A node's promises (its votes, and entries that others counted on) are on its disk. If its folder
+//! or its whole machine is rolled back to an earlier state, the promises are gone, although the
+//! disk looks intact. If the node took part as before, commits made with its help could be lost,
+//! and two leaders could be elected in one term. So the other nodes act as its witnesses:
+//!
+//! * In each handshake a node reports how often it was started from its disk, and where its log
+//!   ended ([`Provenance`]). Its peers store that on their disks, together with the newest entry
+//!   that it has reported holding since ([`Seen`]). A node that comes back with less is told so
+//!   before any of its messages count.
+//! * The witnesses that know more may be away. But copied files can be told from the originals, so
+//!   a node that finds copies asks on its own. So does a node that cannot read its [`Memory`].
+//!
+//! ```text
+//!             a peer knows more          enough witnesses have answered
+//!   Plain ------------------------> InQuestion -----------------------------------> Cleared
+//!     its files are copies ---------^   |
+//!                                       | a leader goes on without it
+//!                                       +------------------------> a new incarnation, which joins
+//! ```
+//!
+//! A node in question takes no part: its connections are not links, and it may not lead. It
+//! repeatedly asks every connected peer for a [`Testimony`]. Usually a leader has a quorum without
+//! it. The node then joins as a new incarnation, and no promise of the old one counts any more.
+//!
+//! Otherwise its vote may be needed. Every entry that it helped to commit is in the log of another
+//! node of that quorum. Once the peers that answered are a quorum by themselves, or all have
+//! answered, the newest of their logs has all these entries. The node then keeps its identity, with
+//! two restrictions: it votes for no candidate with a log older than that one, and in no term that
+//! any of the peers knew. This is safe provided that no leader exists that might still count on the
+//! node's earlier acknowledgements.
+//!
+//! A witness keeps its doubt until the node comes with a disk that has caught up. The claim of a
+//! cleared process is not enough: that process may be killed before its disk records any doubt. The
+//! witness need not be connected at the right moment: a node that has caught up *skips* run
+//! numbers, in the write that ends its own doubt, so every later handshake shows it.
+//!
+//! One case cannot be detected: the whole disk was rolled back, so that its files are the same, and
+//! none of the witnesses that saw a newer state is connected. Each start without them also counts
+//! as a run. Once the node has made up for the runs that it lost, only the entries that it reported
+//! holding can reveal the rollback.
+
+mod protocol;
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::{Config, Core, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+
+use super::api::ReplicaSettings;
+use super::planted::ReplicaBug;
+
+/// A node's account, in each handshake, of the state that it started with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Provenance {
+    /// How often its incarnation was started from this disk before, plus the runs that it skipped.
+    pub run: u32,
+    /// A random number of this process, which distinguishes a reconnect from a restart.
+    pub tag: u32,
+    /// Its log reached at least this far when it started, or when it last sent `Holds`.
+    pub end: EntryIndex,
+    /// Whether it may have had more.
+    pub trust: Trust,
+}
+
+/// Whether a node's disk has the newest state that the node ever had.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Trust {
+    /// There is no reason to doubt it.
+    #[default]
+    Plain,
+    /// It is unknown. The node takes no part until that is resolved.
+    InQuestion,
+    /// It was in question, and nothing that it may lack can do harm.
+    Cleared,
+}
+
+/// A witness's record of the newest incarnation of another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seen {
+    /// Which incarnation.
+    pub incarnation: Incarnation,
+    /// The run of its newest [`Provenance`].
+    pub run: u32,
+    /// The tag of its newest [`Provenance`].
+    pub tag: u32,
+    /// The newest committed entry that it reported having on its disk.
+    pub held: EntryIndex,
+    /// It came back with less, and was not started since from a disk that has caught up.
+    pub is_older: bool,
+}
+
+/// The records that a node keeps on its disk about other nodes and about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// The node's incarnation.
+    pub incarnation: Incarnation,
+    /// This node is in question.
+    pub is_in_question: bool,
+    /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
+    pub seen: BTreeMap<NodeId, Seen>,
+}
+
+/// A witness's answer to a node in question.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Testimony {
+    /// The receiver once had more than it reports now. Sent unsolicited.
+    HadMore,
+    /// The sender leads and does not need the receiver's vote. The receiver must join as a new
+    /// incarnation.
+    Replaced,
+    /// The end of the sender's log, which may hold entries that the receiver lost.
+    Log {
+        /// Its last entry.
+        last: EntryIndex,
+        /// The term of that entry.
+        last_term: Term,
+        /// The sender's term.
+        term: Term,
+        /// The sender knows of a leader.
+        is_led: bool,
+        /// The newest configuration in that log.
+        config: Config,
+    },
+}
+
+/// A node has caught up once it is this many runs ahead of the run that came with less. Restarts
+/// alone do not get there: the node stores the doubt as soon as it learns of it.
+const RUNS_AHEAD: u32 = 1 << 10;
+
+/// A connected peer that is not linked, because one of the two nodes is in question.
+#[derive(Clone, Copy, Debug)]
+struct Aside {
+    identity: Identity,
+    /// `None` if the peer's release sends no provenance.
+    says: Option<Provenance>,
+    /// When the peer was last told that it had more.
+    told_at: Option<Ticks>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Witness {
+    says: Provenance,
+    seen: BTreeMap<NodeId, Seen>,
+    /// The records have changed since they were stored.
+    is_unstored: bool,
+    stored_at: Ticks,
+    /// The configuration with which `seen` was compared last.
+    config: Option<Config>,
+    aside: BTreeMap<NodeId, Aside>,
+    /// While this node is in question: each peer's newest answer; `None` from the first release.
+    answers: BTreeMap<Identity, Option<Testimony>>,
+    asked_at: Ticks,
+    /// The node is cleared, but its disk does not yet have all entries that it may have lost.
+    is_catching_up: bool,
+    /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
+    holds: EntryIndex,
+    holds_at: Ticks,
+}
+
+impl Witness {
+    /// A node without a past.
+    pub(super) fn new(settings: &ReplicaSettings) -> Self {
+        let says = Provenance { tag: settings.run, ..Provenance::default() };
+        Self { says, ..Self::default() }
+    }
+
+    /// A node that was started `run` times before from its disk, where its log ends at `end`.
+    pub(super) fn restored(
+        settings: &ReplicaSettings,
+        run: u32,
+        end: EntryIndex,
+        memory: Memory,
+    ) -> Self {
+        let is_in_question =
+            memory.is_in_question && !settings.planted(ReplicaBug::OlderDiskAccepted);
+        let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
+        let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
+        let says = Provenance { run, tag: settings.run, end, trust };
+        Self { says, seen: memory.seen, ..Self::default() }
+    }
+
+    pub(super) fn is_in_question(&self) -> bool {
+        self.says.trust == Trust::InQuestion
+    }
+
+    /// Whether this node is connected but set aside, because a disk is in question.
+    pub(super) fn is_aside(&self, node: NodeId) -> bool {
+        self.aside.contains_key(&node)
+    }
+
+    /// The end and the configuration of the newest log known here. Only that configuration counts:
+    /// its members could elect the node that has this log, and members of other configurations may
+    /// be gone for good.
+    fn newest_log<'a>(&'a self, core: &'a Core) -> ((Term, EntryIndex), &'a Config) {
+        let (last, last_term) = core.last();
+        let mut newest = ((last_term, last), core.config());
+        for answer in self.answers.values().flatten() {
+            if let Testimony::Log { last, last_term, config, .. } = answer
+                && (*last_term, *last) > newest.0
+            {
+                newest = ((*last_term, *last), config);
+            }
+        }
+        newest
+    }
+
+    /// Whether this peer once had more than it reports now, even if it is cleared.
+    fn had_more(&self, peer: Identity, says: &Provenance) -> bool {
+        let seen = self.seen.get(&peer.node).filter(|seen| seen.incarnation == peer.incarnation);
+        let Some(seen) = seen else { return false };
+        let is_same_process = says.tag == seen.tag && says.run == seen.run;
+        let is_still_older = seen.is_older && says.run < seen.run.saturating_add(RUNS_AHEAD);
+        is_still_older || !is_same_process && says.run <= seen.run || says.end < seen.held
+    }
+
+    /// Records the provenance of a peer that takes part.
+    fn note(&mut self, peer: Identity, says: &Provenance) {
+        let &Provenance { run, tag, end, trust } = says;
+        let before = self.seen.get(&peer.node);
+        let before = before.filter(|seen| seen.incarnation == peer.incarnation);
+        // A cleared peer may have less than it once reported.
+        let held = before.map_or(EntryIndex(0), |seen| seen.held);
+        let held = if trust == Trust::Cleared { held.min(end) } else { held };
+        let incarnation = peer.incarnation;
+        let is_older = trust == Trust::Cleared && self.had_more(peer, says);
+        let seen = Seen { incarnation, run, tag, held, is_older };
+        self.is_unstored |= before != Some(&seen);
+        self.seen.insert(peer.node, seen);
+    }
+
+    /// The disk now has everything that this node may have lost, as of this term. The next process
+    /// shows that by its run number.
+    fn end_catching_up(&mut self, own: Identity, term: Term) {
+        let more = run_after_catching_up(self.says.run, term) - self.says.run;
+        let run = skipped_runs(&self.seen, own).saturating_add(more);
+        let incarnation = own.incarnation;
+        let seen = Seen { incarnation, run, tag: 0, held: EntryIndex(0), is_older: false };
+        self.seen.insert(own.node, seen);
+        (self.is_catching_up, self.is_unstored) = (false, true);
+    }
+}
+
+fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {
+    let seen = seen.get(&own.node).filter(|seen| seen.incarnation == own.incarnation);
+    seen.map_or(0, |seen| seen.run)
+}
+
+/// The run number from which a node continues once it has caught up in this term.
+///
+/// Witnesses may know higher runs than the disk does, also runs behind an earlier skip. The term
+/// gets the node past those: unlike the disk, it did not go back.
+fn run_after_catching_up(run: u32, term: Term) -> u32 {
+    // Half of the numbers are left for later runs.
+    let by_term = term.0.saturating_mul(u64::from(4 * RUNS_AHEAD)).min(1 << 31) as u32;
+    run.saturating_add(2 * RUNS_AHEAD).max(by_term)
+}
+
+/// Whether the peers that answered know every decision that `own` took part in, in this
+/// configuration or later ones. They do if they are a quorum by themselves, or if no other node has
+/// a rank.
+///
+/// It is not enough that the silent nodes and `own` together are no quorum. They may have been a
+/// quorum in the next configuration, which no other node ever learned of.
+fn has_heard_enough(
+    config: &Config,
+    own: Identity,
+    answers: &BTreeMap<Identity, Option<Testimony>>,
+) -> bool {
+    let has_answered = |who: Identity| who != own && answers.contains_key(&who);
+    let voters = config.identities().into_iter().filter(|who| config.rank_of(*who) > 0);
+    config.is_quorum(has_answered) || voters.into_iter().all(|who| who == own || has_answered(who))
+}
+
+#[cfg(test)]
+mod tests;
