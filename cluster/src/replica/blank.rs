@@ -20,6 +20,7 @@ use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
 
 use super::message::{DeclineReason, Genesis, PeerMessage, Standing};
 use super::node::Node;
+use super::sample::sample;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 
@@ -80,6 +81,7 @@ impl Blank {
         self.proposals += 1;
         let cluster_id = seed.wrapping_add(u128::from(self.proposals)).max(1);
         let members = members(node);
+        debug_assert_eq!(members.len(), others + 1, "a genesis names every configured node");
         let addresses = node.roster.iter().map(|(_, listed)| listed.addr.clone()).collect();
         let dictionary = node.applier.dictionary_digest();
         let genesis = Genesis { cluster_id, members, addresses, dictionary };
@@ -192,6 +194,21 @@ impl Blank {
             return Next::Stay;
         }
         Next::Start(genesis.clone())
+    }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        let may_agree = node.settings.may_form && !self.has_backup;
+        if let Some((proposer, genesis)) = &self.promise {
+            debug_assert!(may_agree, "a node that may not form a cluster promised {genesis:?}");
+            debug_assert!(node.is_linked(*proposer), "a promise outlived the link to {proposer:?}");
+            debug_assert_ne!(genesis.cluster_id, 0, "a promise for no cluster");
+        }
+        let Some((genesis, promised)) = &self.proposal else { return };
+        debug_assert!(may_agree, "a node that may not form a cluster proposed {genesis:?}");
+        debug_assert_eq!(node.identity().node, NodeId(0), "only the lowest node proposes");
+        for id in sample(promised) {
+            debug_assert!(node.links.contains_key(id), "the promise of {id} outlived its link");
+        }
     }
 }
 

@@ -60,6 +60,7 @@ impl Replica {
         self.node.schema_settled = false;
         let own = self.node.identity().node;
         let identity = Identity { node: own, incarnation: self.next_incarnation() };
+        debug_assert_ne!(identity, self.node.identity(), "reborn as the same incarnation");
         self.node.settings.identity = identity;
         let peers: Vec<NodeId> = self.node.links.keys().copied().collect();
         for peer in peers {
@@ -96,6 +97,7 @@ impl Replica {
         let (genesis, last, last_term) = member.position();
         self.give_up_pending(true);
         let index = self.node.applier.jump(Index(survivor_index.0 + EPOCH_INDEXES));
+        debug_assert!(index > survivor_index, "a new epoch reuses log index {index}");
         self.node.epoch = epoch;
         let peers: Vec<NodeId> = self.node.links.keys().copied().collect();
         for peer in peers {
@@ -117,6 +119,7 @@ impl Replica {
 
     /// Begins the cluster, or a new epoch of it, with this node alone and its state.
     pub(super) fn begin_alone(&mut self, genesis: Genesis, last: EntryIndex, last_term: Term) {
+        debug_assert!(self.node.pending.is_empty(), "requests outlived their epoch");
         let identity = self.node.identity();
         // Alone, this node needs a rank to decide. It gets the roster's rank when others join.
         let rank = self.node.roster.rank(identity.node).unwrap_or(0).max(1);

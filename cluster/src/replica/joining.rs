@@ -63,6 +63,13 @@ impl Joining {
         }
         node.now >= self.last_member + node.settings.departed_after_ms
     }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        debug_assert!(self.last_asked <= node.now, "asked at {}, in the future", self.last_asked);
+        if let Some(receiving) = &self.receiving {
+            receiving.assert_invariants();
+        }
+    }
 }
 
 impl Replica {
@@ -129,6 +136,7 @@ impl Replica {
     }
 
     fn become_member(&mut self, from: Identity, last: EntryIndex, head: ImageHead) {
+        debug_assert_eq!(head.epoch, self.node.epoch, "an image of another epoch was installed");
         let ImageHead { last_term, config, genesis, stopped, roster, time_ms, lineage, .. } = head;
         self.node.logged_time_ms = time_ms;
         self.node.lineage = lineage;

@@ -74,6 +74,7 @@ impl Lineage {
         let mut all = self.brought.clone();
         all.push(dictionary_digest(wanted));
         all.drain(..all.len().saturating_sub(BROUGHT_MAX));
+        debug_assert!(dictionary.is_as_stored(), "the stored schema marks dropped items");
         Some((Self { dictionary, brought: all }, dropping))
     }
 

@@ -22,6 +22,7 @@ mod blank;
 mod calls;
 mod clients;
 mod epochs;
+mod invariants;
 mod joining;
 mod lineage;
 mod member;
@@ -32,6 +33,7 @@ mod operator_request;
 mod pending;
 mod planted;
 mod roster;
+mod sample;
 mod status;
 mod stored;
 mod window;
@@ -75,8 +77,8 @@ pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
 
 /// One node of a cluster. See the module.
 ///
-/// Invariants: it never sends to a peer that is not linked; a blank or joining node sends no
-/// consensus message; after `Finished` nothing comes out.
+/// Invariants: only messages about disks go to a peer that is not linked; a blank or joining node
+/// sends no consensus message; after `Finished` only refusals of new requests come out.
 pub struct Replica {
     node: Node,
     stage: Stage,
@@ -184,6 +186,7 @@ impl Replica {
             return self.node.drain(out);
         }
         self.node.now = self.node.now.max(now);
+        let was_member = matches!(self.stage, Stage::Member(_));
         let is_turn_over = matches!(input, Input::Flush);
         self.take(input);
         self.attend_witnesses();
@@ -197,6 +200,7 @@ impl Replica {
                 self.end(end);
             }
         }
+        self.assert_invariants(was_member);
         self.node.drain(out);
     }
 
@@ -331,6 +335,7 @@ impl Replica {
     }
 
     fn link_up(&mut self, peer: Identity, provenance: Option<Provenance>) {
+        debug_assert!(!self.node.links.contains_key(&peer.node), "a second link to {peer:?}");
         let link = Link { identity: peer, standing: None, provenance, disk_trouble: None };
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
@@ -406,6 +411,7 @@ impl Replica {
     }
 
     fn start(&mut self, genesis: Genesis) {
+        debug_assert!(matches!(self.stage, Stage::Blank(_)), "started in phase {:?}", self.phase());
         let config = quorate_consensus::Config { current: genesis.members.clone(), next: None };
         if config.validate().is_err() {
             return; // no correct node proposes such a genesis
@@ -425,6 +431,7 @@ impl Replica {
     /// Begins the cluster with this node alone and its backup. The other nodes have no part in that
     /// genesis, so they join.
     fn found(&mut self, mut genesis: Genesis) {
+        debug_assert!(matches!(self.stage, Stage::Blank(_)), "founded in phase {:?}", self.phase());
         let identity = self.node.identity();
         let others = genesis.members.iter_mut().filter(|member| member.identity != identity);
         others.for_each(|member| member.identity.incarnation = Incarnation(0));
@@ -472,6 +479,7 @@ impl Replica {
 
     /// Ends the node's part in the cluster, and answers every waiting client.
     fn end(&mut self, result: Result<(), ClusterError>) {
+        debug_assert!(!matches!(self.stage, Stage::Ended), "ended a second time, with {result:?}");
         if let Stage::Member(member) = &mut self.stage {
             member.end_reads(&mut self.node, &FreshError::Stopped);
             member.end_everywhere(&mut self.node);

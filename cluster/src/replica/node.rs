@@ -13,6 +13,7 @@ use super::message::{PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::{Pending, RequestKind};
 use super::roster::Roster;
+use super::sample::sample;
 #[cfg(doc)]
 use super::stored::Persist;
 use super::witness::{Provenance, Witness};
@@ -234,6 +235,10 @@ impl Node {
         sequence: u64,
         result: Result<Acknowledged, CommitError>,
     ) {
+        debug_assert!(
+            !self.pending.contains(sequence) || result.is_err(),
+            "acknowledged request {sequence} is still pending"
+        );
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Complete { id, result });
     }
@@ -284,6 +289,7 @@ impl Node {
 
     /// Reports that a local transaction is committed and visible, and still waits for other nodes.
     pub(super) fn through(&mut self, sequence: u64) {
+        debug_assert!(!self.pending.contains(sequence), "committed request {sequence} is pending");
         let id = self.transaction_id(sequence);
         self.outbox.push(Output::Through { id });
     }
@@ -317,7 +323,28 @@ impl Node {
         self.settings.origin()
     }
 
+    /// The outputs of the current step.
+    pub(super) fn outbox(&self) -> &[Output] {
+        &self.outbox
+    }
+
     pub(super) fn drain(&mut self, out: &mut Vec<Output>) {
         out.append(&mut self.outbox);
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        self.pending.assert_invariants();
+        self.witness.assert_invariants(self);
+        let (persisted, persisting) = (self.persisted, self.persisting);
+        debug_assert!(persisted <= persisting, "write {persisted} is stored, of {persisting}");
+        if !self.settings.is_durable {
+            debug_assert_eq!(persisted, persisting, "a node without a disk waits for a write");
+        }
+        for (&id, link) in sample(&self.links) {
+            debug_assert_eq!(id, link.identity.node, "a link is filed under another node");
+            debug_assert_ne!(id, self.identity().node, "a node is linked to itself");
+            debug_assert!(!self.witness.is_aside(id), "node {id} is both linked and set aside");
+            debug_assert!(!self.witness.is_in_question(), "a node in question is linked to {id}");
+        }
     }
 }

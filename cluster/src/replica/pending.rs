@@ -24,6 +24,7 @@ use quorate_engine::TransactionId;
 
 use super::message::Request;
 use super::operator_request::OperatorRequest;
+use super::sample::sample;
 use crate::procedure::CallAnswer;
 
 /// One request on its way.
@@ -127,6 +128,25 @@ impl Waiting {
         self.copies += 1;
         Asked { sequence, copy: self.copies, request: self.request.clone() }
     }
+
+    fn assert_invariants(&self, sequence: u64) {
+        let Self { request, asked, copies, wait, kind } = self;
+        debug_assert!(asked.is_none() || *copies > 0, "{sequence} is asked without a copy");
+        debug_assert!(kind.is_some() || asked.is_some(), "{sequence} is in doubt but not asked");
+        let is_commit = matches!(request, Request::Transaction(_));
+        debug_assert!(is_commit || !wait.everywhere, "{request:?} waits for all live nodes");
+        let fits = match (kind, request) {
+            (None, _)
+            | (Some(RequestKind::Transaction), Request::Transaction(_))
+            | (Some(RequestKind::Call(_)), Request::Call(_)) => true,
+            (Some(RequestKind::Outcome(wanted)), Request::Fence(fenced)) => wanted == fenced,
+            (Some(RequestKind::Operator(own)), Request::Change { change, .. }) => {
+                own.change == *change
+            }
+            _ => false,
+        };
+        debug_assert!(fits, "{request:?} is answered as {kind:?}");
+    }
 }
 
 impl Pending {
@@ -161,6 +181,15 @@ impl Pending {
         self.requests.values().try_fold(limit_bytes, take).is_some()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    /// True until the request is settled.
+    pub(super) fn contains(&self, sequence: u64) -> bool {
+        self.requests.contains_key(&sequence)
+    }
+
     /// True if some request waits for a leader.
     pub(super) fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
@@ -173,6 +202,7 @@ impl Pending {
         for sequence in waiting {
             let request = self.requests.get_mut(&sequence).expect("waiting requests exist");
             assert!(request.kind.is_some(), "answered request {sequence} waited");
+            debug_assert_eq!(request.asked, None, "waiting request {sequence} is asked");
             request.asked = Some(term);
             asked.push(request.another_copy(sequence));
         }
@@ -299,6 +329,26 @@ impl Pending {
     pub(super) fn next_deadline(&self) -> Option<Ticks> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
+
+    pub(super) fn assert_invariants(&self) {
+        let (waiting, unanswered) = (self.waiting.len(), self.deadlines.len());
+        assert!(waiting <= unanswered, "{waiting} requests wait, and {unanswered} are unanswered");
+        assert!(unanswered <= self.requests.len(), "{unanswered} deadlines for fewer requests");
+        for (&sequence, request) in sample(&self.requests) {
+            request.assert_invariants(sequence);
+            let Waiting { asked, wait, kind, .. } = request;
+            debug_assert_eq!(self.waiting.contains(&sequence), asked.is_none(), "{sequence} waits");
+            let has_deadline = self.deadlines.contains(&(wait.deadline, sequence));
+            debug_assert_eq!(has_deadline, kind.is_some(), "request {sequence} has a deadline");
+        }
+        for sequence in sample(&self.waiting) {
+            debug_assert!(self.contains(*sequence), "settled request {sequence} waits");
+        }
+        for &(deadline, sequence) in sample(&self.deadlines) {
+            let own = self.requests.get(&sequence).map(|request| request.wait.deadline);
+            debug_assert_eq!(own, Some(deadline), "the deadline of request {sequence}");
+        }
+    }
 }
 
 #[cfg(test)]
@@ -400,6 +450,15 @@ mod tests {
         pending.note_answer(1, CallAnswer::Done(Vec::new()));
         assert_eq!(pending.expire(100).in_doubt, [(1, RequestKind::Outcome(wanted))]);
         assert_eq!(pending.remove(1).map(|ended| ended.kind), Some(None));
+    }
+
+    #[test]
+    #[should_panic(expected = "2 requests wait, and 1 are unanswered")]
+    fn a_waiting_request_without_a_deadline_breaks_the_invariants() {
+        let mut pending = pending(&[1, 2]);
+        pending.assert_invariants();
+        pending.deadlines.pop_first();
+        pending.assert_invariants();
     }
 
     #[test]

@@ -167,6 +167,7 @@ impl Roster {
         if next == *self {
             return Err(RosterError::Unchanged);
         }
+        debug_assert!(next.next_id() >= self.next_id(), "{change:?} frees an id for reuse");
         *self = next;
         Ok(())
     }

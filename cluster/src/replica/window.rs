@@ -107,6 +107,8 @@ impl OpenWindow {
                 self.write(KIND_FENCE, body.as_slice());
             }
             Item::Calls { time_ms, lines, write_set } => {
+                debug_assert!(!lines.is_empty(), "a batch without calls");
+                debug_assert_ne!(*write_set, Some(&[][..]), "an empty write set is read as none");
                 let mut body = Writer::new();
                 body.u64(*time_ms);
                 write_lines(&mut body, lines);
@@ -138,6 +140,11 @@ impl OpenWindow {
     pub(super) fn close(self) -> (Payload, u32) {
         let mut bytes = self.count.to_le_bytes().to_vec();
         bytes.extend_from_slice(&self.writer.finish());
+        debug_assert_eq!(
+            items(&bytes).map(|all| all.len()),
+            Ok(self.count as usize),
+            "a window does not decode to its items"
+        );
         (bytes.into(), self.count)
     }
 }

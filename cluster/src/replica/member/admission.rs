@@ -94,6 +94,8 @@ impl Member {
     }
 
     fn admit_one(&mut self, node: &mut Node, joiner: Identity) {
+        debug_assert!(node.is_linked(joiner), "{joiner:?} is admitted without a link");
+        debug_assert!(!self.core.pending_config(), "{joiner:?} is admitted during another change");
         if node.roster.rank(joiner.node).is_none() {
             self.joiners.remove(&joiner);
             let reason = DeclineReason::NotListed;
@@ -119,6 +121,10 @@ impl Member {
 
     /// A learner that asked gets the state first, then its rank.
     fn bring_up(&mut self, node: &mut Node, joiner: Identity, config: Vec<ConfigMember>) {
+        debug_assert!(
+            config.contains(&ConfigMember { identity: joiner, rank: 0 }),
+            "{joiner:?} is no learner"
+        );
         let holds_state = matches!(node.standing(joiner), Some(Standing::Member(..)));
         if !holds_state {
             self.start_image(node, joiner);
@@ -143,6 +149,7 @@ impl Member {
     }
 
     pub(super) fn propose_config(&mut self, node: &mut Node, mut members: Vec<ConfigMember>) {
+        debug_assert!(!members.is_empty(), "an empty configuration is proposed");
         members.sort_by_key(|member| member.identity);
         self.drive(node, CoreInput::ProposeConfig { members });
     }

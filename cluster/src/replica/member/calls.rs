@@ -30,6 +30,7 @@ use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{CommitWait, RequestKind};
 use super::super::planted::ReplicaBug;
+use super::super::sample::sample;
 use super::super::window::{Item, is_transaction};
 use super::Member;
 use super::leading::{Leading, reason};
@@ -136,9 +137,42 @@ impl Calls {
             assert!(self.ids.remove(&call.id), "call {} left its queue twice", call.id);
         }
     }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        for (id, queue) in sample(&self.queues) {
+            debug_assert!(queue.attempts < ATTEMPTS_MAX, "{id:?} lost {} times", queue.attempts);
+            if let Some(Running { number, calls }) = &queue.running {
+                debug_assert!(!calls.is_empty(), "batch {number} runs without calls");
+                debug_assert!(*number <= node.newest_batch, "batch {number} was never begun");
+            }
+            for call in sample(queue.calls()) {
+                debug_assert!(self.ids.contains(&call.id), "queued call {} is unknown", call.id);
+                debug_assert!(
+                    is_of(call.id.origin, call.from),
+                    "{:?} sent call {}",
+                    call.from,
+                    call.id
+                );
+            }
+        }
+        debug_assert_eq!(
+            self.queues.values().map(Queue::len).sum::<usize>(),
+            self.ids.len(),
+            "each call is in exactly one queue"
+        );
+    }
 }
 
 impl Queue {
+    /// The running calls, then the waiting ones.
+    fn calls(&self) -> impl Iterator<Item = &Waiting> {
+        self.running.iter().flat_map(|running| &running.calls).chain(&self.waiting)
+    }
+
+    fn len(&self) -> usize {
+        self.running.as_ref().map_or(0, |running| running.calls.len()) + self.waiting.len()
+    }
+
     /// Puts calls back at the front of the queue.
     fn again(&mut self, calls: Vec<Waiting>) {
         for call in calls.into_iter().rev() {
@@ -223,6 +257,7 @@ impl Member {
     /// Refuses waiting calls during a dispute. A call that was fenced meanwhile gets its outcome
     /// from the fence.
     fn refuse_waiting_calls(&mut self, node: &mut Node) {
+        debug_assert!(self.digests.is_disputed(), "calls are refused without a dispute");
         let Some(leading) = &mut self.leading else { return };
         let term = leading.term();
         let mut calls = Vec::new();
@@ -294,6 +329,7 @@ impl Member {
         calls: Vec<Waiting>,
         refusal: Refusal,
     ) {
+        debug_assert!(!calls.is_empty(), "an empty batch of {queue:?} lost: {refusal:?}");
         let Some(leading) = &mut self.leading else { return };
         node.counters.batches_lost += 1;
         let queue = leading.calls.queue(queue);
@@ -349,6 +385,7 @@ impl Leading {
     /// Afterwards the queue has a running batch, or is empty.
     fn begin_batch(&mut self, node: &mut Node, id: QueueId) {
         let queue = self.calls.queue(id);
+        debug_assert!(queue.running.is_none(), "{id:?} runs two batches at once");
         let limit = if queue.alone > 0 { 1 } else { node.procedures.options(id).batch_calls };
         queue.alone = queue.alone.saturating_sub(1);
         let mut batch = Vec::with_capacity(queue.waiting.len().min(limit));
@@ -397,6 +434,7 @@ impl Leading {
     fn log_calls(&mut self, node: &Node, item: &Item<'_>, queue: QueueId, calls: &[Waiting]) {
         self.calls.forget(calls);
         let queue = self.calls.queue(queue);
+        debug_assert!(queue.running.is_none(), "a batch began before the previous one was logged");
         (queue.attempts, queue.behind) = (0, self.tail.last());
         self.opened(node.now);
         self.open.push(item);

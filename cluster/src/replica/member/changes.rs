@@ -13,6 +13,7 @@ use super::super::message::{RefusalReason, Request};
 use super::super::node::Node;
 use super::super::{Replica, Stage};
 use super::Member;
+use super::renewal::REFUSALS_KEPT;
 
 /// The prefix of such a request. It is sent as a [`Request::Renew`], which a leader of the first
 /// release refuses because the text is not canonical.
@@ -97,8 +98,7 @@ impl Member {
     /// Remembers why the records could not be converted to a logged dictionary, for the node that
     /// requested it.
     pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
-        const KEPT: usize = 16;
-        self.renewal.refused_dictionaries.truncate(KEPT - 1);
+        self.renewal.refused_dictionaries.truncate(REFUSALS_KEPT - 1);
         self.renewal.refused_dictionaries.push_front((dictionary_digest(wanted), error.clone()));
     }
 

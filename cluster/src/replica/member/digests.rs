@@ -43,6 +43,7 @@ use quorate_schema::bytes::Writer;
 
 use super::super::message::PeerMessage;
 use super::super::node::Node;
+use super::super::sample::sample;
 use super::Member;
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
@@ -109,9 +110,12 @@ impl Digests {
     /// Adds this node's digest for a later entry than all before. Returns how many peers' digests
     /// it is compared to.
     fn take(&mut self, own: Own) -> usize {
+        debug_assert!(own.entry.0.is_multiple_of(DIGEST_INTERVAL), "{own:?} is off the interval");
+        debug_assert!(self.own.back().is_none_or(|last| last.entry < own.entry), "{own:?} is late");
         if self.own.len() == KEPT {
             self.own.pop_front();
         }
+        debug_assert!(own.entry > self.agreed, "{own:?} is not after agreed {:?}", self.agreed);
         self.own.push_back(own);
         self.heard.values().filter(|told| digest_at(told, own.entry).is_some()).count()
     }
@@ -179,6 +183,27 @@ impl Digests {
             }
         }
         diverged
+    }
+
+    pub(super) fn assert_invariants(&self, applied: EntryIndex) {
+        assert!(self.own.len() <= KEPT, "{} digests of this node are kept", self.own.len());
+        debug_assert!(
+            self.own.back().is_none_or(|own| own.entry <= applied),
+            "a digest of an entry after applied {applied:?}"
+        );
+        debug_assert!(self.agreed <= applied, "agreed on {:?}, applied {applied:?}", self.agreed);
+        debug_assert!(!self.silent, "a member goes on after it applied uncommitted entries");
+        if let Some(dispute) = &self.dispute {
+            debug_assert!(!dispute.others.is_empty(), "no node differs in {dispute:?}");
+            debug_assert!(
+                self.own.iter().any(|own| own.index == dispute.index),
+                "stale {dispute:?}"
+            );
+        }
+        for (peer, told) in sample(&self.heard) {
+            debug_assert!(told.len() <= KEPT, "{} digests of {peer:?} are kept", told.len());
+            debug_assert!(told.iter().is_sorted_by(|a, b| a.0 < b.0), "{peer:?} is out of order");
+        }
     }
 }
 

@@ -24,6 +24,7 @@ use quorate_engine::{Acknowledged, CommitError, Index};
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
+use super::super::sample::sample;
 use super::Member;
 
 /// See the module. Bounded by the commits that may wait, and by the number of members.
@@ -81,6 +82,24 @@ impl Everywhere {
         };
         members.iter().filter(|member| is_live(member)).copied().collect()
     }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        for (_, sequence) in sample(self.waiting.keys()) {
+            debug_assert!(!node.pending.contains(*sequence), "commit {sequence} is still pending");
+        }
+        for peer in sample(self.applied.keys()) {
+            debug_assert!(node.is_linked(*peer), "the report of {peer:?} outlived its link");
+        }
+        for peer in sample(self.asked.keys()) {
+            debug_assert!(node.is_linked(*peer), "the query to {peer:?} outlived its link");
+        }
+        for peer in sample(self.watchers.keys()) {
+            debug_assert!(node.is_linked(*peer), "the query from {peer:?} outlived its link");
+        }
+        for (peer, since) in sample(&self.unlinked) {
+            debug_assert!(!node.is_linked(*peer), "linked {peer:?} counts as silent since {since}");
+        }
+    }
 }
 
 impl Member {
@@ -92,7 +111,8 @@ impl Member {
         deadline: Ticks,
     ) {
         node.through(sequence);
-        self.everywhere.waiting.insert((index, sequence), deadline);
+        let before = self.everywhere.waiting.insert((index, sequence), deadline);
+        debug_assert_eq!(before, None, "commit {sequence} waits twice");
     }
 
     /// Answers the `AllLive` commits that every live node has applied, and queries the other nodes.

@@ -21,6 +21,7 @@ use quorate_consensus::{Config, EntryIndex, Identity, Member as ConfigMember, Ti
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Request};
 use super::super::node::{Ending, Node};
+use super::super::sample::sample;
 use super::super::window::Item;
 use super::Member;
 use crate::error::ClusterError;
@@ -175,12 +176,46 @@ impl Farewell {
         }
         node.now - *self.unlinked_since.entry(peer).or_insert(node.now)
     }
+
+    pub(super) fn assert_invariants(&self, node: &Node, applied: &Config) {
+        debug_assert!(!self.is_removed, "a removed node goes on");
+        debug_assert!(
+            self.out_as_of.is_none_or(|at| at <= self.told_out),
+            "out as of {:?}, which no peer reported",
+            self.out_as_of
+        );
+        if let Some(at) = self.ended_at {
+            debug_assert!(self.complete, "said goodbye at {at}, although the cluster goes on");
+            debug_assert!(
+                matches!(node.ending, Ending::Stop { .. }),
+                "goodbye in {:?}",
+                node.ending
+            );
+        }
+        debug_assert!(
+            self.alone_since.is_none() || node.links.is_empty(),
+            "linked, and counted as alone"
+        );
+        for &peer in sample(&self.leaving) {
+            debug_assert!(
+                peer == node.identity() || node.is_linked(peer),
+                "unlinked {peer:?} leaves"
+            );
+        }
+        for peer in sample(self.gone.keys()) {
+            debug_assert!(!applied.contains(*peer), "member {peer:?} counts as gone");
+        }
+        for (peer, since) in sample(&self.unlinked_since) {
+            debug_assert!(!node.is_linked(*peer), "linked {peer:?} counts as silent since {since}");
+        }
+    }
 }
 
 impl Member {
     /// The node was asked to end. Takes the first step at once, after the requests that came
     /// earlier.
     pub(in super::super) fn begin_end(&mut self, node: &mut Node) {
+        debug_assert_ne!(node.ending, Ending::No, "the end was not asked for");
         self.close_window_if_due(node);
         self.say_farewell(node);
     }
@@ -218,6 +253,10 @@ impl Member {
 
     /// Sends a request that needs no id, because logging it twice does no harm.
     pub(super) fn ask_without_id(&mut self, node: &mut Node, request: Request) {
+        debug_assert!(
+            matches!(request, Request::Stop | Request::Return | Request::Renew(_)),
+            "{request:?} needs an id"
+        );
         let identity = node.identity();
         let Some(leader) = self.core.leader() else { return };
         let term = self.core.term();
@@ -230,6 +269,7 @@ impl Member {
     }
 
     fn write_off_silent(&mut self, node: &mut Node) {
+        debug_assert!(self.is_leading(), "a {:?} declares members departed", self.core.role());
         let limit = node.settings.departed_after_ms;
         for member in self.applied_config.current.clone() {
             let identity = member.identity;
@@ -336,6 +376,7 @@ impl Member {
     }
 
     fn finish_detach(&mut self, node: &mut Node, deadline: Ticks) {
+        debug_assert!(self.end.is_none(), "a detach overwrites {:?}", self.end);
         let identity = node.identity();
         let holds = |half: &[ConfigMember]| half.iter().any(|m| m.identity == identity);
         let config = &self.applied_config;
@@ -356,6 +397,7 @@ impl Member {
     }
 
     fn finish_stop(&mut self, node: &mut Node, deadline: Ticks) {
+        debug_assert!(self.end.is_none(), "a stop overwrites {:?}", self.end);
         if !self.farewell.complete {
             self.give_up_stop(node, deadline);
             return;

@@ -21,6 +21,7 @@ use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
 use super::super::roster::{Roster, RosterChange};
+use super::super::sample::sample;
 use super::super::window::{Item, OpenWindow, items};
 use super::Member;
 use super::calls::Calls;
@@ -106,6 +107,7 @@ impl Leading {
 
     /// Keeps the refusals and calls that this leader had before it was rebuilt.
     pub(super) fn take_over(&mut self, before: Self) {
+        debug_assert_eq!(self.term, before.term, "refusals and calls belong to one term");
         self.refused = before.refused;
         self.calls = before.calls.behind_those(&self.calls);
     }
@@ -200,6 +202,29 @@ impl Leading {
     pub(super) fn opened(&mut self, now: Ticks) {
         if self.open.count() == 0 {
             self.open_since = now;
+        }
+    }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        self.calls.assert_invariants(node);
+        self.barrier.assert_invariants();
+        let (open, last) = (u64::from(self.open.count()), self.tail.last());
+        debug_assert!(
+            open > 0 || self.open_requests.is_empty(),
+            "requests wait for an empty window"
+        );
+        debug_assert!(open == 0 || self.open_since <= node.now, "opened at {}", self.open_since);
+        if self.barrier.is_closed(node) {
+            debug_assert_eq!(open, 0, "items follow a schema change that is not applied");
+            debug_assert_eq!(self.barrier.index, Some(last), "the tail passes a schema change");
+        } else if self.barrier.index.is_none() {
+            debug_assert!(
+                node.applier.applied().0 + open <= last.0,
+                "the tail ends early, at {last}"
+            );
+        }
+        for (origin, refused) in sample(&self.refused) {
+            debug_assert!(refused.len() <= REFUSED_MAX, "{} refusals of {origin:x}", refused.len());
         }
     }
 }
@@ -375,7 +400,7 @@ impl Member {
         }
         let idle = self.core.commit() == self.core.last().0;
         let logged =
-            leading.tail.next().0.checked_sub(1 + open).expect("the tail has what is open");
+            leading.tail.next().0.checked_sub(1 + open).expect("the tail has the open window");
         let under_way = logged.checked_sub(node.applier.applied().0).expect("it was logged");
         let may_follow = leading.under_way.may_follow(open, under_way);
         if idle || may_follow || leading.window_deadline(node) <= node.now {
@@ -403,6 +428,7 @@ impl Member {
         let open = std::mem::take(&mut leading.open);
         let waiting = std::mem::take(&mut leading.open_requests);
         let (payload, count) = open.close();
+        debug_assert!(count > 0, "an empty window is proposed");
         let first_index = leading.tail.next().0 - u64::from(count);
         let term = leading.term;
         let before = self.core.last().0;
@@ -434,6 +460,7 @@ impl Member {
     /// Leadership is over. Refuses the open window's requests and the queued calls, so that their
     /// origins can ask the next leader at once.
     pub(super) fn abandon(&mut self, node: &mut Node, leading: Leading) {
+        debug_assert!(self.leading.is_none(), "{:?} is abandoned and still led", leading.term);
         for (from, id) in leading.open_requests.into_iter().chain(leading.calls.into_requests()) {
             self.refuse(node, from, id, leading.term, RefusalReason::WrongTerm);
         }

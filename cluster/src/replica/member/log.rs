@@ -84,6 +84,7 @@ impl Member {
             return;
         }
         node.counters.elections_won += 1;
+        debug_assert!(term >= self.last_led, "leads {term:?} after {:?}", self.last_led);
         self.last_led = term;
         let entries: Vec<Entry> =
             self.core.entries_from(self.applied_entry.next()).cloned().collect();
@@ -116,7 +117,7 @@ impl Member {
                 return; // nothing of this becomes visible or is answered
             }
         }
-        assert_eq!(self.applied_entry, upto, "the log holds what is committed");
+        assert_eq!(self.applied_entry, upto, "the log holds the committed entries");
         node.applier.publish();
         if entries.iter().any(|entry| matches!(entry.body, Body::Window { .. })) {
             self.transfers.note_commit(node.now);
@@ -244,6 +245,7 @@ impl Member {
                 }
             }
         }
+        debug_assert_eq!(node.applier.applied(), index, "each item takes one log index");
         Ok(())
     }
 
@@ -256,6 +258,7 @@ impl Member {
         let hold = self.log_hold(node);
         let upto = self.kept.beyond(node.log_keep_bytes(), hold);
         if let Some(upto) = upto {
+            debug_assert!(upto <= self.applied_entry, "{upto:?} is compacted before it is applied");
             self.drive(node, CoreInput::Compact { upto });
         }
     }
@@ -268,6 +271,8 @@ impl Kept {
     }
 
     fn push(&mut self, entry: &Entry) {
+        let follows = |(last, _): &(EntryIndex, usize)| last.next() == entry.index;
+        debug_assert!(self.entries.back().is_none_or(follows), "a gap before {:?}", entry.index);
         let payload = match &entry.body {
             Body::Window { payload, .. } => payload.len(),
             Body::Noop | Body::Config(_) => 0,
@@ -301,6 +306,18 @@ impl Kept {
             fits
         };
         self.entries.iter().find(fits).map(|(index, _)| *index)
+    }
+
+    pub(super) fn assert_invariants(&self, first: EntryIndex, applied: EntryIndex) {
+        let (count, bytes) = (self.entries.len(), self.bytes);
+        assert_eq!(count == 0, bytes == 0, "{count} kept entries take {bytes} bytes");
+        debug_assert!(bytes >= count * ENTRY_OVERHEAD_BYTES, "{count} entries take {bytes} bytes");
+        let (Some((oldest, _)), Some((newest, _))) = (self.entries.front(), self.entries.back())
+        else {
+            return;
+        };
+        debug_assert!(*oldest >= first, "{oldest:?} is counted, but the log begins at {first:?}");
+        debug_assert_eq!(*newest, applied, "the newest applied entry is not counted");
     }
 }
 

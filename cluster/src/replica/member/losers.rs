@@ -23,6 +23,7 @@ use super::super::message::RefusalReason;
 use super::super::node::Node;
 use super::super::pending::{Ended, RequestKind};
 use super::super::planted::ReplicaBug;
+use super::super::sample::sample;
 use super::Member;
 
 /// The longest wait for a transaction that has a reservation, ms: it may never come.
@@ -59,7 +60,8 @@ impl Losers {
             (term, deadline) = (term.min(self.earliest.0), deadline.min(self.earliest.1));
         }
         self.earliest = (term, deadline);
-        self.waiting.insert(place, loser);
+        let before = self.waiting.insert(place, loser);
+        debug_assert!(before.is_none(), "request {} lost twice", place.1);
     }
 
     /// Removes the transactions that wait for a log index up to `applied`.
@@ -85,6 +87,19 @@ impl Losers {
             }
         }
         over
+    }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        let (term, deadline) = self.earliest;
+        for (&(index, sequence), loser) in sample(&self.waiting) {
+            debug_assert!(!node.pending.contains(sequence), "loser {sequence} is still pending");
+            debug_assert!(
+                index > node.applier.applied(),
+                "loser {sequence} waits for applied {index}"
+            );
+            debug_assert!(term <= loser.term, "{term:?} is no lower bound for {loser:?}");
+            debug_assert!(deadline <= loser.deadline, "{deadline} is no lower bound for {loser:?}");
+        }
     }
 }
 

@@ -126,6 +126,7 @@ impl Member {
     /// its image transfer could resume, since outside the configuration it would have to start
     /// over.
     fn lost_newcomers(&mut self, node: &Node, current: &[ConfigMember]) -> Vec<Identity> {
+        debug_assert!(self.is_leading(), "a {:?} gives up newcomers", self.core.role());
         let limit = node.settings.departed_after_ms.max(KEEP_MS);
         let newcomers = current.iter().filter(|member| {
             member.rank == 0 && node.roster.rank(member.identity.node).is_some_and(|rank| rank > 0)

@@ -9,7 +9,7 @@
 //! incarnations), `transfer` (images), `digests` (comparing states) and `farewell` (stop and
 //! detach).
 //!
-//! Invariants:
+//! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
 //! * the engine holds exactly the transactions of the entries up to `applied_entry`;
 //! * `leading` exists iff the core leads, and its tail covers exactly the windows of the log after
@@ -24,6 +24,7 @@ mod changes;
 mod digests;
 mod everywhere;
 mod farewell;
+mod invariants;
 mod leading;
 mod log;
 mod losers;

@@ -37,6 +37,18 @@ struct Handover {
     give_up_at: Ticks,
 }
 
+impl Operators {
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        if let Some(Handover { to, asked_at, give_up_at, .. }) = self.handover {
+            debug_assert!(
+                asked_at <= node.now,
+                "{to} was asked to lead at {asked_at}, in the future"
+            );
+            debug_assert!(asked_at <= give_up_at, "{to} was asked to lead after {give_up_at}");
+        }
+    }
+}
+
 impl Member {
     /// An operator's request, other than to recover.
     pub(in super::super) fn operator(
@@ -46,6 +58,7 @@ impl Member {
         (sequence, low_water): (u64, u64),
         request: AdminRequest,
     ) {
+        debug_assert_ne!(request, AdminRequest::Recover, "the replica recovers, not its member");
         let change = match roster_change(request) {
             Ok(change) => change,
             Err(AdminRequest::TransferLeadership { to }) => {
@@ -145,6 +158,7 @@ impl Member {
         if let Some(handover) = self.operators.handover.take() {
             node.admin_refused(handover.token, error.clone());
         }
+        debug_assert!(!self.has_operator_requests(), "{:?} is left waiting", self.operators);
     }
 
     /// True once the applied configuration reflects the change.

@@ -42,6 +42,7 @@ use quorate_engine::Index;
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
+use super::super::sample::sample;
 use super::Member;
 use super::arrival::OWN_READER;
 use crate::fresh::{FreshError, Freshness};
@@ -258,6 +259,45 @@ impl Reads {
         }
         self.question.take_if(|question| question.readers.is_empty());
     }
+
+    pub(super) fn assert_invariants(&self, is_leading: bool) {
+        assert_eq!(self.deadlines.len(), self.readers.len(), "each reader has one deadline");
+        if let Some(question) = &self.question {
+            assert_eq!(question.number, self.questions, "an old question is in flight");
+            debug_assert!(
+                !question.readers.is_empty(),
+                "question {} has no reader",
+                question.number
+            );
+        }
+        if let Some(round) = &self.round {
+            assert_eq!(round.number, self.rounds, "an old round is in flight");
+            debug_assert!(is_leading, "a follower runs round {}", round.number);
+            debug_assert!(!round.askers.is_empty(), "round {} has no asker", round.number);
+        }
+        debug_assert!(is_leading || self.askers.is_empty(), "a follower keeps {:?}", self.askers);
+        for (&token, reader) in sample(&self.readers) {
+            debug_assert!(
+                self.deadlines.contains(&(reader.deadline, token)),
+                "reader {token} would never expire"
+            );
+            let is_listed = |index| self.at_least.contains(&(index, token));
+            debug_assert!(
+                reader.index.is_none_or(is_listed),
+                "reader {token} would never be woken"
+            );
+        }
+        for (_, token) in sample(&self.at_least) {
+            debug_assert!(self.waits(*token), "answered reader {token} waits for a log index");
+        }
+        for confirmed in sample(&self.confirmed) {
+            debug_assert!(
+                !confirmed.readers.is_empty(),
+                "no reader waits for {:?}",
+                confirmed.entry
+            );
+        }
+    }
 }
 
 impl Member {
@@ -420,6 +460,10 @@ impl Member {
     }
 
     fn tell_reader(&mut self, node: &mut Node, token: u64, result: Result<Index, FreshError>) {
+        debug_assert!(
+            token == OWN_READER || !self.reads.waits(token),
+            "answered reader {token} waits"
+        );
         if token == OWN_READER {
             self.arrival.is_over |= result.is_ok(); // else it asks again
         } else {

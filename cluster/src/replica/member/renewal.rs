@@ -57,6 +57,9 @@ const TOLD_MS: Ticks = 3 * TELL_MS;
 /// nodes of the first release refuse because the text is not canonical.
 const PROGRAM: &str = "// The program of node ";
 
+/// How many refused schema changes are remembered.
+pub(super) const REFUSALS_KEPT: usize = 16;
+
 /// A member's state for schema changes, which outlasts terms.
 #[derive(Debug, Default)]
 pub(super) struct Renewal {
@@ -86,6 +89,17 @@ pub(super) struct Barrier {
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
 }
 
+impl Renewal {
+    pub(super) fn assert_invariants(&self) {
+        let refusals = self.refused_dictionaries.len();
+        assert!(refusals <= REFUSALS_KEPT, "{refusals} refused schema changes are kept");
+        debug_assert!(
+            self.asked_behind.is_none() || self.asked_dictionary.is_some(),
+            "an answer is awaited to a schema request that was never sent"
+        );
+    }
+}
+
 impl Barrier {
     /// True while nothing may be logged.
     pub(super) fn is_closed(&self, node: &Node) -> bool {
@@ -99,7 +113,15 @@ impl Barrier {
     }
 
     pub(super) fn put_off(&mut self, from: Identity, term: Term, id: TransactionId, what: Request) {
+        debug_assert!(self.index.is_some(), "request {id} is deferred without a barrier");
         self.put_off.push((from, term, id, what));
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        debug_assert!(
+            self.index.is_some() || self.put_off.is_empty(),
+            "deferred without a barrier"
+        );
     }
 }
 
@@ -169,6 +191,7 @@ impl Member {
     }
 
     fn ask_for_dictionary(&mut self, node: &mut Node, wanted: &Dictionary) {
+        debug_assert!(!node.schema_settled, "a program that is served asks for a schema change");
         let term = self.core.term();
         let is_asked = self
             .renewal
@@ -237,6 +260,7 @@ impl Member {
         index: Index,
         text: &str,
     ) -> Result<(), Malformed> {
+        debug_assert_eq!(index.0, node.applier.applied().0 + 1, "a schema change out of order");
         let malformed = |what| Malformed { what, offset: 0 };
         let wanted = parse(text).ok_or(malformed("a schema that is none"))?;
         let Some((next, dictionary)) = node.lineage.next(&wanted) else {
@@ -310,6 +334,11 @@ impl Leading {
         node: &Node,
         entries: &[Entry],
     ) -> Result<(Self, Vec<(Identity, Term, TransactionId, Request)>), Malformed> {
+        debug_assert!(
+            self.barrier.index.is_some_and(|at| at <= node.applier.applied()),
+            "the barrier at {:?} is lifted before it is applied",
+            self.barrier.index
+        );
         assert_eq!(self.open.count(), 0, "something was logged behind a barrier");
         let Barrier { put_off, programs, .. } = std::mem::take(&mut self.barrier);
         let mut next = Self::rebuild(node, self.term(), entries)?;

@@ -20,7 +20,7 @@ use super::Member;
 pub(super) type Done = (u64, Result<Index, CommitError>);
 
 /// How many repeated requests are remembered.
-const REPEATED_MAX: usize = 1 << 16;
+pub(super) const REPEATED_MAX: usize = 1 << 16;
 
 /// The reason given for a dispute that only the leader has seen.
 const DISPUTED: &str = "the leader's state differs from that of other nodes, and no quorum has the \
@@ -34,6 +34,7 @@ impl Member {
         submission: &Submission,
         options: CommitOptions,
     ) {
+        debug_assert_eq!(submission.id.origin, node.origin(), "a transaction of another origin");
         let (sequence, kind) = (submission.id.sequence, RequestKind::Transaction);
         if node.ending != Ending::No {
             return node.complete(sequence, kind, Err(CommitError::Stopped));
@@ -227,6 +228,10 @@ impl Member {
             let id = node.transaction_id(sequence);
             node.complete(sequence, kind, Err(CommitError::InDoubt(id)));
         }
+        debug_assert!(
+            node.pending.next_deadline().is_none_or(|at| at > node.now),
+            "a late request"
+        );
     }
 
     /// Fails the waiting requests if there is no quorum, since no leader can be expected.
@@ -238,6 +243,7 @@ impl Member {
             node.counters.no_quorum += 1;
             node.complete(sequence, kind, Err(self.no_quorum(node)));
         }
+        debug_assert!(!node.pending.has_waiting(), "a request waits without a quorum");
     }
 
     pub(super) fn no_quorum(&self, node: &Node) -> CommitError {

@@ -80,6 +80,8 @@ impl Member {
         begins_anew: bool,
         must_wait: bool,
     ) {
+        debug_assert!(begins_anew || !must_wait, "only a beginning is waited for");
+        debug_assert!(append.is_none_or(|(first, last)| first <= last), "appends {append:?}");
         node.persisting += 1;
         if !node.settings.is_durable {
             node.persisted = node.persisting;
@@ -92,6 +94,8 @@ impl Member {
             let appended = self.core.entries_from(first);
             appended.take_while(|entry| entry.index <= last).cloned().collect()
         });
+        let is_gapless = |a: &Entry, b: &Entry| a.index.next() == b.index;
+        debug_assert!(entries.is_sorted_by(is_gapless), "the entries of {append:?} have a gap");
         node.output(Output::Persist(Persist {
             sequence: node.persisting,
             beginning: begins_anew.then(|| self.checkpoint(node)),
@@ -152,6 +156,7 @@ impl Member {
 
     /// Applies the stored entries that were known to be committed, before this node meets any peer.
     pub(super) fn apply_known(&mut self, node: &mut Node) {
+        debug_assert!(self.leading.is_none(), "a node leads before its stored log is applied");
         while self.applied_entry < self.core.commit() && self.end.is_none() {
             let upto = EntryIndex(self.applied_entry.0 + AT_ONCE).min(self.core.commit());
             self.apply(node, upto, false);

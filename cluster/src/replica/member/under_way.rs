@@ -34,6 +34,10 @@ pub(super) struct UnderWay {
 
 impl UnderWay {
     pub(super) fn proposed(&mut self, entry: EntryIndex, now: Ticks) {
+        debug_assert!(
+            self.windows.back().is_none_or(|(last, _)| *last < entry),
+            "{entry:?} is late"
+        );
         self.windows.push_back((entry, now));
     }
 
@@ -42,6 +46,10 @@ impl UnderWay {
         while let Some(&(entry, proposed)) = self.windows.front()
             && entry <= upto
         {
+            debug_assert!(
+                proposed <= now,
+                "{entry:?} was proposed at {proposed}, committed at {now}"
+            );
             let is_slow = now > proposed;
             self.slow_in_a_row = if is_slow { self.slow_in_a_row.saturating_add(1) } else { 0 };
             self.windows.pop_front();
@@ -61,6 +69,7 @@ impl UnderWay {
 
     /// May a window of `open` transactions follow `under_way` others that are not committed?
     pub(super) fn may_follow(&self, open: u64, under_way: u64) -> bool {
+        debug_assert!(open > 0, "an empty window follows {under_way} transactions");
         self.slow_in_a_row >= SLOW_WINDOWS && under_way <= open.saturating_mul(SHARE)
     }
 }

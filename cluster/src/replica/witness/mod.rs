@@ -48,7 +48,9 @@ use std::collections::BTreeMap;
 use quorate_consensus::{Config, Core, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
 
 use super::api::ReplicaSettings;
+use super::node::Node;
 use super::planted::ReplicaBug;
+use super::sample::sample;
 
 /// A node's account, in each handshake, of the state that it started with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -217,6 +219,7 @@ impl Witness {
 
     /// Records the provenance of a peer that takes part.
     fn note(&mut self, peer: Identity, says: &Provenance) {
+        debug_assert_ne!(says.trust, Trust::InQuestion, "{peer:?} takes part while in question");
         let &Provenance { run, tag, end, trust } = says;
         let before = self.seen.get(&peer.node);
         let before = before.filter(|seen| seen.incarnation == peer.incarnation);
@@ -233,12 +236,27 @@ impl Witness {
     /// The disk now has everything that this node may have lost, as of this term. The next process
     /// shows that by its run number.
     fn end_catching_up(&mut self, own: Identity, term: Term) {
+        debug_assert_eq!(self.says.trust, Trust::Cleared, "only a cleared node skips runs");
         let more = run_after_catching_up(self.says.run, term) - self.says.run;
         let run = skipped_runs(&self.seen, own).saturating_add(more);
         let incarnation = own.incarnation;
         let seen = Seen { incarnation, run, tag: 0, held: EntryIndex(0), is_older: false };
         self.seen.insert(own.node, seen);
         (self.is_catching_up, self.is_unstored) = (false, true);
+    }
+
+    pub(super) fn assert_invariants(&self, node: &Node) {
+        let Provenance { trust, end, .. } = self.says;
+        debug_assert!(self.answers.is_empty() || self.is_in_question(), "answers while {trust:?}");
+        debug_assert!(
+            !self.is_catching_up || trust == Trust::Cleared,
+            "catching up while {trust:?}"
+        );
+        debug_assert!(self.holds <= end, "reported {:?}, but handshakes say {end:?}", self.holds);
+        for (&id, aside) in sample(&self.aside) {
+            debug_assert_eq!(id, aside.identity.node, "a peer is set aside under another node");
+            debug_assert_ne!(id, node.identity().node, "a node set itself aside");
+        }
     }
 }
 

@@ -173,6 +173,7 @@ impl Replica {
 
     /// A linked peer came into question.
     fn set_aside(&mut self, peer: Identity) {
+        debug_assert!(self.node.is_linked(peer), "{peer:?} has no link to set aside");
         let says = self.node.links.get(&peer.node).and_then(|link| link.provenance);
         let says = says.map(|says| Provenance { trust: Trust::InQuestion, ..says });
         self.link_broke(peer);
@@ -260,6 +261,7 @@ impl Replica {
 
     /// Tells a peer that it had more.
     fn accuse(&mut self, peer: Identity) {
+        debug_assert!(self.node.witness.is_aside(peer.node), "accused {peer:?} takes part");
         let now = self.node.now;
         let witness = &mut self.node.witness;
         let mut run = 0;
@@ -280,11 +282,13 @@ impl Replica {
     }
 
     fn ask_witness(&mut self, peer: Identity) {
+        debug_assert!(self.node.witness.is_in_question(), "{peer:?} is asked without a doubt");
         self.node.output(Output::send(peer, PeerMessage::AskDisk));
     }
 
     /// Answers a peer in question.
     fn testify(&mut self, peer: Identity) {
+        debug_assert!(self.node.witness.is_aside(peer.node), "a testimony for linked {peer:?}");
         let Stage::Member(member) = &self.stage else { return };
         let core = member.core();
         let leads = core.role() == Role::Leader && core.has_committed_in_term();
@@ -352,6 +356,7 @@ impl Replica {
 
     /// A witness knows that this node once had more than its disk has.
     fn come_into_question(&mut self, from: Identity) {
+        debug_assert_eq!(self.node.witness.says.trust, Trust::Plain, "doubted a second time");
         warn!(
             node = from.node.0,
             "this node's disk was put back to an earlier state, as another node knows: it takes no \
@@ -382,6 +387,7 @@ impl Replica {
 
     /// Changes this node's trust, and reconnects to all peers with the new provenance.
     fn trust(&mut self, trust: Trust) {
+        debug_assert_ne!(trust, Trust::Plain, "only a new process or incarnation is plain");
         self.break_links();
         let witness = &mut self.node.witness;
         witness.is_catching_up = trust == Trust::Cleared;
@@ -397,6 +403,7 @@ impl Replica {
     fn break_links(&mut self) {
         let peers: Vec<Identity> = self.node.links.values().map(|link| link.identity).collect();
         peers.into_iter().for_each(|peer| self.link_broke(peer));
+        debug_assert!(self.node.links.is_empty(), "links are left: {:?}", self.node.links);
         self.node.witness.aside.clear();
         self.node.witness.answers.clear();
     }

@@ -36,6 +36,7 @@ use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Ticks};
 use super::super::api::NEVER;
 use super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
 use super::super::node::Node;
+use super::super::sample::sample;
 use super::Member;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
@@ -108,6 +109,22 @@ impl Transfers {
         let after = behind.clone().find(|(who, _)| self.turn.is_none_or(|turn| **who > turn));
         after.or_else(|| behind.clone().next()).map(|(who, _)| *who)
     }
+
+    pub(super) fn assert_invariants(&self, node: &Node, applied: EntryIndex, is_leading: bool) {
+        let (installed, persisting) = (self.installed_with, node.persisting);
+        assert!(installed <= persisting, "an image is in write {installed}, of {persisting}");
+        debug_assert!(is_leading || self.tails.is_empty(), "a follower holds {:?}", self.tails);
+        for (peer, sending) in sample(&self.sending) {
+            sending.assert_invariants(node.is_linked(*peer));
+            let id = sending.id();
+            debug_assert!(self.tails.contains_key(peer), "no log is held for {id:?} to {peer:?}");
+            debug_assert!(id.number <= self.begun, "{id:?} of {} images", self.begun);
+            debug_assert!(id.last <= applied, "{id:?} reaches beyond applied {applied:?}");
+        }
+        if let Some(receiving) = &self.receiving {
+            receiving.assert_invariants();
+        }
+    }
 }
 
 fn limits(node: &Node) -> PieceLimits {
@@ -126,6 +143,7 @@ impl Member {
         let stream = node.applier.image_stream();
         let last = self.applied_entry;
         let head = self.image_head(node);
+        debug_assert_ne!(to, node.identity(), "a node sends an image to itself");
         self.transfers.begun += 1;
         let id = ImageId { term: self.core.term(), number: self.transfers.begun, last };
         let sending = Sending::new(id, head, stream, node.now);
@@ -357,6 +375,8 @@ impl Member {
     }
 
     fn install_image(&mut self, node: &mut Node, image: ReceivedImage) {
+        debug_assert!(!self.is_leading(), "a leader installs {:?}", image.id);
+        debug_assert!(image.built.is_complete(), "{:?} is installed in part", image.id);
         let ReceivedImage { from, id, head, built } = image;
         let last = id.last;
         if last <= self.core.commit() {

@@ -56,6 +56,7 @@ impl Pace {
 
     /// A piece was made.
     pub(super) fn made(&mut self, piece: Made, now: Ticks, rate: u64) {
+        debug_assert!(piece.rest_us() <= FULL_REST_US, "{piece:?} rests longer than a full piece");
         let now_us = now.saturating_mul(1_000);
         // Rests that were skipped while the leader was idle are not made up for later.
         let owed_us = if now < self.busy_until { self.rests_until_us } else { 0 };

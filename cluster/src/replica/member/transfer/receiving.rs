@@ -150,4 +150,9 @@ impl Receiving {
         let total_bytes = if whole { done_bytes } else { total_bytes.max(done_bytes + 1) };
         node.event(ClusterEvent::StateTransfer { node: self.from.node, done_bytes, total_bytes });
     }
+
+    pub(in super::super::super) fn assert_invariants(&self) {
+        debug_assert!(!self.builder.is_complete(), "{:?} is whole and not installed", self.id);
+        debug_assert!(self.pieces > 0, "{:?} is kept without its first piece", self.id);
+    }
 }

@@ -171,6 +171,7 @@ impl Sending {
 
     /// Makes the next piece. `None` at the end of the image.
     pub(super) fn make_piece(&mut self, limits: PieceLimits, now: Ticks) -> Option<Made> {
+        debug_assert!(self.has_room(limits), "no room for another piece of {:?}", self.id);
         if self.window.is_empty() {
             self.moved_at = now; // nothing was in flight, so no progress was due
         }
@@ -218,6 +219,7 @@ impl Sending {
             self.confirmed_bytes += piece.len() as u64;
             self.confirmed += 1;
         }
+        debug_assert_eq!(self.confirmed, pieces, "confirmed pieces are missing from the window");
         self.next = if self.awaits_word { self.confirmed } else { self.next.max(self.confirmed) };
         self.awaits_word = false;
         self.moved_at = now;
@@ -273,5 +275,24 @@ impl Sending {
         self.moved_at = now;
         self.next = self.confirmed;
         Due::Ask
+    }
+
+    pub(super) fn assert_invariants(&self, is_linked: bool) {
+        let (confirmed, next, in_flight) = (self.confirmed, self.next, self.window.len());
+        debug_assert!(confirmed <= next, "piece {next} is next, but {confirmed} are confirmed");
+        debug_assert!(next <= confirmed + in_flight as u64, "piece {next} is next, but not made");
+        debug_assert!(in_flight <= PIECES_IN_FLIGHT, "{in_flight} pieces are in flight");
+        debug_assert_eq!(
+            self.window.iter().map(|piece| piece.len() as u64).sum::<u64>(),
+            self.window_bytes,
+            "the bytes in flight"
+        );
+        debug_assert!(self.asked <= ASKS_MAX, "the receiver was asked {} times", self.asked);
+        debug_assert_eq!(
+            self.cut_at.is_none(),
+            is_linked,
+            "{:?} missed a change of its link",
+            self.id
+        );
     }
 }
