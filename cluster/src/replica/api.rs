@@ -85,6 +85,8 @@ impl ReplicaSettings {
 }
 
 /// The origin of the transactions of a node in one of its runs.
+///
+/// Each run has its own origin, so sequences can start again without being stored.
 pub fn origin_of(identity: Identity, run: u32) -> u128 {
     identity.incarnation.0.wrapping_add(run.into())
 }

@@ -13,6 +13,9 @@
 //! linked and blank, and then forms the cluster alone; the others join it. It does not report
 //! itself as blank, so no other node proposes meanwhile, and if two nodes hold a backup, neither
 //! begins.
+//!
+//! Forming has no start message. Any member's `Standing` names the beginning, and can be repeated,
+//! as a lossy network requires.
 
 use std::collections::BTreeSet;
 

@@ -5,6 +5,9 @@
 //! its whole log, at log indexes far beyond any of the old epoch. A node that still holds state of
 //! an older epoch gives it up: it joins as a new incarnation, and never counts as its old one.
 //! Nodes of one cluster in different epochs are never linked.
+//!
+//! The survivor keeps its uncommitted entries too, because the lost nodes may have acknowledged
+//! them.
 
 use std::cmp::Ordering;
 

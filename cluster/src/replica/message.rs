@@ -34,6 +34,9 @@ pub enum PeerMessage {
         reason: DeclineReason,
     },
     /// The sender asks to be admitted: it wants the state or its rank, or it cancels its `Leave`.
+    ///
+    /// It carries no identity or rank. The link's handshake names the sender and the configuration
+    /// has its rank, and the sender's own claims could contradict them.
     Join {
         /// The newest entry as of which the sender knows that it is out of the configuration; 0 if
         /// it knows of none.

@@ -8,6 +8,9 @@
 //!
 //! Invariants: ids are never reused; some node has a rank; at most [`NODES_MAX`] nodes are listed.
 //! The roster is equal on all nodes at the same log index.
+//!
+//! A node prefers the addresses of its own list until an operator sets one, because nodes may reach
+//! each other by different names.
 
 use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};

@@ -6,6 +6,9 @@
 //!
 //! A transaction's body is its write set, the same bytes that were certified. A stop, a departure
 //! or a return names an identity. Nothing here looks inside a write set.
+//!
+//! Stops and departures take a log index like transactions, so every node sees the end at the same
+//! position and images carry it. Transactions therefore need not have adjacent log indexes.
 
 use quorate_consensus::{Identity, Payload};
 use quorate_engine::TransactionId;

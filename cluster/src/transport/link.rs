@@ -3,6 +3,9 @@
 //! A link is *up* from the moment that one process, in one incarnation, has welcomed all channels
 //! until any channel breaks. Only the node with the higher id dials, so two nodes never have to
 //! choose between two links.
+//!
+//! One broken connection takes the whole link down, so the replica sees two states of a link
+//! instead of eight.
 
 use std::io;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};

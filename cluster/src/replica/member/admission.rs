@@ -8,6 +8,9 @@
 //!
 //! The old incarnation is known to be gone because there is at most one link per node: a peer is
 //! linked to the new incarnation only after the old link closed or fell silent.
+//!
+//! A joining node always gets an image, even if the leader's log reaches back far enough. It holds
+//! no state, so the log would have to be whole, and one path is easier to test than two.
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Member as ConfigMember, Term};
 
