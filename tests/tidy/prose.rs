@@ -22,7 +22,30 @@ const RELEASED: &[&str] = &["what is given to the procedure"];
 const PER_THOUSAND_MAX: usize = 3;
 
 /// The most pronouns of each part of the tree. Lower a number when you can; never raise one.
-const COUNTS_MAX: &[(&str, usize)] = &[];
+const COUNTS_MAX: &[(&str, usize)] = &[
+    (".", 4),
+    ("benches", 6),
+    ("bindings", 37),
+    ("cli", 14),
+    ("cluster", 76),
+    ("consensus", 6),
+    ("coordination", 24),
+    ("docs", 17),
+    ("durable", 2),
+    ("engine", 4),
+    ("log", 2),
+    ("monitor", 2),
+    ("schema", 39),
+    ("sql", 15),
+    ("store", 14),
+    ("tests/faults", 1),
+    ("tests/histories", 2),
+    ("tests/kills", 4),
+    ("tests/simulation", 2),
+    ("tests/tidy", 3),
+    ("tests/zookeeper", 3),
+    ("xtask", 2),
+];
 
 /// One paragraph: its words in lower case, each with its line and whether a sentence begins there.
 type Paragraph = Vec<(String, usize, bool)>;
