@@ -194,7 +194,7 @@ impl AdminClient {
         self.send(Kind::Guest, frame)?;
         match self.receive(PAYLOAD_BYTES_MAX)? {
             (Kind::Guest, payload) => Ok(payload),
-            _ => Err(self.stranger("no answer to the request".to_string())),
+            _ => Err(self.stranger("no answer to what was asked".to_string())),
         }
     }
 
@@ -348,7 +348,7 @@ impl AdminClient {
         self.send(Kind::AdminRequest, frame)?;
         let (kind, payload) = self.receive(ADMIN_ANSWER_BYTES_MAX)?;
         if kind != Kind::AdminAnswer {
-            return Err(self.stranger("no answer to the request".to_string()));
+            return Err(self.stranger("no answer to what was asked".to_string()));
         }
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;

@@ -16,7 +16,7 @@ const PRONOUNS: &[&str] = &["who", "whom", "whose", "whoever", "what", "whatever
 const BEGINNINGS: &[&str] = &["of", "so many", "so much", "those that", "those who", "that of"];
 
 /// Texts that are values of released fields, so programs may compare them.
-const RELEASED: &[&str] = &["what is given to the procedure"];
+const RELEASED: &[&str] = &["what is given to the procedure", "no answer to what was asked"];
 
 /// No part may have more pronouns in 1000 words.
 const PER_THOUSAND_MAX: usize = 3;

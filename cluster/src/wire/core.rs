@@ -34,7 +34,7 @@ impl Wire for Message {
         let (term, mut body) = Wire::decode(reader)?;
         if let MessageBody::Append { previous, entries, .. } = &mut body {
             if previous.0.checked_add(entries.len() as u64).is_none() {
-                return Err(reader.malformed("entries beyond the last log index"));
+                return Err(reader.malformed("entries beyond the last index"));
             }
             let mut index = *previous;
             for entry in entries {

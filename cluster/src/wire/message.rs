@@ -192,7 +192,7 @@ impl Wire for Genesis {
     fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (cluster_id, members) = (reader.u128()?, decode_members(reader)?);
         if members.windows(2).any(|pair| pair[0].identity.node == pair[1].identity.node) {
-            return Err(reader.malformed("a cluster begins with one incarnation of each node"));
+            return Err(reader.malformed("a cluster begins with one life of each node"));
         }
         let addresses = members.iter().map(|_| String::decode(reader)).collect::<Result<_, _>>()?;
         Ok(Self { cluster_id, members, addresses, dictionary: reader.u128()? })

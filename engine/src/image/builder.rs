@@ -371,7 +371,7 @@ impl ImageBuilder {
             return Err(from.malformed("generations that do not follow each other").into());
         }
         if noted < ordered {
-            return Err(from.malformed("more keys than writes of keys").into());
+            return Err(from.malformed("keys that nobody wrote").into());
         }
         self.objects += 1;
         let generation = Box::new(Generation { noted, ..Generation::new(start, end) });
