@@ -198,6 +198,10 @@ impl Replica {
         if !member.is_current() {
             reasons.push((own, "a leader, and its newest entries".to_string()));
         }
+        // Else a restart would put this node in question again, although it was reported ready.
+        if self.node.witness.is_catching_up() {
+            reasons.push((own, "its disk to store the entries that it may have lost".to_string()));
+        }
         if !self.node.schema_settled {
             reasons.push((own, "the log to take over its newer schema".to_string()));
         }

@@ -12,7 +12,7 @@ use quorate_consensus::Identity;
 use quorate_engine::{Access, Index, Isolation, Outcome, TransactionId};
 
 use crate::support::disks::{Disks, kill, open};
-use crate::support::mini::{Machine, Mini, settings};
+use crate::support::mini::{Machine, Mini, ready, settings};
 use crate::support::{Node, add, amount, eventually, params, text};
 
 /// Copies a folder, as `cp -r` does, in the place of the one that is there.
@@ -343,6 +343,31 @@ fn a_node_that_caught_up_counts_for_a_witness_that_did_not_see_it_catch_up() {
     restart(&mut mini, &disk);
     meet(&mut mini, &[(0, 2)]);
     assert!(mini.leader().is_some(), "two nodes of three have all that was committed");
+    mini.commit(0, "afterwards");
+    assert!(mini.nodes[0].knows("late"));
+}
+
+/// Node 0 catches up on a slow disk. Operators rely on a ready node, so it must not be in question
+/// again when it is restarted.
+#[test]
+fn a_node_that_was_put_back_counts_from_the_moment_it_is_ready() {
+    let (mut mini, disk) = cleared_after_a_put_back(false);
+    mini.nodes[0].stalled = true;
+    meet(&mut mini, &ALL);
+    for round in 0.. {
+        mini.run(100);
+        if ready(&mini, 0) {
+            break;
+        }
+        assert!(round < 10, "not ready: {:?}", mini.nodes[0].replica.status().waiting_for);
+        mini.nodes[0].stalled = false;
+        mini.store(0);
+        mini.nodes[0].stalled = true;
+    }
+    // Node 1 is lost, and node 0 is restarted.
+    ALL.into_iter().for_each(|(a, b)| mini.cut(a, b));
+    restart(&mut mini, &disk);
+    meet(&mut mini, &[(0, 2)]);
     mini.commit(0, "afterwards");
     assert!(mini.nodes[0].knows("late"));
 }

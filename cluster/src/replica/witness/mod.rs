@@ -156,6 +156,9 @@ pub(super) struct Witness {
     asked_at: Ticks,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
     is_catching_up: bool,
+    /// While it is catching up and its log lacks nothing: the write after which the disk lacks
+    /// nothing either, and the term in that write. A busy disk always has newer writes waiting.
+    complete_with: Option<(u64, Term)>,
     /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
     holds: EntryIndex,
     holds_at: Ticks,
@@ -185,6 +188,11 @@ impl Witness {
 
     pub(super) fn is_in_question(&self) -> bool {
         self.says.trust == Trust::InQuestion
+    }
+
+    /// Whether the node is cleared, but would be in question again after a restart.
+    pub(super) fn is_catching_up(&self) -> bool {
+        self.is_catching_up
     }
 
     /// Whether this node is connected but set aside, because a disk is in question.
@@ -242,7 +250,7 @@ impl Witness {
         let incarnation = own.incarnation;
         let seen = Seen { incarnation, run, tag: 0, held: EntryIndex(0), is_older: false };
         self.seen.insert(own.node, seen);
-        (self.is_catching_up, self.is_unstored) = (false, true);
+        (self.is_catching_up, self.complete_with, self.is_unstored) = (false, None, true);
     }
 
     pub(super) fn assert_invariants(&self, node: &Node) {
@@ -252,6 +260,7 @@ impl Witness {
             !self.is_catching_up || trust == Trust::Cleared,
             "catching up while {trust:?}"
         );
+        debug_assert!(self.is_catching_up || self.complete_with.is_none(), "it has caught up");
         debug_assert!(self.holds <= end, "reported {:?}, but handshakes say {end:?}", self.holds);
         for (&id, aside) in sample(&self.aside) {
             debug_assert_eq!(id, aside.identity.node, "a peer is set aside under another node");

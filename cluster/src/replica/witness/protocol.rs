@@ -195,15 +195,10 @@ impl Replica {
             }
             return self.look_at_testimonies();
         }
-        let Stage::Member(member) = &self.stage else { return };
-        if self.node.witness.is_catching_up
-            && !member.core().lacks_entries()
-            && self.node.persisted == self.node.persisting
-        {
-            let own = self.node.identity();
-            self.node.witness.end_catching_up(own, member.core().term());
-            self.remember();
+        if !matches!(self.stage, Stage::Member(_)) {
+            return;
         }
+        self.look_at_catching_up();
         if now >= self.node.witness.stored_at + STORE_EVERY_MS {
             self.remember();
         }
@@ -221,6 +216,22 @@ impl Replica {
         let links = self.node.links.values().filter(|link| link.provenance.is_some());
         for peer in links.map(|link| link.identity).collect::<Vec<_>>() {
             self.node.send(peer, PeerMessage::Holds { entry: holds });
+        }
+    }
+
+    /// Ends the doubt of a cleared node once its disk has every entry that it may have lost.
+    fn look_at_catching_up(&mut self) {
+        let Stage::Member(member) = &self.stage else { return };
+        let (own, core, witness) = (self.node.identity(), member.core(), &mut self.node.witness);
+        if !witness.is_catching_up || core.lacks_entries() {
+            witness.complete_with = None;
+            return;
+        }
+        let (write, term) =
+            *witness.complete_with.get_or_insert((self.node.persisting, core.term()));
+        if self.node.persisted >= write {
+            witness.end_catching_up(own, term);
+            self.remember();
         }
     }
 
@@ -254,7 +265,7 @@ impl Replica {
         (witness.holds, witness.holds_at) = (EntryIndex(0), 0);
         witness.aside.clear();
         witness.answers.clear();
-        witness.is_catching_up = false;
+        (witness.is_catching_up, witness.complete_with) = (false, None);
         let says = witness.says;
         self.node.output(Output::Provenance(says));
     }
@@ -390,7 +401,7 @@ impl Replica {
         debug_assert_ne!(trust, Trust::Plain, "only a new process or incarnation is plain");
         self.break_links();
         let witness = &mut self.node.witness;
-        witness.is_catching_up = trust == Trust::Cleared;
+        (witness.is_catching_up, witness.complete_with) = (trust == Trust::Cleared, None);
         witness.says.trust = trust;
         witness.is_unstored = true;
         let says = witness.says;
