@@ -119,7 +119,7 @@ def test_a_frame_has_the_transactions_view(db: quorate.Database) -> None:
         assert polars.DataFrame(tx.Item.by_amount.all(7))["name"].to_list() == ["n07"]
         rows = iter(tx.Item)
         assert next(rows).amount == 0
-        assert polars.DataFrame(rows)["amount"].sum() == sum(range(1, 10)), "those that are left"
+        assert polars.DataFrame(rows)["amount"].sum() == sum(range(1, 10)), "the remaining rows"
         assert polars.DataFrame(rows).is_empty()
 
 

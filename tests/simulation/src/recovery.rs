@@ -112,7 +112,7 @@ impl World {
     /// An operator forms the cluster again, once the survivor knows that it has to be.
     pub(crate) fn recover(&mut self) -> Result<(), String> {
         let Some(slot) = self.recoveries.survivor else { return Ok(()) };
-        // A change of ranks that was under way can have made a quorum of those that are left.
+        // A change of ranks that was under way can have made a quorum of the remaining nodes.
         let goes_on = self.recoveries.in_vain > IN_VAIN_MAX;
         // A node leaves, or restarts without its state, only if the others do not need it.
         let stays = |process: &&Process| process.replica.phase() == Phase::Member;

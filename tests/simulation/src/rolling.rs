@@ -6,7 +6,7 @@
 //! meanwhile. It is started again, and when it is ready:
 //!
 //! * it holds everything that was acknowledged before it was started (in the storm, too);
-//! * the leader's configuration has its rank;
+//! * the leader's configuration has its rank, unless that was raised after it was started;
 //! * the remaining nodes go on committing when another node dies.
 //!
 //! The one that died is the next that comes back.
@@ -156,7 +156,7 @@ impl World {
     fn raise_rank(&mut self, slot: usize, rng: &mut Rng) -> Result<(), String> {
         let node = NodeId(slot as u32);
         let Some((_, leader)) = self.leader().filter(|_| rng.below(4) == 0) else { return Ok(()) };
-        let rank = leader.replica.roster().and_then(|roster| roster.rank(node)).unwrap_or(0);
+        let rank = self.listed_rank(slot).unwrap_or(0);
         let at = leader.identity.node.0 as usize;
         let request = AdminRequest::SetRank { node, rank: rank + 1 + rng.below(2) as u32 };
         if !self.has_sure_quorum(None, Some(&request)) {
@@ -170,6 +170,7 @@ impl World {
     /// A node is started again; returns when it is ready.
     fn take_back(&mut self, slot: usize) -> Result<(), String> {
         self.rolling.down = None;
+        let rank_at_start = self.listed_rank(slot);
         self.after(0, Event::Restart { slot });
         let ready = |world: &World| world.nodes[slot].as_ref().is_some_and(|p| p.was_ready);
         let limit = self.now + LIMIT_MS;
@@ -179,7 +180,7 @@ impl World {
         }
         self.report.restarts_in_turn += 1;
         self.note(|| format!("node {slot} is ready"));
-        self.check_its_rank(slot)
+        self.check_its_rank(slot, rank_at_start)
     }
 
     /// Whether clients would outrun a node that is to come back.
@@ -191,12 +192,19 @@ impl World {
         least.saturating_add(LAG_MAX) < most || self.report.acknowledged >= self.rolling.enough
     }
 
-    fn check_its_rank(&self, slot: usize) -> Result<(), String> {
+    /// The node's rank in the leader's roster.
+    fn listed_rank(&self, slot: usize) -> Option<u32> {
+        let (_, leader) = self.leader()?;
+        leader.replica.roster()?.rank(NodeId(slot as u32))
+    }
+
+    /// A node cannot wait for a change of its rank that is committed while it starts: it may be
+    /// ready before it hears of the change.
+    fn check_its_rank(&self, slot: usize, rank_at_start: Option<u32>) -> Result<(), String> {
         let (Some(process), Some((config, leader))) = (&self.nodes[slot], self.leader()) else {
             return Ok(());
         };
-        let node = process.identity.node;
-        let wanted = leader.replica.roster().and_then(|roster| roster.rank(node));
+        let wanted = self.listed_rank(slot).min(rank_at_start);
         let rank = config.rank_of(process.identity);
         if config.contains(process.identity) && wanted.is_none_or(|wanted| rank >= wanted) {
             return Ok(());
@@ -217,7 +225,7 @@ impl World {
         if self.report.acknowledged >= wanted {
             return Ok(());
         }
-        Err(format!("those that are left do not commit: {}", self.describe()))
+        Err(format!("the remaining nodes do not commit: {}", self.describe()))
     }
 
     /// A process is ready for the first time.
