@@ -195,24 +195,26 @@ impl Replica {
                 reasons.push((own, "its quorum callback, which forbids commits".to_string()));
             }
         }
-        if !member.is_current() {
-            reasons.push((own, "a leader, and its newest entries".to_string()));
-        }
-        // Else a restart would put this node in question again, although it was reported ready.
-        if self.node.witness.is_catching_up() {
-            reasons.push((own, "its disk to store the entries that it may have lost".to_string()));
-        }
-        if !self.node.schema_settled {
-            reasons.push((own, "the log to take over its newer schema".to_string()));
-        }
-        if member.has_returned(&self.node) {
-            reasons.push((own, "the log to say that it is there again".to_string()));
-        }
-        if member.wants_rank(&self.node) {
-            reasons.push((own, "its rank, which the leader gives back last".to_string()));
-        } else if member.has_less_rank(&self.node) {
-            reasons.push((own, "its new rank, which the leader is to put in force".to_string()));
-        }
+        reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason.to_string())));
         reasons
+    }
+
+    /// The steps that this member has yet to take before operators may rely on it.
+    fn waits_to_arrive(&self, member: &Member) -> impl Iterator<Item = &'static str> {
+        let node = &self.node;
+        let wants_rank = member.wants_rank(node);
+        let steps = [
+            (!member.is_current(), "a leader, and its newest entries"),
+            // Until then a restart would put this node in question again.
+            (node.witness.is_catching_up(), "its disk to store the entries that it may have lost"),
+            (!node.schema_settled, "the log to take over its newer schema"),
+            (member.has_returned(node), "the log to say that it is there again"),
+            (wants_rank, "its rank, which the leader gives back last"),
+            (
+                !wants_rank && member.has_less_rank(node),
+                "its new rank, which the leader is to put in force",
+            ),
+        ];
+        steps.into_iter().filter_map(|(is_open, reason)| is_open.then_some(reason))
     }
 }
