@@ -44,8 +44,8 @@ fn make_ca(folder: &Path, days: u64) -> Done {
     write(folder, "ca", &key, &params.self_signed(&key)?.pem())?;
     let shown = folder.display();
     Ok(format!(
-        "The CA is made, for {days} days. {shown}/ca.pem is for every node and operator. Anyone \
-         with\n{shown}/ca.key can take part in the cluster: keep it away from the nodes.\n\n\
+        "The CA is made, for {days} days. {shown}/ca.pem is for every node and operator. Whoever \
+         has\n{shown}/ca.key can take part in the cluster: keep it away from the nodes.\n\n\
          Next, with the ids of your nodes:  quorate cert node {shown} 0 1 2"
     ))
 }

@@ -127,9 +127,9 @@ fn screen(found: &Examination, salvaged: Option<&Salvaged>) -> String {
             "it can be opened, at transaction {index}; the damaged checkpoint will be replaced"
         ),
         (None, Verdict::Salvageable(index)) => format!(
-            "it cannot be opened; --salvage saves the state at transaction {index}, gives up \
-             later transactions,\nand keeps the damaged files. If there is a backup that leads \
-             further, restore that"
+            "it cannot be opened; --salvage saves the state at transaction {index}, gives up what \
+             is behind it,\nand keeps the damaged files. If there is a backup that leads further, \
+             restore that"
         ),
         (None, Verdict::Unfinished) => {
             "a backup was not restored to its end; restore it again into this folder".into()

@@ -75,14 +75,12 @@ fn told(diff: &SchemaDiff) -> String {
     let is_conditional =
         diff.changes().iter().any(|change| change.effect == Effect::AppliedIfUnique);
     let verdict = match diff.is_applicable() {
-        true if is_conditional => {
-            "can be opened on data of the old one, if each `?` condition holds"
-        }
+        true if is_conditional => "can be opened on data of the old one, if what `?` says holds",
         true => "can be opened on data of the old one",
-        false => "cannot be opened on data of the old one: mend the lines marked `!`",
+        false => "cannot be opened on data of the old one: mend what `!` points at",
     };
     let is_lossy = diff.changes().iter().any(|change| change.lost.is_some());
-    let lost = if is_lossy { " Data marked `x` is lost when it is." } else { "" };
+    let lost = if is_lossy { " What `x` marks is lost when it is." } else { "" };
     format!("{diff}\n\nThe new schema {verdict}.{lost}")
 }
 

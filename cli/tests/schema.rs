@@ -32,16 +32,11 @@ fn the_answer_is_shown_and_is_the_exit_status() {
     let folder = tempfile::tempdir().expect("a folder");
     let cases = [
         ("signed<2> elevation; nullable string city;", 0, "+     nullable string city;", "can be"),
-        (
-            "signed<2> elevation; unique tree<name> i;",
-            0,
-            "?         if no two",
-            "each `?` condition",
-        ),
+        ("signed<2> elevation; unique tree<name> i;", 0, "?         if no two", "if what `?` says"),
         ("signed<2> elevation;", 0, "no change", "can be opened"),
         ("signed<1> elevation;", 1, "!         values of records may not fit", "cannot be opened"),
         ("signed<2> height was elevation;", 0, "+     signed<2> height was elevation;", "can be"),
-        ("drop field elevation;", 0, "x         its values are lost", "Data marked `x` is lost"),
+        ("drop field elevation;", 0, "x         its values are lost", "What `x` marks is lost"),
         ("", 1, "`drop field elevation;`", "cannot be opened"),
     ];
     for (members, code, line, verdict) in cases {

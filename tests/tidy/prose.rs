@@ -15,8 +15,17 @@ const PRONOUNS: &[&str] = &["who", "whom", "whose", "whoever", "what", "whatever
 /// Further beginnings of sentences that lack their noun.
 const BEGINNINGS: &[&str] = &["of", "so many", "so much", "those that", "those who", "that of"];
 
-/// Texts that are values of released fields, so programs may compare them.
-const RELEASED: &[&str] = &["what is given to the procedure", "no answer to what was asked"];
+/// Pieces of released texts that programs may compare: values of fields, and the reports that
+/// commands print on standard output.
+const RELEASED: &[&str] = &[
+    "what is given to the procedure",
+    "no answer to what was asked",
+    "The CA is made",
+    "--salvage saves the state at",
+    "if what `?` says holds",
+    "mend what `!` points at",
+    "What `x` marks is lost",
+];
 
 /// No part may have more pronouns in 1000 words.
 const PER_THOUSAND_MAX: usize = 3;
@@ -130,7 +139,8 @@ fn rust_messages(source: &Source) -> Vec<Paragraph> {
             literal.push(if matches!(written, '"' | '\\' | '\n') { ' ' } else { written });
         } else if !literal.is_empty() {
             let text = std::mem::take(&mut literal);
-            let text = if RELEASED.contains(&text.trim()) { "" } else { &text };
+            let is_released = RELEASED.iter().any(|piece| text.contains(piece));
+            let text = if is_released { "" } else { &text };
             let mut words = words_of(text, first_line, &mut None, true);
             // A message is often a piece of a sentence, which may well go on with "of".
             words.iter_mut().take(1).for_each(|first| first.2 = PRONOUNS.contains(&&*first.0));

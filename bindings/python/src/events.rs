@@ -179,8 +179,8 @@ impl Events {
             Err(Lagged { from, to, .. }) => {
                 let message = format!(
                     "changes of the indexes {from} to {to} are missing: too many waited, or the \
-                     node took over the state of another one; read the records that you need \
-                     again, later changes are complete"
+                     node took over the state of another one; read again the records that you \
+                     need, later changes are complete"
                 );
                 Err(error(py, "LaggedError", message))
             }

@@ -91,7 +91,7 @@ impl Conductor<'_> {
         self.hold("each acknowledged write is on every node, and no other", writes);
         self.hold("counters are the sum of their increments", counters);
         self.hold("accounts are what transfers made of them, their total is unchanged", accounts);
-        self.hold(Check::ONCE, reports);
+        self.hold("each acknowledged index was given once, each operation ended once", reports);
     }
 
     fn check_indexes(&mut self) {
@@ -127,7 +127,7 @@ impl Conductor<'_> {
         let hashes = differ(hashes.len() != 1, format!("they are {hashes:?}"));
         self.hold("record counts are equal on all nodes", counts);
         self.hold("records are equal on all nodes", contents);
-        self.hold(Check::EQUAL, hashes);
+        self.hold("index and state hash are equal on all nodes", hashes);
     }
 
     fn reached(&self) -> impl Iterator<Item = (u64, &str)> {

@@ -103,21 +103,6 @@ pub(crate) struct Check {
     pub(crate) detail: String,
 }
 
-impl Check {
-    /// Names that scripts may read in the JSON, so they cannot say "log index" as their titles do.
-    pub(crate) const ONCE: &str =
-        "each acknowledged index was given once, each operation ended once";
-    pub(crate) const EQUAL: &str = "index and state hash are equal on all nodes";
-
-    /// The name as it is shown to people.
-    fn title(&self) -> String {
-        match self.name {
-            Self::ONCE | Self::EQUAL => self.name.replace("index", "log index"),
-            name => name.to_owned(),
-        }
-    }
-}
-
 impl Summary {
     /// One JSON object.
     pub(crate) fn to_json(&self) -> String {
@@ -146,11 +131,11 @@ impl Summary {
             let records: Vec<String> =
                 self.records.iter().map(|(class, count)| format!("{class} {count}")).collect();
             text += &format!("records        {}\n", records.join(", "));
-            text += &format!("state          hash {hash} at log index {}\n", self.index);
+            text += &format!("state          hash {hash} at index {}\n", self.index);
         }
         for check in &self.checks {
             let verdict = if check.ok { "ok" } else { "FAILED" };
-            text += &format!("\n{verdict:>6}  {}", check.title());
+            text += &format!("\n{verdict:>6}  {}", check.name);
             if !check.detail.is_empty() {
                 text += &format!(" ({})", check.detail);
             }
