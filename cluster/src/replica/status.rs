@@ -205,8 +205,7 @@ impl Replica {
         let wants_rank = member.wants_rank(node);
         let steps = [
             (!member.is_current(), "a leader, and its newest entries"),
-            // Until then a restart would put this node in question again.
-            (node.witness.is_catching_up(), "its disk to store the entries that it may have lost"),
+            (node.witness.would_be_doubted(), "its disk to store that it has caught up"),
             (!node.schema_settled, "the log to take over its newer schema"),
             (member.has_returned(node), "the log to say that it is there again"),
             (wants_rank, "its rank, which the leader gives back last"),

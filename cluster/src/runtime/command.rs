@@ -40,6 +40,8 @@ pub(super) enum Command {
     Admin(AdminRequest, AdminReply),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.
     Persisted { sequence: u64 },
+    /// The newest memory of the replica is on disk, and does not put the node in question.
+    EndOfDoubt,
     /// It is time for a checkpoint.
     CheckpointDue,
     /// The disk accepts no writes for now, and why; `None` once it does again.

@@ -97,6 +97,7 @@ impl Runtime {
             }
             Command::Ran(ran) => Input::Ran(ran),
             Command::Persisted { sequence } => Input::Persisted { sequence },
+            Command::EndOfDoubt => return self.replica.end_of_doubt_is_stored(),
             Command::CheckpointDue => Input::Checkpoint,
             Command::DiskTrouble(trouble) => {
                 self.checkups.note_disk(trouble.as_deref());

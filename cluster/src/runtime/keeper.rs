@@ -204,6 +204,10 @@ impl Keeping {
     }
 
     fn work(&mut self) -> Result<(), LogError> {
+        // Before any `Persisted` of this turn, which may cause a newer memory.
+        if self.storage.take_end_of_doubt() {
+            self.shared.tell(Command::EndOfDoubt);
+        }
         let is_owing = !self.queue.is_empty() || self.storage.is_owing();
         let stored = if is_owing { self.store() } else { Ok(()) };
         if stored.as_ref().is_err_and(|error| !error.passes()) {

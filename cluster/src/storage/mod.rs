@@ -119,6 +119,8 @@ pub struct Storage {
     /// The memory that [`Storage::remember`] was given last, and whether it is on disk.
     memory: Memory,
     is_memory_stored: bool,
+    /// [`Storage::take_end_of_doubt`] has not reported that memory yet.
+    is_memory_new: bool,
 }
 
 impl Storage {
@@ -261,10 +263,19 @@ impl Storage {
         } else {
             self.memory.is_in_question
         };
-        self.memory = Memory { is_in_question, ..memory };
+        (self.memory, self.is_memory_new) = (Memory { is_in_question, ..memory }, true);
         if self.life.generation > 0 {
             self.store_memory();
         }
+    }
+
+    /// True once for each memory that is on disk and does not put this node in question. The
+    /// caller then tells the replica: see [`Replica::end_of_doubt_is_stored`].
+    ///
+    /// [`Replica::end_of_doubt_is_stored`]: crate::replica::Replica::end_of_doubt_is_stored
+    pub fn take_end_of_doubt(&mut self) -> bool {
+        let has_ended = self.is_memory_stored && !self.memory.is_in_question;
+        has_ended && std::mem::take(&mut self.is_memory_new)
     }
 
     /// While the memory is not stored, the node counts as a node that was away.

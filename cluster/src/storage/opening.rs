@@ -112,6 +112,7 @@ impl Storage {
             commit: EntryIndex(0),
             memory: Memory::default(),
             is_memory_stored: true,
+            is_memory_new: false,
         }
     }
 

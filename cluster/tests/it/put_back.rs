@@ -360,9 +360,7 @@ fn a_node_that_was_put_back_counts_from_the_moment_it_is_ready() {
             break;
         }
         assert!(round < 10, "not ready: {:?}", mini.nodes[0].replica.status().waiting_for);
-        mini.nodes[0].stalled = false;
         mini.store(0);
-        mini.nodes[0].stalled = true;
     }
     // Node 1 is lost, and node 0 is restarted.
     ALL.into_iter().for_each(|(a, b)| mini.cut(a, b));

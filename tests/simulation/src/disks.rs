@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_cluster::replica::{Checkpoint, Input, Persist, Stored};
+use quorate_cluster::replica::{Checkpoint, Input, Memory, Persist, Stored, Trust};
 #[cfg(feature = "planted-bugs")]
 use quorate_cluster::storage::StorageBug;
 use quorate_cluster::storage::{Past, Storage, StorageParams};
@@ -47,6 +47,10 @@ pub(crate) struct Keeping {
     is_due: bool,
     /// The replica knows that nothing can be stored for now.
     is_in_trouble: bool,
+    /// The replica's newest memory puts the node in question.
+    is_doubted: bool,
+    /// A memory that ends the doubt, until it is on disk.
+    end_of_doubt: Option<Memory>,
 }
 
 /// How a process ends that has a disk.
@@ -170,8 +174,15 @@ fn damage(disk: &Simulated, chance: &mut Chance) -> bool {
 
 impl Keeping {
     fn new(storage: Storage) -> Keeping {
-        let queue = VecDeque::new();
-        Keeping { storage, queue, stored: None, is_due: false, is_in_trouble: false }
+        Keeping {
+            storage,
+            queue: VecDeque::new(),
+            stored: None,
+            is_due: false,
+            is_in_trouble: false,
+            is_doubted: false,
+            end_of_doubt: None,
+        }
     }
 
     pub(crate) fn past(&self) -> Past {
@@ -228,6 +239,43 @@ impl World {
             self.after(wait, Event::Store { slot, life });
         }
         Ok(())
+    }
+
+    /// The replica wants its memory stored. The end of a doubt takes time, like other writes. Any
+    /// other memory is stored at once, because `put_back` counts on the witnesses' records.
+    pub(crate) fn remember(&mut self, slot: usize, memory: Memory) -> Result<(), String> {
+        let process = self.nodes[slot].as_mut().ok_or("a dead node remembers")?;
+        let keeping = process.keeping.as_mut().ok_or("a node without a disk remembers")?;
+        let was_doubted = std::mem::replace(&mut keeping.is_doubted, memory.is_in_question);
+        if was_doubted && !memory.is_in_question && process.provenance.trust == Trust::Cleared {
+            keeping.end_of_doubt = Some(memory);
+            let (wait, life) = (self.rng.below(self.mix.sync_ms + 1), self.lives[slot]);
+            self.after(wait, Event::EndDoubt { slot, life });
+            return Ok(());
+        }
+        if let Some(waiting) = &mut keeping.end_of_doubt {
+            waiting.clone_from(&memory); // an older memory must not overwrite this one
+        }
+        keeping.storage.remember(memory);
+        Ok(())
+    }
+
+    /// Stores the memory that ends a doubt, again and again while the disk refuses it.
+    pub(crate) fn end_doubt(&mut self, slot: usize, life: u64) {
+        if self.lives[slot] != life || self.nodes[slot].as_ref().is_none_or(|one| one.ended) {
+            return;
+        }
+        self.trouble_disk(slot);
+        let Some(process) = &mut self.nodes[slot] else { return };
+        let Some(keeping) = &mut process.keeping else { return };
+        let Some(memory) = keeping.end_of_doubt.clone() else { return };
+        keeping.storage.remember(memory);
+        if keeping.storage.take_end_of_doubt() {
+            keeping.end_of_doubt = None;
+            process.replica.end_of_doubt_is_stored();
+        } else {
+            self.after(100, Event::EndDoubt { slot, life });
+        }
     }
 
     /// Writes and syncs all pending writes, and then tells the replica.

@@ -89,11 +89,10 @@ impl World {
         let process = self.nodes[slot].as_mut().ok_or("a dead node says something")?;
         match output {
             Output::Remember(memory) => {
-                let keeping = process.keeping.as_mut().ok_or("a node without a disk remembers")?;
                 if memory.is_in_question {
                     self.copies.note_caught(slot);
                 }
-                keeping.storage.remember(memory);
+                return self.remember(slot, memory);
             }
             Output::Provenance(provenance) => process.provenance = provenance,
             _ => {}

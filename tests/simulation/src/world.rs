@@ -41,6 +41,7 @@ pub(crate) enum Event {
     TurnOver { slot: usize, life: u64 },
     Client { slot: usize, life: u64 },
     Store { slot: usize, life: u64 },
+    EndDoubt { slot: usize, life: u64 },
     Ran { slot: usize, life: u64, ran: Box<RanBatch> },
     Connect { a: usize, b: usize },
     Break { a: usize, b: usize, link: LinkId },
@@ -202,6 +203,7 @@ impl World {
             Event::Wake { slot, life } => self.wake(slot, life)?,
             Event::Client { slot, life } => self.client(slot, life)?,
             Event::Store { slot, life } => self.store(slot, life)?,
+            Event::EndDoubt { slot, life } => self.end_doubt(slot, life),
             Event::Ran { slot, life, ran } => self.ran(slot, life, ran)?,
             Event::Connect { a, b } => self.connect(a, b)?,
             Event::Break { a, b, link } if self.network.link(a, b) == Some(link) => {

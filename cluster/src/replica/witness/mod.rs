@@ -159,6 +159,8 @@ pub(super) struct Witness {
     /// While it is catching up and its log lacks nothing: the write after which the disk lacks
     /// nothing either, and the term in that write. A busy disk always has newer writes waiting.
     complete_with: Option<(u64, Term)>,
+    /// The node has caught up, but the memory on its disk may still say that it is in question.
+    is_doubt_on_disk: bool,
     /// The entry in this node's last `Holds` message; `holds_at` is when it was sent.
     holds: EntryIndex,
     holds_at: Ticks,
@@ -191,8 +193,8 @@ impl Witness {
     }
 
     /// Whether the node is cleared, but would be in question again after a restart.
-    pub(super) fn is_catching_up(&self) -> bool {
-        self.is_catching_up
+    pub(super) fn would_be_doubted(&self) -> bool {
+        self.is_catching_up || self.is_doubt_on_disk
     }
 
     /// Whether this node is connected but set aside, because a disk is in question.

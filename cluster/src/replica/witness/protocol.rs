@@ -231,8 +231,15 @@ impl Replica {
             *witness.complete_with.get_or_insert((self.node.persisting, core.term()));
         if self.node.persisted >= write {
             witness.end_catching_up(own, term);
+            witness.is_doubt_on_disk = self.node.settings.is_durable;
             self.remember();
         }
+    }
+
+    /// The newest [`Output::Remember`] is on disk, and does not put this node in question. A
+    /// cleared node is not ready before that.
+    pub fn end_of_doubt_is_stored(&mut self) {
+        self.node.witness.is_doubt_on_disk = false;
     }
 
     /// When [`Self::attend_witnesses`] must run next. A `Holds` report can wait until the node
@@ -266,6 +273,7 @@ impl Replica {
         witness.aside.clear();
         witness.answers.clear();
         (witness.is_catching_up, witness.complete_with) = (false, None);
+        witness.is_doubt_on_disk = false;
         let says = witness.says;
         self.node.output(Output::Provenance(says));
     }

@@ -285,6 +285,7 @@ impl Shared {
                 | Command::Verdict { .. }
                 | Command::Ran(_)
                 | Command::Persisted { .. }
+                | Command::EndOfDoubt
                 | Command::CheckpointDue
                 | Command::DiskTrouble(_)
                 | Command::DiskFailed(_)

@@ -152,6 +152,7 @@ impl Mini {
     /// is told.
     pub fn store(&mut self, node: usize) -> bool {
         let this = &mut self.nodes[node];
+        this.store_memory();
         let Some(storage) = &mut this.storage else { return true };
         let early = this.stored_early.take();
         match storage.store(&mut this.queue).map(|stored| stored.max(early)) {

@@ -60,6 +60,8 @@ pub struct MiniNode {
     pub stored_early: Option<u64>,
     /// The disk makes no progress on the queue.
     pub stalled: bool,
+    /// The newest memory that came while the disk was stalled.
+    pub(super) unstored: Option<Memory>,
     pub checkpoints: Vec<Checkpoint>,
     pub identity: Identity,
     pub replica: Replica,
@@ -139,6 +141,7 @@ impl MiniNode {
             queue: VecDeque::new(),
             stored_early: None,
             stalled: false,
+            unstored: None,
             checkpoints: Vec::new(),
             identity,
             replica,
@@ -173,8 +176,19 @@ impl MiniNode {
     }
 
     pub(super) fn remember(&mut self, memory: Memory) {
-        if let Some(storage) = self.storage.as_mut().filter(|_| !self.stalled) {
-            storage.remember(memory);
+        self.unstored = Some(memory);
+        if !self.stalled {
+            self.store_memory();
+        }
+    }
+
+    pub(super) fn store_memory(&mut self) {
+        let (Some(storage), Some(memory)) = (&mut self.storage, self.unstored.take()) else {
+            return;
+        };
+        storage.remember(memory);
+        if storage.take_end_of_doubt() {
+            self.replica.end_of_doubt_is_stored();
         }
     }
 
