@@ -400,8 +400,10 @@ impl<'r, 'd> Step<'r, 'd> {
     fn add(&mut self, addition: &Addition) -> Result<(), Malformed> {
         debug_assert!(!addition.operations.is_empty(), "an addition without an operation");
         let class = self.class(addition.class);
+        // The sums of this step allow for one write of each record, so its inserts do not count.
+        let is_older = addition.creation < self.creation;
         let old = match self.view(class.id).place(addition.id) {
-            Some(old) if old.creation == addition.creation => old,
+            Some(old) if is_older && old.creation == addition.creation => old,
             _ => return Err(refused("an addition to a record that is not there")),
         };
         let changes = operated(self.dictionary, class, old.image, &addition.operations)

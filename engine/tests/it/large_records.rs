@@ -4,7 +4,10 @@
 //! that sends whole images, as beside the first release.
 
 use quorate_doubles::Capture;
-use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Transaction, WriteSet};
+use quorate_engine::{
+    Access, Database, DatabaseParams, Handle, Index, Isolation, Transaction, WriteSet,
+};
+use quorate_schema::bytes::Writer;
 use quorate_schema::{Dictionary, MAX_VARIABLE_BYTES, Value};
 
 use crate::support::{Random, captured};
@@ -165,4 +168,28 @@ fn more_large_records_than_stay_unhashed_have_the_right_hash() {
     let add = |tx: &Transaction<'_>| tx.scan("Doc")?.try_for_each(|(one, _)| tx.add(one, "n", 1));
     db.transact(Isolation::Snapshot, add).unwrap();
     db.check().unwrap();
+}
+
+/// No transaction sends this: an addition to its own insert becomes a part of the inserted image.
+#[test]
+fn an_addition_to_an_insert_of_the_same_write_set_is_refused() {
+    let ddl = "declare database large; class Doc { unsigned<8> n; blob body; };";
+    let (node, capture) = captured::open(ddl, DatabaseParams::default());
+    let body = [("body", Value::Bytes(vec![7; 20_000]))];
+    node.transact(Isolation::Snapshot, |tx| tx.insert_values("Doc", &body)).unwrap_err();
+    let sent = capture.take().unwrap().write_set;
+    let mut forged = Writer::with_capacity(0);
+    forged.u32(1); // additions
+    forged.u32(0); // its class
+    forged.u64(1); // the place of the insert
+    forged.u64(1); // its creation: the log index of this write set
+    forged.u32(1); // operations
+    forged.u32(0); // the field
+    forged.u8(0); // a sum
+    forged.u128(5);
+    let forged = [&sent[..sent.len() - 4], &forged.finish()[..]].concat();
+
+    let error = node.applier().apply(Index(1), &forged).unwrap_err();
+    assert!(error.to_string().contains("an addition to a record that is not there"), "{error}");
+    node.check().unwrap();
 }
