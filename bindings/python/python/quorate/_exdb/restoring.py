@@ -46,6 +46,6 @@ def restore(connection: Connection, file: str) -> None:
 
 def _refused(file: str, why: str) -> UsageError:
     return UsageError(
-        f"{why}: restore it into a new database, `quorate backup restore {file} --into FOLDER`, "
+        f"{why}: restore it into a new database, `quorate snapshot restore {file} --into FOLDER`, "
         "then open_database(..., is_disk=True, disk_path=FOLDER)"
     )
