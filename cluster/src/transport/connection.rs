@@ -119,6 +119,18 @@ pub(super) enum Ended {
     OtherLife,
 }
 
+impl Ended {
+    /// True if the other side ended the connection. It arrives as a reset if bytes were unread
+    /// there, and as an unexpected end under TLS.
+    pub(super) fn is_hang_up(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        match self {
+            Self::Io(error) => matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof),
+            other => matches!(other, Self::Closed),
+        }
+    }
+}
+
 impl Connection {
     pub(super) fn new(token: Token, socket: Socket, state: State, now: Ticks) -> Self {
         Self {

@@ -61,10 +61,12 @@ impl Transport {
                         debug!(%ended, "closed")
                     }
                     Ended::Closed if matches!(state, State::Admin(_)) => debug!(%ended, "closed"),
-                    _ if self.stranger_log.allows(self.now) => {
-                        warn!(%ended, ?state, "closed a connection of a stranger");
+                    _ if !self.stranger_log.allows(self.now) => {}
+                    // A node that stops while it dials hangs up, and so does a check of the port.
+                    _ if ended.is_hang_up() => {
+                        info!(%ended, ?state, "closed a connection of a stranger");
                     }
-                    _ => {}
+                    _ => warn!(%ended, ?state, "closed a connection of a stranger"),
                 }
                 self.close(token);
             }

@@ -150,3 +150,30 @@ fn a_stranger_takes_no_operators_place() {
     let open = siege.net.ends[0].transport.connections.values();
     assert_eq!(open.filter(|c| matches!(c.state, State::Admin(_))).count(), 8);
 }
+
+/// A node that stops while it dials hangs up: before its hello or after it, by a close or a reset.
+#[test]
+fn a_caller_that_hangs_up_in_its_handshake_causes_no_warning() {
+    let log_until_closed = |mut siege: Besieged| {
+        let log = Log::default();
+        log.of(|| {
+            siege.net.until("no connection", |ends| ends[0].transport.connections.is_empty())
+        });
+        assert!(log.text().contains("closed a connection of a stranger"), "{}", log.text());
+        log.text()
+    };
+    for (says_hello, resets) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut siege = Besieged::new();
+        let mut caller = siege.call(1);
+        if says_hello {
+            assert_eq!(siege.greet(&mut caller, Some(hello_of_node_one())), Some(Kind::Welcome));
+        }
+        RawSocket::from(caller).set_linger(resets.then_some(Duration::ZERO)).unwrap();
+        let log = log_until_closed(siege);
+        assert!(!log.contains("WARN"), "{log}");
+    }
+    let mut siege = Besieged::new();
+    siege.call(1).write_all(&[0xFF; 100]).unwrap();
+    let log = log_until_closed(siege);
+    assert!(log.contains("WARN"), "bytes that are no frame deserve a warning: {log}");
+}
