@@ -120,12 +120,12 @@ pub(super) enum Ended {
 }
 
 impl Ended {
-    /// True if the other side ended the connection. It arrives as a reset if bytes were unread
-    /// there, and as an unexpected end under TLS.
+    /// True if the other side ended the connection; that arrives as a reset if bytes were unread
+    /// there. An end within the handshake of TLS does not count, since wrong settings can cause it.
     pub(super) fn is_hang_up(&self) -> bool {
-        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
         match self {
-            Self::Io(error) => matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof),
+            Self::Io(error) => matches!(error.kind(), BrokenPipe | ConnectionReset),
             other => matches!(other, Self::Closed),
         }
     }
