@@ -1,12 +1,17 @@
-//! The engine's only two uses of a clock: the age of a transaction, and the deadline of a wait for
-//! an event.
+//! The engine's only uses of a clock: the age of a transaction, the deadline of a wait for an
+//! event, and the demand for autoids.
 //!
-//! The age can only make a node refuse its own transaction before submitting it. Nothing that is
-//! certified, logged or applied depends on a clock.
+//! Time only decides whether a node submits its own transaction, and how many autoids it reserves.
+//! Certification and apply never depend on a clock.
 
 use std::time::{Duration, Instant};
 
 use crate::CommitError;
+
+/// The present instant.
+pub(crate) fn now() -> Instant {
+    Instant::now()
+}
 
 /// The instant at which `timeout` ends; None if it cannot be represented.
 pub(crate) fn deadline(timeout: Duration) -> Option<Instant> {

@@ -43,6 +43,12 @@ pub trait CommitPath: Send + Sync + 'static {
     fn may_send_patches(&self) -> bool {
         false
     }
+
+    /// False if a reader of the next write set is known to refuse reservations of autoids, and new
+    /// records that have theirs already. The first two releases refuse them.
+    fn may_send_autoids(&self) -> bool {
+        true
+    }
 }
 
 /// Reports the outcome of one submission. One thread at a time calls it, and no thread calls it

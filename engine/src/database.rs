@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use quorate_schema::Dictionary;
 use quorate_store::Versions;
 
+use crate::blocks::Blocks;
 use crate::dictionaries::Dictionaries;
 use crate::digest::KeyPoints;
 use crate::events::Delivery;
@@ -84,6 +85,7 @@ pub(crate) struct Shared {
     /// None in a cluster, where transactions of other nodes need the history too.
     pub(crate) open_writers: Option<OpenWriters>,
     pub(crate) pending: Pending,
+    pub(crate) autoids: Arc<Blocks>,
     /// Calls observers.
     pub(crate) delivery: Arc<Delivery>,
     pub(crate) counters: Counters,
@@ -152,6 +154,7 @@ impl Database {
             key_points,
             open_writers: is_alone.then(OpenWriters::default),
             pending: Pending::default(),
+            autoids: Arc::default(),
             counters: Counters::default(),
             installed: AtomicU64::new(0),
             serials: AtomicU64::new(1),
@@ -330,6 +333,11 @@ impl Shared {
             writer.drop_history();
         }
         is_unneeded
+    }
+
+    /// See [`CommitPath::may_send_autoids`].
+    pub(crate) fn may_send_autoids(&self) -> bool {
+        self.commit_path.as_ref().is_none_or(|path| path.may_send_autoids())
     }
 
     pub(crate) fn is_closed(&self) -> bool {

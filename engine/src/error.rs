@@ -299,13 +299,22 @@ pub enum Error {
     /// A write in a read-only transaction.
     #[error("the transaction is read-only; nothing was written, begin one for reading and writing")]
     ReadOnlyTransaction,
-    /// The autoid of a record that this transaction inserted.
+    /// The autoid of a record that this transaction inserted, before
+    /// [`Transaction::autoid`](crate::Transaction::autoid) asked for it.
     #[error("{class}.{field} is given out at commit; ask the commit for it")]
     AutoidPending {
         /// The class.
         class: String,
         /// The field.
         field: String,
+    },
+    /// A new record cannot have its autoid before the commit, or cannot have the number given.
+    #[error("the new {class} did not get its autoid, and the transaction goes on: {reason}")]
+    AutoidRefused {
+        /// The class.
+        class: String,
+        /// Why, and the next step.
+        reason: String,
     },
     /// The dictionary has no such class.
     #[error("there is no class {name}{}", did_you_mean(hint.as_deref()))]

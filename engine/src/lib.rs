@@ -20,6 +20,7 @@
 mod accessor;
 mod alone;
 mod applier;
+mod blocks;
 mod certify;
 mod clock;
 mod commit_path;

@@ -86,8 +86,9 @@ enum Step {
     PlaceAdded {
         table: usize,
     },
-    AutoidGiven {
+    AutoidsGiven {
         table: usize,
+        old_next: u64,
     },
     EntryAdded {
         index: usize,
@@ -307,7 +308,7 @@ impl Region {
             }
             Step::PlaceTaken { table, id } => self.push_free(table, id),
             Step::PlaceAdded { table } => self.tables[table].next_id -= 1,
-            Step::AutoidGiven { table } => self.tables[table].next_autoid -= 1,
+            Step::AutoidsGiven { table, old_next } => self.tables[table].next_autoid = old_next,
             Step::EntryAdded { index, key, id } => {
                 self.change_entry(index, kept_at(kept, key), id, false);
             }
@@ -384,9 +385,15 @@ impl Region {
     /// The next autoid.
     pub fn take_autoid(&mut self, table: usize) -> u64 {
         let autoid = self.tables[table].next_autoid;
-        self.tables[table].next_autoid += 1;
-        self.note(Step::AutoidGiven { table });
+        self.set_next_autoid(table, autoid + 1);
         autoid
+    }
+
+    /// Passes over the autoids below `next`.
+    pub fn set_next_autoid(&mut self, table: usize, next: u64) {
+        let old_next = std::mem::replace(&mut self.tables[table].next_autoid, next);
+        debug_assert!(old_next <= next, "the autoids from {next} would be given twice");
+        self.note(Step::AutoidsGiven { table, old_next });
     }
 
     /// Sets the counters of a table that is being filled from elsewhere.

@@ -127,6 +127,8 @@ pub(crate) struct Runtime {
     /// Calls that asked for the end, and whether for an orderly one.
     ends: Vec<(bool, Arc<EndSlot>)>,
     connected: BTreeSet<NodeId>,
+    /// The nodes that could not read early autoids when they were last connected.
+    older_nodes: BTreeSet<NodeId>,
     question: Question,
     start: Instant,
     random: u64,

@@ -157,6 +157,7 @@ impl Runtime {
             checkups: Checkups::default(),
             ends: Vec::new(),
             connected: BTreeSet::new(),
+            older_nodes: BTreeSet::new(),
             question: Question::new(params.quorum_callback_limit_ms),
             start: Instant::now(),
             random: birth.random | 1,

@@ -50,7 +50,11 @@ pub const READS_PATCHES: u8 = 64;
 /// guest. A node of the first release omits the flag, and welcomes the guest as an operator.
 pub const READS_GUESTS: u8 = 128;
 
-/// All capabilities of this program.
+/// Capability of a node: it reads write sets that reserve autoids, or whose new records have theirs
+/// already. Only nodes' hellos and welcomes have it, so it can share the bit of [`READS_GUESTS`].
+pub const READS_AUTOIDS: u8 = 128;
+
+/// The capabilities that this program has as a node and as an operator.
 pub const READS: u8 = READS_COMPRESSED
     | READS_LOSSES
     | READS_SECRETS

@@ -27,8 +27,8 @@ pub use frame::{
     PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,
 };
 pub use handshake::{
-    Card, Hello, READS, READS_CALL_LIMITS, READS_COMPRESSED, READS_DISKS, READS_GUESTS,
-    READS_HEALTH, READS_LOSSES, READS_PATCHES, READS_SECRETS, Welcome, decode_reject,
+    Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_COMPRESSED, READS_DISKS,
+    READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_PATCHES, READS_SECRETS, Welcome, decode_reject,
     encode_reject,
 };
 pub use message::{decode, encode, encode_for};

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod autoids;
 mod backups;
 mod bulk;
 mod callbacks;

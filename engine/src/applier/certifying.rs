@@ -159,6 +159,9 @@ impl Applier {
         let submission =
             Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
         let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
+        if !write_set.counters.is_empty() && !shared.may_send_autoids() {
+            return Err(CommitError::Rejected { reason: crate::transaction::OLDER_NODE.into() });
+        }
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
         let mut writer = shared.writer.lock();
         if !Arc::ptr_eq(dictionary, self.dictionary()) {

@@ -180,7 +180,7 @@ impl Feed {
         given: &[Given],
         region: &Region,
     ) {
-        if !self.sinks.is_empty() {
+        if !self.sinks.is_empty() && !write_set.is_reservation() {
             self.stage_wanted(at, write_set, noted, given, region.reader());
         }
     }

@@ -26,7 +26,7 @@ pub(super) fn of(
     chosen: &[bool],
 ) -> Option<Arc<[u8]>> {
     let whole = WriteSet::decode(write_set, dictionary).expect("it was applied under it");
-    debug_assert_eq!(given.len(), whole.inserts.len(), "the numbers of another write set");
+    debug_assert!(given.len() >= whole.inserts.len(), "the numbers of another write set");
     debug_assert_eq!(chosen.len(), dictionary.classes().len(), "a choice of another schema");
     let is_chosen = |class: ClassId| chosen[class.0 as usize];
     let mut kept = 0..;
@@ -45,8 +45,10 @@ pub(super) fn of(
         changes: changes.map(|change| numbers.change(change)).collect(),
         inserts: inserts.map(|insert| numbers.insert(insert)).collect(),
         additions: additions.cloned().collect(),
+        counters: whole.counters.iter().filter(|one| is_chosen(one.class)).copied().collect(),
     };
-    if draft.changes.is_empty() && draft.inserts.is_empty() && draft.additions.is_empty() {
+    let parts = draft.changes.len() + draft.inserts.len() + draft.additions.len();
+    if parts + draft.counters.len() == 0 {
         return None;
     }
     let mut bytes = draft.encode();

@@ -2,7 +2,8 @@
 //!
 //! The order of steps is fixed, because it assigns ids, which must be equal on all nodes:
 //! 1. changes, in order: deleted places go to the free list, and old index keys are removed;
-//! 2. inserts, in order: each takes the place freed last, else a new one, and its autoid;
+//! 2. the counters of autoids are raised; then inserts, in order: each takes the place freed last,
+//!    else a new one, and its autoid unless it has one;
 //! 3. images and keys are patched with these numbers, then records and index keys are stored;
 //! 4. additions, in order, which affect no index.
 //!
@@ -22,9 +23,9 @@ use super::ClassView;
 use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::write_set::{Addition, Change, Insert, WriteSet, kept, operated};
+use crate::write_set::{Addition, Change, Counter, Insert, WriteSet, kept, operated};
 
-/// The permanent numbers of one inserted record.
+/// The permanent numbers of one inserted record. A reservation gets one with its first autoid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Given {
     pub(crate) class: ClassId,
@@ -154,8 +155,8 @@ impl<'r, 'd> Step<'r, 'd> {
         }
         let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
         let mut given = Vec::with_capacity(write_set.inserts.len());
-        runs().for_each(|run| self.give_numbers(run[0].class, run.len(), &mut given));
-        debug_assert_eq!(given.len(), write_set.inserts.len(), "an insert got no numbers");
+        write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
+        runs().for_each(|run| self.give_numbers(run, &mut given));
         for change in &write_set.changes {
             self.update(change, &given)?;
         }
@@ -215,13 +216,25 @@ impl<'r, 'd> Step<'r, 'd> {
         Ok(())
     }
 
-    /// Step 2 of `count` inserts into one class.
-    fn give_numbers(&mut self, class: ClassId, count: usize, given: &mut Vec<Given>) {
+    /// Step 2 of one counter.
+    fn raise(&mut self, &Counter { class, least, reserved }: &Counter, given: &mut Vec<Given>) {
+        let first = self.view(class).next_autoid().max(least);
+        self.region.set_next_autoid(class.0 as usize, first + reserved);
+        if reserved > 0 {
+            given.push(Given { class, id: 0, creation: self.creation, autoid: Some(first) });
+        }
+    }
+
+    /// Step 2 of inserts into one class.
+    fn give_numbers(&mut self, run: &[Insert<'_>], given: &mut Vec<Given>) {
+        let class = run[0].class;
         let (table, creation) = (class.0 as usize, self.creation);
         let has_autoid = self.class(class).autoid.is_some();
         let reused = self.view(class).free_places();
-        given.extend((0..count as u64).map(|done| {
-            let autoid = has_autoid.then(|| self.region.take_autoid(table));
+        given.extend((0..).zip(run).map(|(done, insert): (u64, _)| {
+            let autoid = has_autoid.then(|| {
+                insert.autoid(self.dictionary).unwrap_or_else(|| self.region.take_autoid(table))
+            });
             let id =
                 if done < reused { self.reuse_place(class) } else { self.region.take_place(table) };
             debug_assert!((1..self.view(class).next_id()).contains(&id), "place {id} is outside");

@@ -207,6 +207,7 @@ impl<'d> World<'d> {
             changes: Vec::new(),
             inserts: Vec::new(),
             additions: Vec::new(),
+            counters: Vec::new(),
         };
         let records: Vec<_> = self.simple.records().collect();
         let links = self.links(writes);

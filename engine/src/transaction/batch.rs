@@ -94,7 +94,10 @@ impl<'a> Batch<'a> {
             return Err(CommitError::SnapshotTooOld { floor: installed });
         }
         let snapshot = root.index;
+        self.transaction.use_spare_autoids();
         let mut state: State = std::mem::take(&mut *self.transaction.state.borrow_mut());
+        // The callers may learn the numbers even if nothing is written.
+        state.overlay.numbering.spend();
         debug_assert_ne!(state.overlay.kind, Some(crate::write_set::Kind::Local), "a local batch");
         if state.overlay.is_empty() {
             // No write set will carry the dependencies, so they become reads.

@@ -6,14 +6,14 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, Key, PatchWhat};
 
 use super::handle::Underway;
 use super::overlay::{Changed, Overlay};
-use super::{State, Transaction};
+use super::{OLDER_NODE, State, Transaction};
 use crate::certify::RESERVE_ATTEMPTS;
 use crate::clock::Age;
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
 use crate::write_set::{
-    Addition, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES, RemovedKey,
-    kept, stamp,
+    Addition, Counter, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES,
+    RemovedKey, kept, stamp,
 };
 use crate::writer::LocalSubmission;
 use crate::{
@@ -99,6 +99,7 @@ impl Transaction<'_> {
     ///
     /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
     pub fn commit_async(self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
+        self.use_spare_autoids();
         let (state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
             return Ok(CommitHandle::done(committed(&state, self.snapshot().into(), None, None)));
@@ -112,7 +113,7 @@ impl Transaction<'_> {
         result
     }
 
-    fn commit_writes(
+    pub(super) fn commit_writes(
         self,
         mut state: State,
         options: CommitOptions,
@@ -134,6 +135,7 @@ impl Transaction<'_> {
         state.read_targets();
         state.reads.normalise();
         state.local_reads.normalise();
+        state.overlay.numbering.spend();
         let draft = self.draft(&state.overlay);
         let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
         expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
@@ -190,6 +192,9 @@ impl Transaction<'_> {
         debug_assert_eq!(draft.kind, Kind::Replicated, "local classes would leave this node");
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect("a standalone database uses `commit_alone`");
+        if !draft.counters.is_empty() && !path.may_send_autoids() {
+            return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
+        }
         let mut write_set = draft.encode();
         let reads = state.reads.clone();
         self.check_local_reads(state)?;
@@ -272,6 +277,7 @@ impl Transaction<'_> {
             changes: Vec::with_capacity(overlay.changed.len()),
             inserts: Vec::with_capacity(places.len()),
             additions: Vec::new(),
+            counters: Vec::from_iter(overlay.reserves),
         };
         draft.dependencies.sort_unstable();
         draft.dependencies.dedup();
@@ -296,6 +302,9 @@ impl Transaction<'_> {
         });
         if !places.is_empty() {
             draft_inserts(dictionary, overlay, &places, &mut draft);
+        }
+        if !overlay.numbering.is_unused() {
+            draft.counters = Counter::beyond(dictionary, &draft.inserts);
         }
         debug_assert_eq!(draft.inserts.len(), places.len(), "an insert is lost");
         draft.assert_invariants();
@@ -333,7 +342,8 @@ fn committed(
 ) -> Committed {
     let inserts = given.as_ref().map(Vec::len);
     debug_assert!(
-        inserts.is_none_or(|n| n == state.overlay.inserted_count()),
+        inserts.is_none_or(|n| n == state.overlay.inserted_count())
+            || state.overlay.reserves.is_some(),
         "{inserts:?} records got numbers, which is not the count of inserts"
     );
     Committed { index, id, applied_by, numbers: numbers(&state.overlay), given }

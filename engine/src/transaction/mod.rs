@@ -30,6 +30,7 @@ mod savepoint;
 mod add;
 mod added;
 mod ascending;
+mod autoid;
 mod batch;
 mod changes;
 mod handle;
@@ -51,6 +52,7 @@ use std::sync::Arc;
 use quorate_schema::{ClassDef, Dictionary, IndexDef};
 use quorate_store::Version;
 
+pub(crate) use autoid::OLDER_NODE;
 pub use batch::{Batch, Failed, panic_message};
 pub use commit::Committed;
 pub use cursor::{Cursor, Position, Rows};

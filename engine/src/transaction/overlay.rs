@@ -21,6 +21,7 @@ use quorate_schema::{ClassId, FieldId, IndexId, Key, Reference};
 
 use super::added::Added;
 use super::ascending::Ascending;
+use super::autoid::Numbering;
 use super::changes::Changes;
 use super::insert::Group;
 use super::load::{KEPT_BYTES, Load};
@@ -28,7 +29,7 @@ use super::removed::Removed;
 use super::undo::{Step, UndoLog};
 use crate::Handle;
 use crate::store::KeyBytes;
-use crate::write_set::{Kind, Operation};
+use crate::write_set::{Counter, Kind, Operation};
 
 /// The place of a record as its transaction sees it: committed ones come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,6 +116,8 @@ pub(super) enum Learned {
     KeyAccepted(IndexId, KeyBytes),
     /// This record could be added to.
     RecordThere(ClassId, u64),
+    /// The new record with this provisional number has this autoid.
+    Autoid { class: ClassId, number: u64, autoid: u64 },
 }
 
 /// The writes of one transaction. See the module for the invariants.
@@ -135,6 +138,9 @@ pub(super) struct Overlay {
     added: BTreeMap<IndexId, Added>,
     removed: BTreeMap<IndexId, Removed>,
     pub(super) undo: UndoLog,
+    pub(super) numbering: Numbering,
+    /// The reservation of autoids, in a transaction that is made for nothing else.
+    pub(super) reserves: Option<Counter>,
     /// Memory in which new records and new versions are encoded.
     pub(super) group: Group,
     pub(super) buffer: Vec<u8>,
@@ -156,6 +162,8 @@ static NOTHING_WRITTEN: Overlay = Overlay {
     added: BTreeMap::new(),
     removed: BTreeMap::new(),
     undo: UndoLog::new(),
+    numbering: Numbering::new(),
+    reserves: None,
     group: Group::new(),
     buffer: Vec::new(),
 };
@@ -274,12 +282,17 @@ impl Overlay {
             added,
             removed,
             undo,
+            numbering,
+            reserves,
             load: _,
             changed: _,
             group: _,
             buffer: _,
         } = &mut *self;
-        (*kind, *only, *next_number) = (None, None, 0);
+        (*kind, *only, *next_number, *reserves) = (None, None, 0, None);
+        if !numbering.is_unused() {
+            *numbering = Numbering::new();
+        }
         (*inserted, *dependencies, *undo) = (Ascending::new(), Vec::new(), UndoLog::new());
         if !(referrers.is_empty() && added.is_empty() && removed.is_empty()) {
             (*referrers, *added, *removed) = Default::default();
@@ -297,6 +310,12 @@ impl Overlay {
     /// How many records are new.
     pub(super) fn inserted_count(&self) -> usize {
         self.inserted.len() + self.load.records.len()
+    }
+
+    /// True if a new record is of this class.
+    pub(super) fn has_inserted(&self, class: ClassId) -> bool {
+        !self.load.is_empty() && self.load.class == class
+            || self.unpacked().any(|own| own.class == class)
     }
 
     /// The provisional numbers of the new records, in order.
@@ -506,7 +525,11 @@ impl Overlay {
                 }
                 *own = old;
             }
+            Step::Numbered { class, number, autoid } => {
+                return Some(Learned::Autoid { class, number, autoid });
+            }
             Step::Deleted(RecordKey::Provisional(number), old) => {
+                self.numbering.reopen(old.class, number);
                 let is_new = self.inserted.insert(number, old);
                 debug_assert!(is_new, "the deleted record {number} is still there");
             }

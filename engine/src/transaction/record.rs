@@ -75,7 +75,8 @@ impl<'t> Record<'t> {
     /// The value of the field with this name.
     ///
     /// Errors: [`Error::UnknownField`]; [`Error::AutoidPending`] for the autoid of a record that
-    /// the transaction itself inserted.
+    /// the transaction itself inserted, unless [`Transaction::autoid`](super::Transaction::autoid)
+    /// had asked for it.
     pub fn value(&self, field: &str) -> Result<Value, Error> {
         let (id, _) = self.class.field(field).ok_or_else(|| unknown_field(self.class, field))?;
         self.field(id)

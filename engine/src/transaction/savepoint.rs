@@ -2,10 +2,12 @@
 //!
 //! Reads are never taken back, because the program may act on them. The success of a write is a
 //! read too: a key was free, or a record was there to refer or add to. Provisional numbers are not
-//! given out again, because the program may have kept a handle.
+//! given out again, because the program may have kept a handle, and a record keeps its autoid.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use quorate_schema::ClassId;
 
 use super::overlay::Learned;
 use super::undo::Mark;
@@ -107,14 +109,23 @@ impl Transaction<'_> {
     }
 
     fn go_back(&self, depth: usize) {
-        let state = &mut *self.state.borrow_mut();
+        for (class, number, autoid) in self.revert(depth).into_iter().rev() {
+            self.restore_autoid(class, number, autoid);
+        }
+    }
+
+    /// Returns the autoids that new records lost, the newest first.
+    fn revert(&self, depth: usize) -> Vec<(ClassId, u64, u64)> {
+        let (state, mut autoids) = (&mut *self.state.borrow_mut(), Vec::new());
         let mark = state.overlay.undo.marks[depth];
         state.overlay.undo.release(depth + 1);
         for step in state.overlay.undo.steps.split_off(mark.steps).into_iter().rev() {
-            if let Some(learned) = state.overlay.revert(step)
-                && self.is_certified()
-            {
-                self.keep_as_read(state, learned);
+            match state.overlay.revert(step) {
+                Some(Learned::Autoid { class, number, autoid }) => {
+                    autoids.push((class, number, autoid));
+                }
+                Some(learned) if self.is_certified() => self.keep_as_read(state, learned),
+                _ => {}
             }
         }
         debug_assert_eq!(state.overlay.undo.steps.len(), mark.steps, "a rollback logged steps");
@@ -123,6 +134,7 @@ impl Transaction<'_> {
             state.overlay.dependencies.truncate(mark.dependencies);
         }
         state.overlay.assert_invariants();
+        autoids
     }
 
     fn keep_as_read(&self, state: &mut State, learned: Learned) {
@@ -135,6 +147,7 @@ impl Transaction<'_> {
                     state.reads_of(&classes[index.class.0 as usize]).point(point);
                 }
             }
+            Learned::Autoid { .. } => {}
             Learned::RecordThere(class, id) => {
                 let point = record_point(class, id);
                 state.overlay.dependencies.push(point);

@@ -23,6 +23,8 @@ pub(super) enum Step {
     FirstWritten(ClassId, u64),
     /// An own version was replaced by another, which may have inherited its keys.
     Replaced { record: RecordKey, old: Own, gave_keys: bool },
+    /// A new record got its autoid, by the steps before this one. A rollback gives it again.
+    Numbered { class: ClassId, number: u64, autoid: u64 },
     /// An own version was deleted.
     Deleted(RecordKey, Own),
     /// The additions to a record were their first `kept` ones, and then `rest`.

@@ -21,14 +21,14 @@ use crate::store::KeyBytes;
 use crate::{Access, Error, Handle, keys};
 
 /// A new version of one record that is not in the overlay yet.
-struct Replacement<'c> {
-    class: &'c ClassDef,
-    record: RecordKey,
+pub(super) struct Replacement<'c> {
+    pub(super) class: &'c ClassDef,
+    pub(super) record: RecordKey,
     /// The keys it has now; none if they stay.
-    current_keys: Option<Keys>,
-    new: Own,
+    pub(super) current_keys: Option<Keys>,
+    pub(super) new: Own,
     /// The numbers of the new records that it refers to.
-    refers_to: Vec<u64>,
+    pub(super) refers_to: Vec<u64>,
 }
 
 /// One item for each field; usual classes need no allocation for it.
@@ -43,6 +43,42 @@ impl<'c> Transaction<'c> {
         let class = self.class_of(handle)?;
         let changes = self.fields(class, values)?;
         self.update_changes(class, handle, &changes)
+    }
+
+    /// Changes the named fields of several records together: unique keys are checked only after the
+    /// last change, so records can exchange them. All changes are made, or none.
+    ///
+    /// ```
+    /// # use quorate_engine::{Database, DatabaseParams, Isolation};
+    /// # use quorate_schema::Dictionary;
+    /// # let ddl = "declare database d; class Seat { string name; unique hash<name> by_name; };";
+    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
+    /// db.transact(Isolation::Snapshot, |tx| {
+    ///     let name = |name: &str| [("name", name.into())];
+    ///     let aisle = tx.insert_values("Seat", &name("1C"))?;
+    ///     let window = tx.insert_values("Seat", &name("1A"))?;
+    ///     assert!(tx.update_fields(aisle, &name("1A")).is_err());
+    ///     tx.update_together(&[(aisle, name("1A")), (window, name("1C"))])
+    /// })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// Errors as [`Transaction::update_fields`].
+    pub fn update_together<'n, V: AsRef<[(&'n str, Value)]>>(
+        &self,
+        updates: &[(Handle, V)],
+    ) -> Result<(), Error> {
+        self.attempt(|| {
+            for (handle, values) in updates {
+                let class = self.class_of(*handle)?;
+                self.change(class, *handle, &self.fields(class, values.as_ref())?, false)?;
+            }
+            updates.iter().try_for_each(|(handle, _)| {
+                let class = self.class_of(*handle)?;
+                let (image, _) = self.version(class, *handle).ok_or(Error::Gone(*handle))?;
+                self.check_unique(class, &self.keys(class, &image), &[], RecordKey::of(*handle))
+            })
+        })
     }
 
     /// Deletes a record. References to it stay and dangle. The exception is a record that this
@@ -81,6 +117,17 @@ impl<'c> Transaction<'c> {
         handle: Handle,
         changes: &[(FieldId, V)],
     ) -> Result<(), Error> {
+        self.change(class, handle, changes, true)
+    }
+
+    /// An update. Without `checks_keys` the caller must check the unique keys, or take it back.
+    fn change<V: Borrow<Value>>(
+        &self,
+        class: &'c ClassDef,
+        handle: Handle,
+        changes: &[(FieldId, V)],
+        checks_keys: bool,
+    ) -> Result<(), Error> {
         let may_refer = self.dictionary().layout(class.id).may_need_patches();
         let types = changes.iter().map(|(field, _)| &class.fields[field.0 as usize].ty);
         let values = types.zip(changes.iter().map(|change| &change.1));
@@ -89,7 +136,7 @@ impl<'c> Transaction<'c> {
             let given = changes.iter().map(|(field, value)| (*field, value.borrow()));
             let mut all: Vec<(FieldId, &Value)> = given.collect();
             filled.iter().for_each(|(position, value)| all[*position].1 = value);
-            return self.update_changes(class, handle, &all);
+            return self.change(class, handle, &all, checks_keys);
         }
         self.expect_time()?;
         self.expect_writable(class)?;
@@ -104,7 +151,7 @@ impl<'c> Transaction<'c> {
                 targets.extend(self.new_targets_of(ty, value.borrow(), &known)?);
             }
         }
-        if let (Some(new), Some(current)) = (&new.keys, current_keys) {
+        if checks_keys && let (Some(new), Some(current)) = (&new.keys, current_keys) {
             self.check_unique(class, new, current, *record)?;
         }
         self.replace(replacement, targets);
@@ -143,7 +190,7 @@ impl<'c> Transaction<'c> {
 
     /// Puts the new version of a record in its place; everything was checked.
     #[inline]
-    fn replace(&self, replacement: Replacement<'c>, targets: Vec<u64>) {
+    pub(super) fn replace(&self, replacement: Replacement<'c>, targets: Vec<u64>) {
         let Replacement { class, record, current_keys, new, refers_to } = replacement;
         debug_assert!(self.expect_writable(class).is_ok(), "{} may not be written", class.name);
         debug_assert_eq!(new.class, class.id, "a version of another class");
@@ -185,7 +232,7 @@ impl<'c> Transaction<'c> {
         }
     }
 
-    fn keys(&self, class: &ClassDef, image: &[u8]) -> Keys {
+    pub(super) fn keys(&self, class: &ClassDef, image: &[u8]) -> Keys {
         let key = |index: &IndexDef| keys::key_of(self.dictionary(), index, image);
         class.indexes.iter().map(key).collect()
     }

@@ -3,8 +3,8 @@
 //! The decoder accepts exactly the bytes that some transaction could have encoded with this
 //! dictionary, as far as the bytes alone can show. So `store` may rely on this: classes and index
 //! positions exist and are of the expected kind; images are canonical; each record is changed at
-//! most once; only inserts await autoids; references name existing inserts of this write set, or
-//! earlier records.
+//! most once; only inserts await autoids, and the counters are beyond those that inserts have;
+//! references name existing inserts of this write set, or earlier records.
 //!
 //! References to earlier records are not checked, `Handle::NOTHING` among them: a reference to a
 //! missing record dangles, like a reference to a deleted record.
@@ -14,8 +14,8 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, R
 
 use super::draft::OPERATION_BYTES;
 use super::{
-    Addition, Change, Insert, Inserts, Kind, MAX_WRITE_SET_BYTES, Operation, Operator, Removed,
-    VERSION, VERSION_WITH_PATCHES, WriteSet, kept, refusal,
+    Addition, Change, Counter, Insert, Inserts, Kind, MAX_WRITE_SET_BYTES, Operation, Operator,
+    RESERVED_MAX, Removed, VERSION, VERSION_WITH_COUNTERS, WriteSet, kept, refusal, version,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
@@ -46,10 +46,6 @@ pub(super) fn decode<'a>(
         }
         write_set.changes.push(change);
     }
-    let has_patches = write_set.changes.iter().any(|change| !change.kept.is_empty());
-    if has_patches != (bytes[0] == VERSION_WITH_PATCHES) {
-        return Err(Malformed { what: "a write set of another version", offset: 0 });
-    }
     let inserts = (0..from.count(8)?).map(|_| insert(&mut from, dictionary, kind));
     write_set.inserts = Inserts::Own(inserts.collect::<Result<_, _>>()?);
     for _ in 0..from.count(24 + OPERATION_BYTES)? {
@@ -64,9 +60,16 @@ pub(super) fn decode<'a>(
         }
         write_set.additions.push(addition);
     }
-    if write_set.operation_count() == 0 {
-        return Err(from.malformed("a write set that writes nothing"));
+    if bytes[0] == VERSION_WITH_COUNTERS {
+        for _ in 0..from.count(Counter::BYTES)? {
+            write_set.counters.push(counter(&mut from, dictionary, kind)?);
+        }
     }
+    let has_patches = write_set.changes.iter().any(|change| !change.kept.is_empty());
+    if bytes[0] != version(has_patches, &write_set.counters) {
+        return Err(Malformed { what: "a write set of another version", offset: 0 });
+    }
+    check_counters(&from, dictionary, &write_set)?;
     check_numbers(&from, &write_set)?;
     from.finish()?;
     Ok(write_set)
@@ -83,7 +86,7 @@ pub(super) fn peek_snapshot(bytes: &[u8]) -> Result<Index, Malformed> {
 }
 
 fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malformed> {
-    if !matches!(from.u8()?, VERSION | VERSION_WITH_PATCHES) {
+    if !(VERSION..=VERSION_WITH_COUNTERS).contains(&from.u8()?) {
         return Err(from.malformed("a write set of another version"));
     }
     match (from.u8()?, kind) {
@@ -112,6 +115,7 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         changes: Vec::new(),
         inserts: Inserts::Lent(&[]),
         additions: Vec::new(),
+        counters: Vec::new(),
         encoded_bytes: 0,
         is_own: false,
     })
@@ -209,11 +213,41 @@ fn insert<'a>(
     let class = class(from, dictionary, kind)?;
     let image = image(from, dictionary, class)?;
     let insert = Insert::new(dictionary, class.id, image.into(), None);
-    let autoids = insert.patches.iter().filter(|patch| patch.what == PatchWhat::Autoid).count();
-    if autoids != usize::from(class.autoid.is_some()) {
-        return Err(from.malformed("a new record that chose its autoid"));
+    if insert.autoid(dictionary) == Some(0) {
+        return Err(from.malformed("a new record with the autoid 0"));
     }
     Ok(insert)
+}
+
+fn counter(
+    from: &mut Reader<'_>,
+    dictionary: &Dictionary,
+    kind: Kind,
+) -> Result<Counter, Malformed> {
+    let class = class(from, dictionary, kind)?;
+    let (least, reserved) = (from.u64()?, from.u64()?);
+    if class.autoid.is_none() || least > Counter::LEAST_MAX || reserved > RESERVED_MAX {
+        return Err(from.malformed("a counter that cannot be"));
+    }
+    Ok(Counter { class: class.id, least, reserved })
+}
+
+/// Checks that the write set is a reservation, or writes records and has just the counters for them.
+fn check_counters(
+    from: &Reader<'_>,
+    dictionary: &Dictionary,
+    write_set: &WriteSet<'_>,
+) -> Result<(), Malformed> {
+    if write_set.operation_count() == 0 {
+        let is_reservation = write_set.counters.len() == 1 && write_set.is_reservation();
+        return is_reservation
+            .then_some(())
+            .ok_or_else(|| from.malformed("a write set that writes nothing"));
+    }
+    if write_set.counters != Counter::beyond(dictionary, &write_set.inserts) {
+        return Err(from.malformed("a new record that chose its autoid"));
+    }
+    Ok(())
 }
 
 fn addition(

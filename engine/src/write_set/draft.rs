@@ -6,8 +6,8 @@ use quorate_schema::bytes::Writer;
 use quorate_schema::{ClassId, Dictionary, FieldId, Key, KeyBuffer};
 
 use super::{
-    Addition, Change, Insert, Inserts, Kind, Operator, Removed, VERSION, VERSION_WITH_PATCHES,
-    WriteSet,
+    Addition, Change, Counter, Insert, Inserts, Kind, Operator, Removed, VERSION,
+    VERSION_WITH_COUNTERS, WriteSet, version,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
@@ -27,6 +27,8 @@ pub(crate) struct Draft<'o> {
     pub(crate) inserts: Vec<Insert<'o>>,
     /// In order of (class, id), each once, none among the changes.
     pub(crate) additions: Vec<Addition>,
+    /// In order of class, each once.
+    pub(crate) counters: Vec<Counter>,
 }
 
 /// One update or delete.
@@ -68,6 +70,7 @@ impl Draft<'_> {
             changes: Vec::new(),
             inserts: Vec::new(),
             additions: Vec::new(),
+            counters: Vec::new(),
         }
     }
 
@@ -103,13 +106,14 @@ impl Draft<'_> {
             + self.changes.iter().map(change).sum::<usize>()
             + self.inserts.iter().map(|insert| 4 + 4 + insert.image.len()).sum::<usize>()
             + self.additions.iter().map(addition).sum::<usize>()
+            + if self.counters.is_empty() { 0 } else { 4 + Counter::BYTES * self.counters.len() }
     }
 
     /// The bytes of the write set, valid but with a placeholder id: see [`stamp`].
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut to = Writer::with_capacity(self.encoded_bytes());
         let has_patches = self.changes.iter().any(|change| !change.kept.is_empty());
-        to.u8(if has_patches { VERSION_WITH_PATCHES } else { VERSION });
+        to.u8(version(has_patches, &self.counters));
         to.u8(match self.kind {
             Kind::Replicated => 0,
             Kind::Local => 1,
@@ -133,6 +137,10 @@ impl Draft<'_> {
         }
         put_count(&mut to, self.additions.len());
         self.additions.iter().for_each(|addition| addition.encode(&mut to));
+        if !self.counters.is_empty() {
+            put_count(&mut to, self.counters.len());
+            self.counters.iter().for_each(|counter| counter.encode(&mut to));
+        }
         debug_assert_eq!(to.len(), self.encoded_bytes(), "the size was foretold wrongly");
         to.finish()
     }
@@ -150,6 +158,7 @@ impl Draft<'_> {
             changes: self.changes.iter().map(|change| change.read(dictionary)).collect(),
             inserts: Inserts::Lent(&self.inserts),
             additions: self.additions.clone(),
+            counters: self.counters.clone(),
             encoded_bytes: self.encoded_bytes() as u64,
             is_own: true,
         };
@@ -170,7 +179,7 @@ const STAMP_OFFSET: usize = 3;
 pub(crate) fn stamp(write_set: &mut [u8], id: TransactionId, low_water: u64) {
     debug_assert!(write_set.len() >= HEADER_BYTES, "a write set of {} bytes", write_set.len());
     debug_assert!(
-        matches!(write_set[0], VERSION | VERSION_WITH_PATCHES),
+        (VERSION..=VERSION_WITH_COUNTERS).contains(&write_set[0]),
         "version {}",
         write_set[0]
     );

@@ -11,6 +11,7 @@
 //! inserts       class and image, numbered from 0; images name each other by these numbers
 //! additions     in order of (class, id), none of them among the changes: creation, and the
 //!               operations on integer fields, which apply to the values at that time
+//! counters      only with early autoids, in order of class: see `counter`
 //! ```
 //!
 //! Images are canonical, and whole except in a patch (see `kept`). Removed keys are carried,
@@ -25,6 +26,7 @@
 //! certification needs the write set whole, and a leader would otherwise hold data that may never
 //! commit.
 
+mod counter;
 mod decode;
 mod draft;
 pub(crate) mod kept;
@@ -41,6 +43,7 @@ use crate::certify::key_prefix;
 use crate::digest::{KeyPoints, membership_point, record_point};
 use crate::{Footprint, Index, Isolation, TransactionId};
 
+pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, DraftChange, RemovedKey, stamp};
 pub(crate) use operation::{Operation, Operator, operated, refusal};
 pub(crate) use submission::MAX_READS_BYTES;
@@ -54,6 +57,18 @@ const VERSION: u8 = 2;
 
 /// The version of a write set with a patch, which the first release cannot read.
 const VERSION_WITH_PATCHES: u8 = 3;
+
+/// The version of a write set with counters, which the first two releases cannot read.
+const VERSION_WITH_COUNTERS: u8 = 4;
+
+/// The oldest version that can hold a write set, so that older releases read as many as possible.
+fn version(has_patches: bool, counters: &[Counter]) -> u8 {
+    match counters {
+        [_, ..] => VERSION_WITH_COUNTERS,
+        [] if has_patches => VERSION_WITH_PATCHES,
+        [] => VERSION,
+    }
+}
 
 /// Whether a write set is on replicated or on local classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +89,7 @@ pub struct WriteSet<'a> {
     pub(crate) changes: Vec<Change<'a>>,
     pub(crate) inserts: Inserts<'a>,
     pub(crate) additions: Vec<Addition>,
+    pub(crate) counters: Vec<Counter>,
     /// How long its encoding is.
     pub(crate) encoded_bytes: u64,
     /// This process made it from the current state, so it needs no second check.
@@ -202,6 +218,11 @@ impl<'a> WriteSet<'a> {
     /// How many records it inserts, updates, deletes or adds to.
     pub fn operation_count(&self) -> usize {
         self.changes.len() + self.inserts.len() + self.additions.len()
+    }
+
+    /// True if it reserves autoids. It does nothing else then.
+    pub(crate) fn is_reservation(&self) -> bool {
+        self.counters.iter().any(|counter| counter.reserved > 0)
     }
 
     /// Its footprint, for the certifier of a cluster's node.

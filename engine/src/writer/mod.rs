@@ -346,7 +346,7 @@ impl Writer {
         let given = step.run(write_set);
         self.is_applying = false;
         let given = given?;
-        debug_assert_eq!(given.len(), write_set.inserts.len(), "an insert got no numbers");
+        debug_assert!(given.len() >= write_set.inserts.len(), "an insert got no numbers");
         let Step { digest, touched, .. } = step;
         let region = self.store.region(REPLICATED);
         let digest = digest.wrapping_add(self.large.note(touched, region.reader()));

@@ -5,6 +5,7 @@
 mod accessors;
 mod adders;
 mod any_schema;
+mod autoids;
 mod basics;
 mod batches;
 mod clearing;

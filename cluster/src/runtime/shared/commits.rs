@@ -148,4 +148,8 @@ impl CommitPath for Shared {
     fn may_send_patches(&self) -> bool {
         self.all_read_patches.load(Ordering::Relaxed)
     }
+
+    fn may_send_autoids(&self) -> bool {
+        !self.has_older_node.load(Ordering::Relaxed)
+    }
 }

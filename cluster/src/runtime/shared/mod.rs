@@ -109,6 +109,8 @@ pub(crate) struct Shared {
     pub(super) limits: Limits,
     /// All nodes are known to read patches; see [`patches`](super::patches).
     pub(super) all_read_patches: AtomicBool,
+    /// A node of the list is known not to read early autoids.
+    pub(super) has_older_node: AtomicBool,
 }
 
 /// The limits that clients are held to.
@@ -170,6 +172,7 @@ impl Shared {
             itself: Weak::clone(itself),
             limits,
             all_read_patches: AtomicBool::new(false),
+            has_older_node: AtomicBool::new(false),
         })
     }
 
