@@ -36,7 +36,7 @@ enum State {
     Running(Running),
     /// Lent to a procedure that runs in this thread.
     Lent(ThreadId),
-    /// A thread is committing it or rolling it back.
+    /// A thread is committing it, rolling it back, or reserving autoids for it.
     Committing,
     /// Ended; the text says how.
     Over(&'static str),
@@ -188,6 +188,32 @@ impl Transaction {
         let class = class.unwrap_or_else(|| row.class());
         let (names, values) = named(&class.schema, class.class(), fields)?;
         row.write(slf, &pairs(&names, values))
+    }
+
+    /// Changes several records at once, given as pairs of a row and a dict of its new values.
+    /// Unique keys are checked after the last change, so records can exchange them. All changes are
+    /// made, or none.
+    fn update_together(slf: &Bound<'_, Self>, changes: &Bound<'_, PyAny>) -> PyResult<()> {
+        let (py, this) = (slf.py(), slf.get());
+        let (mut rows, mut names, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        for change in changes.try_iter()? {
+            let (row, fields): (Bound<'_, Row>, Bound<'_, PyDict>) = change?.extract()?;
+            if !row.get().is_of(slf) {
+                let message = "a row is of another transaction; nothing was written, get it in \
+                               this one with `tx.get(row)`";
+                return Err(error(py, "UsageError", message));
+            }
+            let class = &this.view.rows[row.get().handle().class.0 as usize];
+            let named = named(&class.schema, class.class(), &fields)?;
+            rows.push(row);
+            names.push(named.0);
+            values.push(named.1);
+        }
+        let fields = names.iter().zip(values).map(|(names, values)| pairs(names, values));
+        let updates: Vec<_> = rows.iter().map(|row| row.get().handle()).zip(fields).collect();
+        this.inside(py, |tx| tx.update_together(&updates))?.or_raise(py)?;
+        // An update of no field makes all rows of the record show its new values.
+        rows.iter().try_for_each(|row| row.get().write(slf, &[]))
     }
 
     /// Adds a number to an integer field that is in no index. Concurrent additions do not conflict.
@@ -450,6 +476,43 @@ impl Transaction {
 
     pub(crate) fn autoid(&self, handle: quorate::Handle) -> Option<u64> {
         self.committed.get()?.autoid(handle)
+    }
+
+    /// True if a new record of the open transaction has its autoid already.
+    pub(crate) fn has_autoid(&self, py: Python<'_>, handle: quorate::Handle) -> bool {
+        let has = |tx: &quorate::Transaction<'_>| {
+            let record = tx.record(handle).ok()??;
+            record.view().unsigned(record.class().autoid?)
+        };
+        self.is_open() && matches!(self.inside(py, has), Ok(Some(_)))
+    }
+
+    /// The autoid of a new record, which takes one now if it must; `None` if the transaction is
+    /// over or has deleted the record.
+    pub(crate) fn early_autoid(
+        &self,
+        py: Python<'_>,
+        handle: quorate::Handle,
+    ) -> PyResult<Option<u64>> {
+        if !self.is_open() {
+            return Ok(None);
+        }
+        let result = if self.called_at_ms.is_some() {
+            self.inside(py, |tx| tx.autoid(handle))?
+        } else {
+            // A reservation is a commit: other threads run meanwhile.
+            let running = self.leave(py)?;
+            let (running, result) = py.detach(move || {
+                let result = running.borrow_dependent().as_ref().expect("it runs").autoid(handle);
+                (running, result)
+            });
+            *self.state.lock() = State::Running(running);
+            result
+        };
+        match result {
+            Err(Error::Gone(_)) => Ok(None),
+            result => result.or_raise(py),
+        }
     }
 }
 

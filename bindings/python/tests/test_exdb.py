@@ -200,16 +200,53 @@ def test_references_are_objects(db: exdb.Database) -> None:
             con.commit()
 
 
-def test_an_autoid_is_there_after_the_commit(db: exdb.Database) -> None:
+def test_an_autoid_is_there_before_the_commit(db: exdb.Database) -> None:
     with db.connect() as con:
         con.startTransaction()
-        ticket = con.new("Ticket")
-        ticket.text = "now"
-        con.flush()
-        with pytest.raises(exdb.Error, match="given out at commit"):
-            print(ticket.id)
+        asked, unasked = con.new("Ticket"), con.new("Ticket")
+        early = asked.id
+        asked.text = unasked.text = "now"
+        cursor = con.cursor()
+        assert cursor.find("Ticket", "by_id", early) is not None
+        assert cursor.getAutoId() == early
         con.commit()
-        assert ticket.id > 0
+        assert (asked.id, unasked.id) == (early, early + 1)
+
+
+def test_objects_exchange_their_unique_keys(db: exdb.Database) -> None:
+    def find(name: str) -> Any:
+        return con.cursor().find("Item", "by_name", name)
+
+    with db.connect() as con:
+        con.startTransaction()
+        for number in range(100):
+            item = con.new("Item")
+            item.name, item.amount = f"key{number}", number
+        con.commit()
+
+        con.startTransaction()
+        find("key0").name = "key1"
+        assert find("key0").name == "key1", "objects show the value that waits"
+        find("key1").name = "key0"
+        assert (find("key0").amount, find("key1").amount) == (1, 0)
+        for number, item in enumerate([find(f"key{number}") for number in range(100)]):
+            item.name = f"key{(number + 1) % 100}"
+        con.commit()
+
+        con.startTransaction()
+        assert (find("key0").amount, find("key3").amount) == (99, 2)
+        find("key3").name = "key4"
+        with pytest.raises(UniqueViolation):
+            con.cursor().checkpoint()
+        con.remove(find("key4"))
+        assert find("key4").amount == 2
+        find("key5").name = "key6"
+        with pytest.raises(UniqueViolation):
+            con.commit()
+
+        con.startTransaction()
+        assert (find("key4").amount, find("key5").name) == (3, "key5")
+        con.commit()
 
 
 def increment(con: exdb.Connection, name: str) -> None:

@@ -120,14 +120,36 @@ def test_a_cursor_goes_both_ways_and_sees_writes(db: quorate.Database) -> None:
         assert cursor.next().name == "d", "it goes on from where the record was"
 
 
-def test_autoids_are_there_after_the_commit(db: quorate.Database) -> None:
+def test_autoids_are_there_when_they_are_read_or_after_the_commit(db: quorate.Database) -> None:
     with db.transaction() as tx:
-        ticket = tx.Ticket.insert(text="first")
-        with pytest.raises(quorate.UsageError, match="given out at commit"):
-            _ = ticket.id
-        assert repr(ticket) == "Ticket(id=..., text='first')"
+        first, second, third = (tx.Ticket.insert(text=text) for text in "abc")
+        assert repr(first) == "Ticket(id=..., text='a')"
+        assert second.id == 2
+        assert (repr(first), repr(third)) == ("Ticket(id=1, text='a')", "Ticket(id=..., text='c')")
+        tx.Ticket[2].text = "found"
+        assert second.text == "found"
     with db.transaction() as tx:
-        assert tx.Ticket[ticket.id].text == "first"
+        assert [tx.Ticket[it.id].text for it in (first, second, third)] == ["a", "found", "c"]
+        never = tx.Ticket.insert(text="never")
+        tx.rollback()
+    with pytest.raises(quorate.UsageError, match="given out at commit"):
+        _ = never.id
+
+
+def test_records_exchange_unique_keys_together(db: quorate.Database) -> None:
+    with db.transaction() as tx:
+        old = tx.Item.insert(name="a", amount=1)
+    with db.transaction() as tx:
+        a, twin, b = tx.Item["a"], tx.Item["a"], tx.Item.insert(name="b", amount=2)
+        with pytest.raises(quorate.UniqueViolation):
+            tx.update_together([(a, {"name": "c"}), (b, {"name": "c"})])
+        with pytest.raises(quorate.UsageError, match="another transaction"):
+            tx.update_together([(old, {"name": "c"})])
+        assert (a.name, b.name) == ("a", "b")
+        tx.update_together([(a, {"name": "b"}), (b, {"name": "a"})])
+        assert (a.name, twin.name, b.name) == ("b", "b", "a")
+    with db.transaction() as tx:
+        assert (tx.Item["a"].amount, tx.Item["b"].amount) == (2, 1)
 
 
 def test_a_class_without_index_is_walked(db: quorate.Database) -> None:

@@ -255,9 +255,16 @@ class Transaction:
     def get(self, row: Row) -> Any:
         return self._kept.get(row)
 
+    def handle(self, row: Row) -> Any:
+        return self._kept.handle(row)
+
     def update(self, row: Row, /, **fields: Any) -> None:
         self._shared.writes += 1
         self._kept.update(row, **fields)
+
+    def update_together(self, changes: list[tuple[Row, dict[str, Any]]]) -> None:
+        self._shared.writes += 1
+        self._kept.update_together(changes)
 
     def delete(self, row: Row) -> None:
         self._shared.writes += 1

@@ -282,9 +282,10 @@ class Object(ObjectBase):
         if name == "__known__":
             raise AttributeError(name)  # created without __init__, as by `copy`
         known = self.__known__
-        row = known.row
+        row, connection = known.row, known.connection
         # Fast path: most objects are read in the transaction that found them.
-        if row is None or known.past is not None or known.transaction is not known.connection._tx:
+        is_found_here = known.past is None and known.transaction is connection._tx
+        if row is None or not is_found_here or connection._waiting:
             return known.read(name)
         value = row[name]
         return value if type(value) in PLAIN else known.given(name, value)
@@ -298,7 +299,8 @@ class Object(ObjectBase):
         else:
             if type(value) not in PLAIN:
                 value = known.connection._stored(value, known.field(name))
-            known.connection._writable(known, (name,)).update(known.row, **{name: value})
+            tx = known.connection._writable(known, (name,))
+            known.connection._waiting.assign(tx, known.row, name, value)
 
 
 class Connection(ConnectionBase):
@@ -332,16 +334,16 @@ class Connection(ConnectionBase):
 
     def remove(self, obj: Object) -> None:
         """Deletes a record."""
-        self.flush()
+        self._insert_new()
         known = obj.__known__
-        self._writable(known, known.kind.fields).delete(known.row)
+        self._waiting.delete(self._writable(known, known.kind.fields), known.row)
 
     def deleteAll(self, cls: str | Class) -> None:
         """Deletes all records of a class."""
-        self.flush()
+        self._insert_new()
         tx = self._transaction()
         for row in list(tx.table(self._class(cls).name)):
-            tx.delete(row)
+            self._waiting.delete(tx, row)
 
     def cursor(
         self,
@@ -355,9 +357,11 @@ class Connection(ConnectionBase):
 
     def flush(self) -> None:
         """Inserts the new records now, so that indexes have them. If a record cannot be inserted,
-        it and the later ones stay pending: correct its fields, or roll back."""
-        while self._new:
-            self._insert(self._new[0])
+        it and the later ones stay pending: correct its fields, or roll back. The same holds for a
+        unique key that was assigned while another record had it, and still has it."""
+        if self._waiting:
+            self._waiting.write(self._transaction())
+        self._insert_new()
 
     def listen(self) -> None:
         """Runs this node's part of the cluster; returns when the cluster stops."""
@@ -508,7 +512,7 @@ class Cursor(CursorBase):
         self._native = self._fetched = None
 
     def getAutoId(self) -> int:
-        """The autoid of the current record."""
+        """The autoid of the current record. A new record keeps this number at the commit."""
         row = self._at().current()
         if row is None:
             raise GoneError("the cursor is at no record")
@@ -519,7 +523,7 @@ class Cursor(CursorBase):
         raise UsageError(f"class {self._class.name} has no autoid")
 
     def checkpoint(self) -> None:
-        """Inserts new records now, so that the cursor sees them."""
+        """Inserts new records and checks the unique keys now, as ``Connection.flush``."""
         self._connection.flush()
 
     def fetchone(self) -> tuple[Any, ...] | None:

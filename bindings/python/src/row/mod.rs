@@ -167,11 +167,12 @@ impl Row {
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
         let text = self.look(py, |shown| {
             let class = shown.class.class();
-            let mut fields = Vec::new();
+            let (mut fields, pending) = (Vec::new(), shown.pending_autoid(py));
             for (position, field) in class.fields.iter().enumerate() {
-                let value = match shown.value(py, position) {
-                    Ok(value) => value.repr()?.to_string(),
-                    Err(_) => "...".to_owned(), // an autoid, which the commit assigns
+                // Printing a row must not reserve a number.
+                let value = match (pending != Some(position)).then(|| shown.value(py, position)) {
+                    Some(Ok(value)) => value.repr()?.to_string(),
+                    _ => "...".to_owned(),
                 };
                 fields.push(format!("{}={value}", field.name));
             }
@@ -179,6 +180,14 @@ impl Row {
         });
         Ok(text.unwrap_or_else(|_| format!("<deleted {}>", self.class().class().name)))
     }
+}
+
+/// The name of a row's autoid, if reading it would make the record take a number.
+#[pyfunction]
+pub(crate) fn pending_autoid(py: Python<'_>, row: &Row) -> PyResult<Option<String>> {
+    row.look(py, |shown| {
+        Ok(shown.pending_autoid(py).map(|at| shown.class.class().fields[at].name.clone()))
+    })
 }
 
 impl Row {
@@ -354,6 +363,15 @@ impl Row {
         self.change(to, Change::Update(fields))
     }
 
+    /// True if the row shows its record as this transaction has it.
+    pub(crate) fn is_of(&self, transaction: &Bound<'_, Transaction>) -> bool {
+        match (self.elsewhere(), &self.origin) {
+            (Some(elsewhere), _) => elsewhere.seat.is_in(transaction),
+            (None, Origin::Transaction(seat)) => seat.is_in(transaction),
+            (None, Origin::Event(_)) => false,
+        }
+    }
+
     /// Changes a number of the record in a transaction, without reading its value.
     pub(crate) fn count(
         &self,
@@ -375,12 +393,7 @@ impl Row {
     /// `ConflictError` if a field to be overwritten no longer has the value that this row shows.
     fn change(&self, to: &Bound<'_, Transaction>, change: Change<'_>) -> PyResult<()> {
         let (py, transaction, handle) = (to.py(), to.get(), self.handle());
-        let elsewhere = self.elsewhere();
-        let is_own = match (&elsewhere, &self.origin) {
-            (Some(elsewhere), _) => elsewhere.seat.is_in(to),
-            (None, Origin::Transaction(seat)) => seat.is_in(to),
-            (None, Origin::Event(_)) => false,
-        };
+        let (elsewhere, is_own) = (self.elsewhere(), self.is_of(to));
         let known = if is_own { None } else { Some(self.latest(py)?) };
         // The row's place in the writing transaction. A row of another database may have a class
         // that does not exist here; the engine reports that.

@@ -1,7 +1,8 @@
 //! The fields of a record as a row shows them.
 //!
-//! Most fields are read from the record's bytes alone. An inserted record gets its handle and its
-//! autoid at the commit; the transaction then knows them, but the bytes do not.
+//! Most fields are read from the record's bytes alone. An inserted record gets its handle at the
+//! commit, and its autoid then or when it is first read. The transaction knows them, but the row's
+//! bytes do not.
 
 use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
@@ -60,22 +61,37 @@ impl Shown<'_> {
     fn settled_value<'py>(&self, py: Python<'py>, position: usize) -> PyResult<Bound<'py, PyAny>> {
         let (class, schema) = (self.class.class(), &self.class.schema);
         let field = &class.fields[position];
-        match self.settled(position) {
-            Some(value) => values::to_python(py, schema, &field.ty, value),
-            None => {
-                let message = format!("{}.{} is given out at commit", class.name, field.name);
-                Err(error(py, "UsageError", message))
-            }
-        }
+        let value = match (self.settled(position), self.writer) {
+            (None, Some(writer)) => writer.early_autoid(py, *self.handle)?.map(Value::Unsigned),
+            (value, _) => value,
+        };
+        let Some(value) = value else {
+            let message = format!(
+                "{}.{} is given out at commit, or when it is read in the open transaction; this \
+                 record has had neither",
+                class.name, field.name
+            );
+            return Err(error(py, "UsageError", message));
+        };
+        values::to_python(py, schema, &field.ty, value)
     }
 
-    /// The value of a field as it is once its transaction committed; none for an autoid before
-    /// that.
+    /// The position of the autoid, if reading it would make the record take a number.
+    pub(super) fn pending_autoid(&self, py: Python<'_>) -> Option<usize> {
+        let position = self.class.class().autoid?.0 as usize;
+        let is_known =
+            self.settled(position).is_some() || self.writer?.has_autoid(py, *self.handle);
+        (!is_known).then_some(position)
+    }
+
+    /// The value of a field as it is once its transaction committed; none for an autoid that only
+    /// the open transaction can tell.
     fn settled(&self, position: usize) -> Option<Value> {
         let (class, field) = (self.class.class(), FieldId(position as u32));
         let Some(writer) = self.writer else { return Some(self.record().value(field)) };
         if class.autoid == Some(field) && self.handle.is_provisional() {
-            return writer.autoid(*self.handle).map(Value::Unsigned);
+            let autoid = self.record().unsigned(field).or_else(|| writer.autoid(*self.handle));
+            return autoid.map(Value::Unsigned);
         }
         let ty = &class.fields[position].ty;
         Some(settled(&self.class.schema, ty, self.record().value(field), writer, false))

@@ -21,6 +21,7 @@ from .._statements import Statements
 from . import backups, statistics
 from .backups import BackupInfo
 from .dictionary import Class, Index, index_of
+from .keys import WaitingKeys
 from .objects import PLAIN, Known, ObjectBase
 from .statements import MIXED, SqlTransaction
 
@@ -49,8 +50,14 @@ class ConnectionBase:
         #: New objects that are not inserted yet: their fields are still being assigned.
         self._new: deque[ObjectBase] = deque()
         self._inserting: list[ObjectBase] = []
+        self._waiting = WaitingKeys()
         self._events: dict[str, _native.Events] = {}
         self._releases = 0
+
+    def _insert_new(self, last: Known | None = None) -> None:
+        """Inserts the new objects in their order: all of them, or up to ``last``."""
+        while self._new and (last is None or last.fields is not None):
+            self._insert(self._new[0])
 
     def _insert(self, made: ObjectBase) -> None:
         self._inserting.append(made)

@@ -94,7 +94,7 @@ class CursorBase:
         return tables[name]
 
     def _at(self) -> Any:
-        self._connection.flush()
+        self._connection._insert_new()
         self._fetched = None
         if self._native is None:
             table = self._table()

@@ -59,10 +59,17 @@ class Known:
         if self.fields is not None:
             if name in self.fields:
                 return self.fields[name]
-            self.connection.flush()
+            # Later objects may not have their unique keys yet.
+            self.connection._insert_new(self if self.kind.fields[name] == "autoid" else None)
         row = self.now()
         if self.past is not None:
             self.past[1].add(name)
+        if self.connection._waiting:
+            tx = self.connection._transaction()
+            waiting = self.connection._waiting.values_of(tx, row)
+            if name in waiting:
+                value = waiting[name]
+                return tx.handle(value) if type(value) is type(row) else self.given(name, value)
         return self.given(name, row[name])
 
     def given(self, name: str, value: Any) -> Any:

@@ -52,6 +52,7 @@ def rollback(connection: Connection) -> None:
     connection._tx = connection._conflict = None
     connection._tables.clear()
     connection._new.clear()
+    connection._waiting.clear()
     connection._void.add(tx)
     tx.rollback()
     connection.database._together.ended()
