@@ -8,6 +8,7 @@ use quorate::Access;
 use crate::change::{Change, Changed, run_to_end};
 use crate::context::Counters;
 use crate::prepare::{Action, Cache};
+use crate::rowid::LastRow;
 use crate::session::Done;
 use crate::shape::OnViolation;
 use crate::transaction::engine;
@@ -30,11 +31,7 @@ impl Session {
         }
         let changed_rows = self.main.connection.changes();
         if is_insert && changed_rows > 0 {
-            self.context
-                .counters
-                .last_insert_rowid
-                .set(Some(self.main.connection.last_insert_rowid()));
-            self.awaits_rowid = None;
+            self.context.rowids.last.set(LastRow::Known(self.main.connection.last_insert_rowid()));
         }
         self.count(changed_rows);
         Ok((rows, Some(changed_rows)))
@@ -46,7 +43,7 @@ impl Session {
             self.leave();
             return Err(engine(error));
         }
-        let rowid_before = self.context.counters.last_insert_rowid.get();
+        let rowid_before = self.context.rowids.last.get();
         let mut result = self.change_atomically(values);
         if self.explicit.is_none() {
             result = result.and_then(|(changed, failure)| {
@@ -55,7 +52,7 @@ impl Session {
             self.rollback_engine();
         }
         let (changed, failure) = result.inspect_err(|_| {
-            self.context.counters.last_insert_rowid.set(rowid_before);
+            self.context.rowids.last.set(rowid_before);
             self.count(0);
         })?;
         self.count(changed.rows);
@@ -71,7 +68,7 @@ impl Session {
         self.catch_up_savepoints(&open);
         let savepoint = self.explicit.is_some().then(|| open.transaction().savepoint());
         let change = current_change(&mut self.cache);
-        let (changed, result) = change.run(&self.context, values);
+        let (changed, result) = change.run(&self.context, values, self.explicit.is_none());
         let violated = |on_violation| {
             changed.on_violation == on_violation
                 && result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Constraint)
@@ -90,10 +87,7 @@ impl Session {
         }
         match result {
             Err(error) if !stays => Err(error),
-            result => {
-                self.awaits_rowid = changed.awaits_rowid.unwrap_or(self.awaits_rowid);
-                Ok((changed, result.err()))
-            }
+            result => Ok((changed, result.err())),
         }
     }
 

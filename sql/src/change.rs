@@ -47,7 +47,6 @@ pub(crate) struct Changed {
     pub(crate) rows: u64,
     /// The rule that held at the end: in the update of an UPSERT it is always `Abort`.
     pub(crate) on_violation: OnViolation,
-    pub(crate) awaits_rowid: Option<Option<Handle>>,
     pub(crate) written: Rc<Vec<Written>>,
     pub(crate) returned: Vec<OwnedRow>,
 }
@@ -245,31 +244,37 @@ impl<'a> Rewriter<'a> {
 }
 
 impl Change {
-    /// Runs in the open transaction. After an error the caller takes the writes back.
+    /// Runs in the open transaction. After an error the caller takes the writes back. `commits`
+    /// says that the transaction ends with this statement.
     pub(crate) fn run(
         &mut self,
         context: &Context,
         values: &[SqlValue<'_>],
+        commits: bool,
     ) -> (Changed, Result<(), Error>) {
         context.writing.replace(Some(Writing {
             on_violation: self.on_violation,
             omitted: Rc::clone(&self.omitted),
             proposed: (!self.upserts.is_empty()).then(Vec::new),
             written: self.returning.is_some().then(Vec::new),
+            blocked: (self.on_violation == OnViolation::Abort && self.upserts.is_empty())
+                .then(Vec::new),
             ..Writing::default()
         }));
         let result = run_to_end(context, &mut self.statement, values);
         let mut result = result.and_then(|_| self.upsert_all(context, values));
+        result = result.and_then(|()| self.move_keys(context));
         let writing = context.writing.take().unwrap_or_default();
         let mut changed = Changed {
             rows: writing.changed_rows,
             on_violation: writing.on_violation,
-            awaits_rowid: writing.awaits_rowid,
             written: Rc::new(writing.written.unwrap_or_default()),
             returned: Vec::new(),
         };
         if result.is_ok() {
+            context.returns_again.set(commits);
             result = self.evaluate_returning(context, values, &mut changed);
+            context.returns_again.set(false);
         }
         (changed, result)
     }
@@ -303,12 +308,18 @@ impl Change {
         is_changed
     }
 
+    fn move_keys(&self, context: &Context) -> Result<(), Error> {
+        let (open, table) = (context.use_open()?, &*self.table);
+        let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
+        with_writing(context, |writing| writing.update_blocked(target))
+    }
+
     fn upsert_all(&mut self, context: &Context, values: &[SqlValue<'_>]) -> Result<(), Error> {
         let Some(proposed) = with_writing(context, |writing| writing.proposed.take()) else {
             return Ok(());
         };
         let (open, table) = (context.use_open()?, &*self.table);
-        let target = Target { table, transaction: open.transaction(), counters: &context.counters };
+        let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
         'rows: for (step, mut row) in proposed.into_iter().enumerate() {
             context.interrupt.at_step(step)?;
             target.number(&mut row)?;

@@ -12,6 +12,7 @@ use quorate::{
 use self_cell::{MutBorrow, self_cell};
 
 use crate::interrupt::Interrupt;
+use crate::rowid::Rowids;
 use crate::write::Writing;
 use crate::{Error, ErrorKind};
 
@@ -80,6 +81,9 @@ pub(crate) struct Context {
     pub(crate) has_numeric_text: Cell<bool>,
     pub(crate) interrupt: Arc<Interrupt>,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) rowids: Rowids,
+    /// `RETURNING` is being evaluated, and will be again with the autoids that the commit gives.
+    pub(crate) returns_again: Cell<bool>,
 }
 
 impl Context {
@@ -97,7 +101,6 @@ impl Context {
 pub(crate) struct Counters {
     pub(crate) changes: Counter,
     pub(crate) total_changes: Counter,
-    pub(crate) last_insert_rowid: Counter,
 }
 
 /// A number or none. Atomic only because SQL functions must be `Send`.

@@ -147,7 +147,7 @@ impl From<quorate::Error> for Error {
             Engine::UniqueViolation { .. }
             | Engine::Gone(_)
             | Engine::Value(ValueError::NotNullable { .. }) => ErrorKind::Constraint,
-            Engine::Value(_) => ErrorKind::Value,
+            Engine::Value(_) | Engine::AutoidRefused { .. } => ErrorKind::Value,
             Engine::ReadOnlyTransaction | Engine::MixedTransaction { .. } => ErrorKind::Transaction,
             _ => ErrorKind::Engine,
         };

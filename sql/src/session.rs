@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate::{Access, Connection, Database, Handle, Index, Isolation};
+use quorate::{Access, Connection, Database, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
 use crate::change::OwnedRow;
@@ -14,7 +14,7 @@ use crate::tables::Tables;
 use crate::transaction::{Explicit, engine};
 use crate::{
     Description, Error, ErrorKind, InterruptHandle, Params, Rows, SqlValue, StatementKind,
-    TableInfo, split, vtab,
+    TableInfo, split, sqlite, vtab,
 };
 
 /// Runs SQL on a [`Database`], one statement at a time. It may move between threads.
@@ -38,8 +38,6 @@ pub struct Session {
     /// The cache and the catalog were made for other temporary objects or settings.
     pub(crate) is_stale: bool,
     pub(crate) wants_foreign_keys: bool,
-    /// The last inserted record, if its rowid comes with the commit.
-    pub(crate) awaits_rowid: Option<Handle>,
     pub(crate) last_commit: Option<Index>,
 }
 
@@ -56,10 +54,9 @@ impl Session {
         let context = Rc::<Context>::default();
         let main = Guarded::open(&context.interrupt)?;
         type Pick = fn(&Counters) -> &Counter;
-        let functions: [(&str, Pick); 3] = [
+        let functions: [(&str, Pick); 2] = [
             ("changes", |counters| &counters.changes),
             ("total_changes", |counters| &counters.total_changes),
-            ("last_insert_rowid", |counters| &counters.last_insert_rowid),
         ];
         for (name, pick) in functions {
             let (counters, flags) = (Arc::clone(&context.counters), FunctionFlags::SQLITE_UTF8);
@@ -69,6 +66,7 @@ impl Session {
                 })
             })?;
         }
+        main.trusted(|connection| sqlite::add_last_insert_rowid(connection, &context))?;
         Ok(Session {
             cache: Cache::default(),
             catalog: None,
@@ -82,7 +80,6 @@ impl Session {
             is_streaming: false,
             is_stale: false,
             wants_foreign_keys: true,
-            awaits_rowid: None,
             last_commit: None,
         })
     }
@@ -153,12 +150,6 @@ impl Session {
     /// Sets the isolation for the transactions that begin from now on.
     pub fn set_isolation(&mut self, isolation: Isolation) {
         self.isolation = isolation;
-    }
-
-    /// The rowid of the last inserted row: its integer key or autoid, else its place. None before
-    /// any insert, and until the commit where the commit gives the number.
-    pub fn last_insert_rowid(&self) -> Option<i64> {
-        self.context.counters.last_insert_rowid.get()
     }
 
     /// The index of the session's last commit, for `Freshness::AtLeast` on another node.

@@ -10,8 +10,10 @@ use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
 use std::rc::Rc;
 
+use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, ffi};
 
+use crate::context::Context;
 use crate::{Error, ErrorKind, Session, SqlValue};
 
 // SAFETY: a session is not `Send` by itself for its `Rc`s, the pointers of SQLite, and cursors that
@@ -20,6 +22,32 @@ use crate::{Error, ErrorKind, Session, SqlValue};
 // together. SQLite allows that in its multi-thread mode, and the engine's types allow it as checked
 // below.
 unsafe impl Send for Session {}
+
+/// The context, for an SQL function, which rusqlite wants to be `Send`.
+struct Owned(Rc<Context>);
+
+// SAFETY: its one owner is a connection of the session, as above.
+unsafe impl Send for Owned {}
+
+impl Owned {
+    fn last_insert_rowid(&self) -> rusqlite::Result<i64> {
+        self.0.last_insert_rowid().map_err(|error| {
+            let message = error.to_string();
+            self.0.failure.replace(Some(error));
+            rusqlite::Error::UserFunctionError(message.into())
+        })
+    }
+}
+
+/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes.
+pub(crate) fn add_last_insert_rowid(
+    connection: &rusqlite::Connection,
+    context: &Rc<Context>,
+) -> rusqlite::Result<()> {
+    let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
+    connection
+        .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())
+}
 
 const _: () = {
     const fn is_send<T: Send>() {}

@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use quorate::{Access, BeginError, Committed, Handle, Isolation, Savepoint};
+use quorate::{Access, BeginError, Committed, Isolation, Savepoint};
 
 use crate::context::Open;
 use crate::shape::Control;
@@ -101,11 +101,8 @@ impl Session {
         let Some(open) = self.take_open() else { return Ok(None) };
         let (connection, result) = open.commit();
         self.connection = Some(connection);
-        let awaited = self.awaits_rowid.take();
+        self.context.rowids.settle(result.as_ref().ok());
         let committed = result.map_err(engine)?;
-        if let Some(rowid) = awaited.and_then(|handle| lasting_rowid(&committed, handle)) {
-            self.context.counters.last_insert_rowid.set(Some(rowid));
-        }
         self.last_commit = Some(committed.index);
         Ok(Some(committed))
     }
@@ -160,7 +157,7 @@ impl Session {
         let explicit = self.explicit.take().ok_or_else(|| misplaced("no transaction is open"))?;
         let result = if commits { self.commit_engine().map(drop) } else { Ok(()) };
         self.rollback_engine();
-        self.awaits_rowid = None;
+        self.context.rowids.settle(None);
         self.is_stale |= explicit.has_defined_temporary;
         if !self.main.connection.is_autocommit() {
             // An interrupt must not report a commit as failed. Each of these is too short for one.
@@ -225,11 +222,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-fn lasting_rowid(committed: &Committed, handle: Handle) -> Option<i64> {
-    let place = || committed.resolve(handle).map(|lasting| lasting.id);
-    committed.autoid(handle).or_else(place).map(|rowid| rowid as i64)
 }
 
 pub(crate) fn engine(error: impl Into<quorate::Error>) -> Error {

@@ -17,6 +17,7 @@ use rusqlite::{Connection, ffi};
 
 use crate::context::Context;
 use crate::plan::{self, Choice, Condition, Operator, Request};
+use crate::rowid::unless_refused;
 use crate::sqlite::{Argument, parts, text};
 use crate::tables::{Table, Tables};
 use crate::walk::{Cursor, Search, Walk};
@@ -42,6 +43,9 @@ struct VirtualCursor {
     cursor: Cursor,
     is_at_end: bool,
 }
+
+/// Set in the number of a plan whose statement uses the autoid of the table.
+const READS_AUTOID: c_int = 1 << 30;
 
 static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     iVersion: 1,
@@ -99,6 +103,24 @@ impl Binding {
                     format!("a defect ended the statement, which changed nothing: {said}");
                 self.fail(Error::new(ErrorKind::Internal, message))
             }
+        }
+    }
+
+    /// A column of the cursor's row. A pending autoid is taken now.
+    #[inline]
+    fn column<'a>(&'a self, cursor: &'a Cursor, at: usize) -> Result<SqlValue<'a>, Error> {
+        let Binding { context, table } = self;
+        let (value, handle) =
+            cursor.with_dependent(|_, walk| (walk.column(table, at), walk.handle()));
+        match (value, handle) {
+            (SqlValue::Null, Some(handle))
+                if table.row_key == Some(at)
+                    && table.class().autoid.is_some()
+                    && !context.returns_again.get() =>
+            {
+                Ok(unless_refused(context.early_autoid(handle))?.into())
+            }
+            (value, _) => Ok(value),
         }
     }
 
@@ -253,6 +275,11 @@ unsafe fn answer(info: *mut ffi::sqlite3_index_info, table: &Table, choice: Choi
         info.estimatedRows = choice.rows.ceil() as i64;
         info.idxFlags = if choice.is_single { ffi::SQLITE_INDEX_SCAN_UNIQUE } else { 0 };
         info.idxNum = choice.plan.keep_in(table) as c_int;
+        // The last bit stands for all further columns.
+        let is_used = |at: usize| info.colUsed >> at.min(63) & 1 == 1;
+        if table.class().autoid.is_some() && table.row_key.is_some_and(is_used) {
+            info.idxNum |= READS_AUTOID;
+        }
     }
 }
 
@@ -290,9 +317,13 @@ unsafe extern "C" fn filter(
     };
     binding.run(|| {
         let Binding { context, table } = &*binding;
-        let plan = &table.plans.borrow()[plan as usize];
+        let reads_autoid = plan & READS_AUTOID != 0 && !context.returns_again.get();
+        let plan = &table.plans.borrow()[(plan & !READS_AUTOID) as usize];
         cursor.with_dependent_mut(|open, walk| {
             let transaction = open.transaction();
+            if reads_autoid {
+                unless_refused(transaction.give_autoids(&table.class().name))?;
+            }
             walk.start(&Search { context, table, transaction, plan, arguments })?;
             *is_at_end = walk.handle().is_none();
             Ok(())
@@ -329,10 +360,10 @@ unsafe extern "C" fn column(
         return ffi::SQLITE_OK;
     }
     binding.run(|| {
-        let copy = ffi::SQLITE_TRANSIENT();
+        let (copy, value) = (ffi::SQLITE_TRANSIENT(), binding.column(cursor, column as usize)?);
         // SAFETY: SQLite copies the bytes, of which there are as many as it is told.
-        cursor.with_dependent(|_, walk| unsafe {
-            match walk.column(&binding.table, column as usize) {
+        unsafe {
+            match value {
                 SqlValue::Null => ffi::sqlite3_result_null(result),
                 SqlValue::Integer(number) => ffi::sqlite3_result_int64(result, number),
                 SqlValue::Real(number) => ffi::sqlite3_result_double(result, number),
@@ -345,7 +376,7 @@ unsafe extern "C" fn column(
                     ffi::sqlite3_result_blob64(result, start.cast(), length, copy);
                 }
             }
-        });
+        }
         Ok(())
     })
 }
@@ -356,13 +387,12 @@ unsafe extern "C" fn rowid(cursor: *mut ffi::sqlite3_vtab_cursor, out: *mut i64)
         unsafe { (&*cursor.cast::<VirtualCursor>(), &mut *out) };
     binding.run(|| {
         let Binding { context, table } = binding;
-        cursor.with_dependent(|_, walk| {
-            let Some(handle) = walk.handle() else { return };
-            *out = write::rowid(handle, table.row_key.map(|key| walk.column(table, key)));
-            if let Some(writing) = &mut *context.writing.borrow_mut() {
-                writing.handles.insert((table.class, *out), handle);
-            }
-        });
+        let Some(handle) = cursor.with_dependent(|_, walk| walk.handle()) else { return Ok(()) };
+        let key = table.row_key.map(|key| binding.column(cursor, key)).transpose()?;
+        *out = write::rowid(handle, key);
+        if let Some(writing) = &mut *context.writing.borrow_mut() {
+            writing.handles.insert((table.class, *out), handle);
+        }
         Ok(())
     })
 }
@@ -382,7 +412,7 @@ unsafe extern "C" fn update(
         let (open, mut writing) = (context.use_open()?, context.writing.borrow_mut());
         let unplanned = || Error::refused("only INSERT, UPDATE and DELETE write to a table");
         let writing = writing.as_mut().ok_or_else(unplanned)?;
-        let target = Target { table, transaction: open.transaction(), counters: &context.counters };
+        let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
         match (arguments[0].value(), arguments.get(2..)) {
             (SqlValue::Integer(rowid), None) => writing.delete(target, rowid),
             (SqlValue::Integer(rowid), Some(row)) => writing.update(target, rowid, row),

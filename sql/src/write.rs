@@ -6,12 +6,16 @@ use std::rc::Rc;
 use quorate::schema::{ClassId, Type};
 use quorate::{Handle, Transaction, Value};
 
-use crate::context::{Counters, Written};
+use crate::context::Written;
 use crate::convert::{convert, integer, misfit};
+use crate::rowid::{LastRow, Rowids};
 use crate::shape::OnViolation;
 use crate::sqlite::Argument;
 use crate::tables::{Table, TableIndex};
 use crate::{Error, ErrorKind, SqlValue};
+
+/// A row with the new values of some fields, by their positions.
+type Blocked = (Handle, Vec<(usize, Value)>);
 
 /// The state of the statement that writes.
 #[derive(Default)]
@@ -26,8 +30,9 @@ pub(crate) struct Writing {
     /// The rows for `RETURNING`, if the statement has that.
     pub(crate) written: Option<Vec<Written>>,
     pub(crate) changed_rows: u64,
-    /// The last inserted record, if its rowid comes with the commit.
-    pub(crate) awaits_rowid: Option<Option<Handle>>,
+    /// The updates whose unique keys another row had, which the statement may still move away. None
+    /// if the statement has its own rule for such a row.
+    pub(crate) blocked: Option<Vec<Blocked>>,
 }
 
 /// The table that a statement writes to.
@@ -35,7 +40,7 @@ pub(crate) struct Writing {
 pub(crate) struct Target<'a> {
     pub(crate) table: &'a Table,
     pub(crate) transaction: &'a Transaction<'a>,
-    pub(crate) counters: &'a Counters,
+    pub(crate) rowids: &'a Rowids,
 }
 
 /// The rowid of a record whose column [`Table::row_key`] has this value.
@@ -81,27 +86,31 @@ impl Writing {
         target: Target<'_>,
         mut values: Vec<Value>,
     ) -> Result<(), Error> {
-        let Target { table, transaction, counters } = target;
+        let Target { table, transaction, rowids } = target;
         target.number(&mut values)?;
         if self.on_violation == OnViolation::Replace {
             target.make_room(&values, None)?;
         }
         let class = table.class();
-        let names = class.fields.iter().map(|field| field.name.as_str());
-        let named: Vec<(&str, Value)> = names.zip(values).collect();
-        let Some(handle) = self.unless_ignored(transaction.insert_values(&class.name, &named))?
-        else {
-            return Ok(());
-        };
-        let key = table.row_key.map(|column| &named[table.columns[column].field()].1);
-        let key = match key.filter(|_| class.autoid.is_none()) {
+        let autoid = target.given_autoid(&values);
+        let key = match table.row_key.map(|column| &values[table.columns[column].field()]) {
+            _ if class.autoid.is_some() => autoid.map(|autoid| autoid as i64),
             Some(Value::Signed(key)) => Some(*key),
             Some(Value::Unsigned(key)) => Some(*key as i64),
             Some(Value::Boolean(key)) => Some(i64::from(*key)),
             _ => None,
         };
-        counters.last_insert_rowid.set(key);
-        self.awaits_rowid = Some(key.is_none().then_some(handle));
+        let names = class.fields.iter().map(|field| field.name.as_str());
+        let mut named: Vec<(&str, Value)> = names.zip(values).collect();
+        let inserted = match autoid.zip(class.autoid) {
+            Some((autoid, field)) => {
+                named.remove(field.0 as usize);
+                transaction.insert_with_autoid(&class.name, autoid, &named)
+            }
+            None => transaction.insert_values(&class.name, &named),
+        };
+        let Some(handle) = self.unless_ignored(inserted)? else { return Ok(()) };
+        rowids.last.set(key.map_or(LastRow::Awaited(handle), LastRow::Known));
         self.count(target, handle)
     }
 
@@ -132,14 +141,42 @@ impl Writing {
         if let Some(values) = replaced {
             target.make_room(&values, Some(handle))?;
         }
-        match self.unless_ignored(transaction.update_fields(handle, &changes))? {
+        let updated = transaction.update_fields(handle, &changes);
+        if let (Err(quorate::Error::UniqueViolation { .. }), Some(blocked)) =
+            (&updated, &mut self.blocked)
+        {
+            let field = |name| table.class().field(name).expect("it is a column").0.0 as usize;
+            let changes = changes.into_iter().map(|(name, value)| (field(name), value));
+            blocked.push((handle, changes.collect()));
+            return Ok(());
+        }
+        match self.unless_ignored(updated)? {
             Some(()) => self.count(target, handle),
             None => Ok(()),
         }
     }
 
+    /// Makes the blocked updates together, at the end of the statement.
+    pub(crate) fn update_blocked(&mut self, target: Target<'_>) -> Result<(), Error> {
+        let Some(blocked) = self.blocked.take().filter(|all| !all.is_empty()) else {
+            return Ok(());
+        };
+        let fields = &target.table.class().fields;
+        let named = |(at, value): (usize, Value)| (fields[at].name.as_str(), value);
+        let updates: Vec<(Handle, Vec<_>)> = blocked
+            .into_iter()
+            .map(|(handle, changes)| (handle, changes.into_iter().map(named).collect()))
+            .collect();
+        target.transaction.update_together(&updates)?;
+        updates.iter().try_for_each(|(handle, _)| self.count(target, *handle))
+    }
+
     pub(crate) fn delete(&mut self, target: Target<'_>, rowid: i64) -> Result<(), Error> {
         let handle = self.handle(target.table, rowid)?;
+        let is_last = matches!(target.rowids.last.get(), LastRow::Awaited(last) if last == handle);
+        if is_last && rowid > 0 {
+            target.rowids.last.set(LastRow::Known(rowid));
+        }
         self.count(target, handle)?;
         Ok(target.transaction.delete(handle)?)
     }
@@ -189,8 +226,20 @@ impl Writing {
 }
 
 impl Target<'_> {
-    /// Gives an `INTEGER PRIMARY KEY` without a value the number after the greatest one.
+    /// The autoid among these values. NULL and 0 ask for a new one.
+    fn given_autoid(&self, values: &[Value]) -> Option<u64> {
+        match values[self.table.class().autoid?.0 as usize] {
+            Value::Unsigned(autoid @ 1..) => Some(autoid),
+            _ => None,
+        }
+    }
+
+    /// Gives an `INTEGER PRIMARY KEY` without a value the number after the greatest one. A given
+    /// autoid may be that of an earlier new row, so those rows get theirs.
     pub(crate) fn number(&self, values: &mut [Value]) -> Result<(), Error> {
+        if self.given_autoid(values).is_some() {
+            self.transaction.give_autoids(&self.table.class().name)?;
+        }
         let Some((index, column)) = self.table.numbered() else { return Ok(()) };
         let column = &self.table.columns[column];
         if !values[column.field()].is_null() {

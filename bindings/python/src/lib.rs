@@ -69,7 +69,7 @@ mod _native {
     #[pymodule_export]
     use super::schema::Dictionary;
     #[pymodule_export]
-    use super::sql::{Interrupter, SqlSession};
+    use super::sql::{AwaitedRow, Interrupter, SqlSession};
     #[pymodule_export]
     use super::status::{StatusServer, serve_status};
     #[pymodule_export]

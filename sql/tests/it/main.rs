@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)] // a test that fails panics
 
 mod cluster;
+mod keys;
 mod logic;
 mod manual;
 mod random;

@@ -120,14 +120,14 @@ fn scripts_split_at_the_semicolons_that_end_statements() {
 }
 
 #[test]
-fn an_autoid_is_known_once_it_is_committed() {
+fn an_autoid_is_known_before_and_after_the_commit() {
     let (mut session, _) = pair();
     assert_eq!(session.last_insert_rowid(), Some(2));
     assert_eq!(ask(&mut session, "INSERT INTO Item (name) VALUES ('c') RETURNING id"), "3");
     ask(&mut session, "BEGIN");
-    assert_eq!(ask(&mut session, "INSERT INTO Item (name) VALUES ('d') RETURNING id"), "NULL");
-    assert_eq!(session.last_insert_rowid(), None);
-    assert_eq!(ask(&mut session, "UPDATE Item SET n = 1 WHERE id IS NULL RETURNING name"), "d");
+    assert_eq!(ask(&mut session, "INSERT INTO Item (name) VALUES ('d') RETURNING id"), "4");
+    assert_eq!(session.last_insert_rowid(), Some(4));
+    assert_eq!(ask(&mut session, "UPDATE Item SET n = 1 WHERE id = 4 RETURNING name"), "d");
     ask(&mut session, "COMMIT");
     assert_eq!(ask(&mut session, "SELECT last_insert_rowid(), max(id) FROM Item"), "4 4");
 }

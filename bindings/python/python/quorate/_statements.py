@@ -27,7 +27,7 @@ class Fetched:
         types: tuple[str | None, ...] = (),
         rows: Sequence[tuple[Any, ...]] = (),
         changes: int | None = None,
-        last_id: int | None = None,
+        last_id: int | _native.AwaitedRow | None = None,
     ) -> None:
         self.description: Description | None = (
             tuple(

@@ -20,8 +20,8 @@ use quorate_sql::StatementKind;
 
 pub(crate) use self::running::Interrupter;
 use self::running::{Helper, Job, Watched, first_words};
-pub(crate) use self::values::Answer;
 use self::values::Given;
+pub(crate) use self::values::{Answer, AwaitedRow};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::waiting::let_go;
@@ -143,6 +143,15 @@ impl SqlSession {
         let job =
             Job { statement, given: Given::new(parameters)?, interrupter: None, is_pooled: false };
         self.with_session(py, |place| running::run(py, self.database.get(), place, job))
+    }
+
+    /// The rowid of a row that this session inserted; an autoid is taken now if it must be.
+    fn rowid_of(&self, py: Python<'_>, row: &AwaitedRow) -> PyResult<Option<i64>> {
+        if let Some(rowid) = row.0.rowid() {
+            return Ok(Some(rowid));
+        }
+        let Some(Watched { session, .. }) = &mut self.lock(py)?.session else { return Ok(None) };
+        py.detach(move || session.rowid_of(&row.0)).map_err(|error| (error, "")).or_raise(py)
     }
 
     /// Rolls back and forgets all temporary tables. A forked child leaves the session alone.

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use pyo3::prelude::*;
 use quorate_sql::{Error, ErrorKind, Session, SqlValue, StatementKind};
 
-use super::values::{Answer, Given, Outcome};
+use super::values::{Answer, AwaitedRow, Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::waiting::{PATIENCE, Process};
@@ -138,7 +138,12 @@ fn attempt(session: &mut Session, job: &Job<'_>, may_not_wait: bool) -> Result<T
 }
 
 fn execute(session: &mut Session, statement: &str, given: &Given) -> Result<Outcome, Error> {
-    let id_before = session.last_insert_rowid();
+    // Asking for a rowid that is still awaited would reserve autoids.
+    let last_row = |session: &Session| match session.awaited_row() {
+        Some(row) => Some(LastId::Awaited(AwaitedRow(row))),
+        None => session.last_insert_rowid().map(LastId::Known),
+    };
+    let id_before = last_row(session);
     let mut outcome = given.with_params(|params| {
         let mut rows = session.query(statement, params)?;
         let mut values = Vec::new();
@@ -149,9 +154,9 @@ fn execute(session: &mut Session, statement: &str, given: &Given) -> Result<Outc
         Ok::<_, Error>(Outcome { columns, values, changes, last_id: None })
     })?;
     // The session keeps its last id, which may be that of another caller's statement.
-    let has_inserted = |id: &i64| Some(*id) != id_before || is_plain_insert(statement);
+    let has_inserted = |id: &LastId| Some(id) != id_before.as_ref() || is_plain_insert(statement);
     if outcome.changes.is_some_and(|changes| changes > 0) {
-        outcome.last_id = session.last_insert_rowid().filter(has_inserted);
+        outcome.last_id = last_row(session).filter(has_inserted);
     }
     Ok(outcome)
 }

@@ -20,7 +20,7 @@ const VALUES_PER_TURN: usize = 4096;
 
 /// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
 pub(crate) type Answer<'py> =
-    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<i64>);
+    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyList>, Option<u64>, Option<LastId>);
 
 /// Parameters that need no interpreter any more.
 pub(super) enum Given {
@@ -34,8 +34,20 @@ pub(super) struct Outcome {
     /// Row after row.
     pub(super) values: Vec<SqlValue<'static>>,
     pub(super) changes: Option<u64>,
-    pub(super) last_id: Option<i64>,
+    pub(super) last_id: Option<LastId>,
 }
+
+/// The rowid of the last row that a statement inserted.
+#[derive(IntoPyObject, PartialEq)]
+pub(crate) enum LastId {
+    Known(i64),
+    Awaited(AwaitedRow),
+}
+
+/// A row of an open transaction that has no rowid yet; see `SqlSession.rowid_of`.
+#[pyclass(frozen, module = "quorate._native")]
+#[derive(PartialEq)]
+pub(crate) struct AwaitedRow(pub(super) quorate_sql::AwaitedRow);
 
 impl Given {
     pub(super) fn new(given: &Bound<'_, PyAny>) -> PyResult<Given> {

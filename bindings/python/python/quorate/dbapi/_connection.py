@@ -149,10 +149,14 @@ class Cursor:
         return self._fetched.rowcount
 
     @property
+    @translated
     def lastrowid(self) -> int | None:
-        """The integer key of the row that the last ``execute`` inserted. An autoid comes with the
-        commit, so it is known only with ``autocommit``."""
-        return self._fetched.last_id
+        """The integer key or autoid of the row that the last ``execute`` inserted. A row with
+        neither has its number only after the commit."""
+        last_id = self._fetched.last_id
+        if isinstance(last_id, _native.AwaitedRow):
+            return self.connection._statements.session.rowid_of(last_id)
+        return last_id
 
     @translated
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:

@@ -1,0 +1,152 @@
+//! The rowid of the last inserted row, also while its transaction is open.
+//!
+//! An integer key is known at once, and a place only after the commit. An autoid is asked for when
+//! the program reads it, so that a program that never does reserves no numbers.
+
+use std::cell::{Cell, RefCell};
+use std::sync::{Arc, OnceLock, Weak};
+
+use quorate::{Committed, Handle};
+
+use crate::context::Context;
+use crate::{Error, Session};
+
+/// The last inserted row of a session.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum LastRow {
+    #[default]
+    None,
+    Known(i64),
+    /// A record of the open transaction.
+    Awaited(Handle),
+}
+
+/// A row that has no rowid yet, from [`Session::awaited_row`]. [`Session::rowid_of`] gives that,
+/// also after other inserts and after the commit.
+#[derive(Clone, Debug)]
+pub struct AwaitedRow {
+    handle: Handle,
+    rowid: Arc<OnceLock<i64>>,
+}
+
+impl PartialEq for AwaitedRow {
+    fn eq(&self, other: &AwaitedRow) -> bool {
+        self.handle == other.handle
+    }
+}
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Rowids {
+    pub(crate) last: Cell<LastRow>,
+    /// The rows of the open transaction for which the program has an [`AwaitedRow`].
+    awaited: RefCell<Vec<(Handle, Weak<OnceLock<i64>>)>>,
+}
+
+impl Rowids {
+    /// The transaction has ended: with this commit, or without one.
+    pub(crate) fn settle(&self, committed: Option<&Committed>) {
+        let lasting = |handle| {
+            let place = || committed?.resolve(handle).map(|lasting| lasting.id);
+            committed?.autoid(handle).or_else(place).map(|rowid| rowid as i64)
+        };
+        if let LastRow::Awaited(handle) = self.last.get() {
+            self.last.set(lasting(handle).map_or(LastRow::None, LastRow::Known));
+        }
+        for (handle, slot) in self.awaited.take() {
+            if let (Some(slot), Some(rowid)) = (slot.upgrade(), lasting(handle)) {
+                slot.get_or_init(|| rowid);
+            }
+        }
+    }
+}
+
+impl Context {
+    /// The autoid of a new record of the open transaction, which takes one now if it must. None if
+    /// the record is gone, or its class has no autoid.
+    pub(crate) fn early_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
+        let Some(open) = self.open.borrow().clone() else { return Ok(None) };
+        let autoid = match open.transaction().autoid(handle) {
+            Err(quorate::Error::Gone(_)) => None,
+            result => result?.map(|autoid| autoid as i64),
+        };
+        if let (LastRow::Awaited(last), Some(autoid)) = (self.rowids.last.get(), autoid)
+            && last == handle
+        {
+            self.rowids.last.set(LastRow::Known(autoid));
+        }
+        Ok(autoid)
+    }
+
+    /// The result of the SQL function `last_insert_rowid()`.
+    pub(crate) fn last_insert_rowid(&self) -> Result<i64, Error> {
+        match self.rowids.last.get() {
+            LastRow::None => Ok(0),
+            LastRow::Known(rowid) => Ok(rowid),
+            LastRow::Awaited(handle) => self.early_autoid(handle)?.ok_or_else(|| {
+                Error::refused(
+                    "last_insert_rowid() is not known: the last inserted row was taken back, or its \
+                     table has no integer key and the commit gives its rowid; nothing was changed, \
+                     declare an INTEGER PRIMARY KEY or commit first",
+                )
+            }),
+        }
+    }
+}
+
+/// While a node of an older release is in the cluster, a pending autoid reads as NULL, as there.
+pub(crate) fn unless_refused<T: Default>(result: Result<T, quorate::Error>) -> Result<T, Error> {
+    match result {
+        Err(quorate::Error::AutoidRefused { .. }) => Ok(T::default()),
+        result => Ok(result?),
+    }
+}
+
+impl Session {
+    /// The rowid of the last inserted row: its integer key or autoid, else its place. None before
+    /// any insert, and for a place until the commit. An autoid is taken now if it must be, which
+    /// may block for a commit; [`Session::rowid_of`] gives the error if that fails.
+    pub fn last_insert_rowid(&self) -> Option<i64> {
+        self.context.last_insert_rowid().ok().filter(|_| self.has_inserted())
+    }
+
+    fn has_inserted(&self) -> bool {
+        !matches!(self.context.rowids.last.get(), LastRow::None)
+    }
+
+    /// The last inserted row, if it has no rowid yet. Never blocks: it is for a driver that cannot
+    /// know whether its program will want the number.
+    pub fn awaited_row(&self) -> Option<AwaitedRow> {
+        let LastRow::Awaited(handle) = self.context.rowids.last.get() else { return None };
+        let (mut awaited, rowid) = (self.context.rowids.awaited.borrow_mut(), Arc::default());
+        if awaited.len() == awaited.capacity() {
+            awaited.retain(|(_, slot)| slot.strong_count() > 0);
+            let kept = awaited.len();
+            awaited.reserve(kept); // so that the next pass is as far off as this one was long
+        }
+        awaited.push((handle, Arc::downgrade(&rowid)));
+        Some(AwaitedRow { handle, rowid })
+    }
+
+    /// The rowid of a row, as [`Session::last_insert_rowid`] would have given it. None also if the
+    /// row was deleted or rolled back before it got one.
+    ///
+    /// # Errors
+    ///
+    /// No block of autoids could be reserved. The transaction goes on.
+    pub fn rowid_of(&self, row: &AwaitedRow) -> Result<Option<i64>, Error> {
+        if row.rowid().is_none()
+            && let Some(autoid) = unless_refused(self.context.early_autoid(row.handle))?
+        {
+            row.rowid.get_or_init(|| autoid);
+        }
+        Ok(row.rowid())
+    }
+}
+
+impl AwaitedRow {
+    /// Its rowid, if the commit or [`Session::rowid_of`] has given it by now.
+    pub fn rowid(&self) -> Option<i64> {
+        self.rowid.get().copied()
+    }
+}
