@@ -151,15 +151,12 @@ impl<'a> Dump<'a> {
     }
 
     fn inserts(&mut self, table: &TableInfo, has_references: bool) -> Result<(), Failure> {
-        self.warn_of_new_numbers(table)?;
-        let is_given = |at: &usize| match table.columns[*at].1.ty {
-            Type::Ref(_) => has_references,
-            ref ty => *ty != Type::Autoid,
-        };
+        let is_given =
+            |at: &usize| has_references || !matches!(table.columns[*at].1.ty, Type::Ref(_));
         let given: Vec<usize> = (0..table.columns.len()).filter(is_given).collect();
         let names: Vec<String> = given.iter().map(|at| quote_name(&table.columns[*at].0)).collect();
         let (name, names) = (quote_name(&table.name), names.join(", "));
-        for (_, record) in self.transaction.scan(&table.class).map_err(Failure::new)? {
+        for record in self.records(table)? {
             let values = given.iter().map(|at| self.literal(table, &record, *at));
             let values = values.collect::<Result<Vec<_>, _>>()?.join(", ");
             self.statement(&match given.is_empty() {
@@ -170,21 +167,18 @@ impl<'a> Dump<'a> {
         self.commit()
     }
 
-    /// No insert can give an autoid. Loaded into an empty table, the rows count from 1 again.
-    fn warn_of_new_numbers(&mut self, table: &TableInfo) -> Result<(), Failure> {
-        let Some(autoid) = self.class(table).autoid else { return Ok(()) };
-        let mut records = self.transaction.scan(&table.class).map_err(Failure::new)?.zip(1..);
-        if records.any(|((_, record), count)| record.view().value(autoid) != Value::Unsigned(count))
-        {
-            let warning = format!(
-                "warning: the rows of {} get other autoids when this dump is loaded, so numbers \
-                 in other tables will name other rows; a backup keeps them",
-                table.name
-            );
-            output::note(&warning);
-            writeln!(self.out, "-- {warning}")?;
-        }
-        Ok(())
+    /// The records of a table. Autoids ascend, because a class without a unique index on them takes
+    /// given numbers only in that order.
+    fn records(
+        &self,
+        table: &TableInfo,
+    ) -> Result<Box<dyn Iterator<Item = Record<'a>> + 'a>, Failure> {
+        let scan = self.transaction.scan(&table.class).map_err(Failure::new)?;
+        let records = scan.map(|(_, record)| record);
+        let Some(autoid) = self.class(table).autoid else { return Ok(Box::new(records)) };
+        let mut records: Vec<_> = records.collect();
+        records.sort_by_key(|record| record.view().unsigned(autoid));
+        Ok(Box::new(records.into_iter()))
     }
 
     fn references(&mut self, table: &TableInfo) -> Result<(), Failure> {

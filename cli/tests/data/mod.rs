@@ -177,6 +177,25 @@ fn a_dump_loads_again_with_its_schema_and_its_values() {
 }
 
 #[test]
+fn a_dump_keeps_autoids_with_and_without_an_index() {
+    let place = Place::new();
+    place.write("d.ddl", "declare database d; class Bare { autoid id; string name; };");
+    let mut steps = vec!["query".to_owned(), "--schema".into(), "d.ddl".into()];
+    steps.push("CREATE TABLE p (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)".into());
+    // Bob takes the place of the deleted row, so he comes first in the table.
+    steps.extend(["p", "Bare"].map(|table| {
+        format!(
+            "INSERT INTO {table} (name) VALUES ('gone'), ('Anna'); DELETE FROM {table} WHERE id = 1;
+             INSERT INTO {table} (name) VALUES ('Bob')"
+        )
+    }));
+    steps.push(".dump --to d.sql".into());
+    place.good(&steps.iter().map(String::as_str).collect::<Vec<_>>());
+    let loaded = place.good(&["query", ".read d.sql", ".export p", ".export Bare"]);
+    assert_eq!(loaded, "id,name\n2,Anna\n3,Bob\n".repeat(2));
+}
+
+#[test]
 fn dropped_tables_and_columns_leave_no_trace() {
     let place = Place::new();
     place.write("u.csv", "n\n7\n");
