@@ -17,7 +17,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from quorate._objects import exceptions, values
 from quorate._objects.frozen import freeze
-from quorate._objects.replica import detached
+from quorate._objects.results import detached
 
 patient = settings(deadline=None, database=None, suppress_health_check=list(HealthCheck))
 

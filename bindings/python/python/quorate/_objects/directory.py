@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+import logging
 import threading
 import time
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from .._errors import NoObjectError, ParameterError
-from . import classes, mailbox, stored, values
+from .._errors import Error, NoObjectError, ParameterError
+from . import classes, mailbox, origins, stored, values
 from .classes import SharedClass
 from .link import Link, attempts
 from .proxy import SharedObject, proxy
 from .replica import Replica
-from .runner import Template
 from .stored import Record, Swap
+from .template import Template
 
 #: The default of ``Database.shared``'s ``timeout``.
 TIMEOUT = 10.0
+
+_log = logging.getLogger("quorate")
 
 
 class Directory:
@@ -34,39 +37,53 @@ class Directory:
         path, shared = stored.path_of(name), classes.described(kind)
         arguments = values.encode([list(args), kwargs], shared.pickles)
         template = Template(shared, arguments)
+        self._link.allow_for(shared.run_limit)
         for _ in attempts():
-            created, record, swaps = self._plan(path, template, arguments)
-            if not swaps:
-                # Else the stored arguments decide about private attributes, as on the other nodes.
-                if record.arguments[shared.version].encode("utf-8", "surrogatepass") == arguments:
-                    self._link.runner.templates[path, shared] = created, template
-                return self._proxy(database, path, record, shared, TIMEOUT, False)
-            self._link.swap(swaps)
+            record, swaps, is_needed = self._plan(path, template, arguments)
+            try:
+                if swaps:
+                    self._link.swap(swaps)
+                    continue
+            except Error as error:  # a guest, or a node without a quorum, can still read
+                if is_needed:
+                    raise
+                _log.debug("the record of the shared object %r stays as it is: %r", name, error)
+            return self._proxy(database, path, record, shared, TIMEOUT, False)
         raise AssertionError("the attempts end with an error")
 
     def _plan(
         self, path: str, template: Template, arguments: bytes
-    ) -> tuple[int, Record, list[Swap]]:
-        """The object's first stamp, its record, and the changes that the class still needs."""
+    ) -> tuple[Record, list[Swap], bool]:
+        """The object's record, the changes for this class, and whether it cannot do without."""
         shared, child = template.shared, stored.class_path(path)
         with self._link.native.begin(write=False) as tx:
             rows = stored.table(tx)
             if (row := rows.get(path)) is not None:
                 record, record_stamp = Record.read(rows, path)
-                state = stored.attributes(row.data, path, shared.name, shared.pickles)
+                state, deleted = stored.attributes(row.data, path, shared.name, shared.pickles)
+                if not origins.may_share(shared, record, state.keys):
+                    raise stored.other_origin(path, record, shared)
                 created, stamp = row.first, row.stamp
             else:
-                record, state = Record(shared.name, [], [], {}), {}
+                record, state, deleted = Record(shared.name, [], [], {}), {}, []
                 created = stamp = record_stamp = 0
-        swaps, had = [], state.keys() - {"_deleted"}
-        deleted = template.complete(state)
+        newer = record.including(shared, arguments)
+        first = newer.arguments[shared.code].encode("utf-8", "surrogatepass")
+        swaps, had = [], len(state)
+        if first != arguments and not template.names <= {*state, *deleted}:
+            # The first release stored no private attributes, but took them from these arguments.
+            with suppress(Exception):  # `__init__` may fail with them on this node
+                Template(shared, first).complete(state, deleted)
+        template.complete(state, deleted)
         # New attributes are stored now, since `__init__` may give each node other values.
-        if not created or had != state.keys():
-            instance = template.instance(shared.kind, state)
-            swaps.append(Swap(path, stamp, template.encode(instance, deleted)))
-        if (newer := record.including(shared, arguments)) is not record:
+        if not created or had != len(state):
+            instance = template.instance(shared.kind, template.working(state))
+            swaps.append(Swap(path, stamp, template.encode(instance, state, deleted)))
+        if newer != record:
             swaps.append(Swap(child, record_stamp, newer.encode()))
-        return created, record, swaps
+        if not swaps and first == arguments:  # else the stored ones decide, as on the other nodes
+            self._link.runner.templates[path, shared] = created, template
+        return newer, swaps, shared.code not in record.arguments
 
     def find(self, database: object, name: str, timeout: float, freshness: str) -> SharedObject:
         path = stored.path_of(name)
@@ -74,16 +91,17 @@ class Directory:
             raise ParameterError(f"timeout is {timeout}; it must be between 0 and 3600 seconds")
         if freshness not in ("local", "linearizable"):
             raise ParameterError(f'freshness is {freshness!r}, not "local" or "linearizable"')
-        record = self._await(path, timeout)
-        shared = self._link.runner.class_for(path, record.class_name)
+        record, shared = self._await(path, timeout)
         return self._proxy(database, path, record, shared, timeout or TIMEOUT, freshness != "local")
 
-    def _await(self, path: str, timeout: float) -> Record:
+    def _await(self, path: str, timeout: float) -> tuple[Record, SharedClass | None]:
         end, freshness = time.monotonic() + timeout, None
         while True:
             try:
                 with self._link.native.begin(write=False, freshness=freshness) as tx:
-                    return Record.read(stored.table(tx), path)[0]
+                    rows = stored.table(tx)
+                    record = Record.read(rows, path)[0]
+                    return record, self._link.runner.class_for(rows, path, record)[0]
             except NoObjectError:
                 if freshness:
                     raise
@@ -115,6 +133,10 @@ class Directory:
             self._link.runner.classes[path] = shared
             with self._starting:
                 self._server = self._server or mailbox.Server(self._link)
+        run_limit = shared.run_limit if shared else record.run_limit
+        self._link.allow_for(run_limit)
+        if run_limit > classes.RUN_LIMIT:  # a node with the class needs time for the method too
+            timeout += run_limit
         replica = Replica(
             self._link,
             path,

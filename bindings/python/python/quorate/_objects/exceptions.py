@@ -15,7 +15,7 @@ from . import values
 _PART_BYTES = 32 * 1024
 
 #: One script is the main module of one process, and imported by another.
-_SCRIPTS = {"__main__", "__mp_main__"}
+SCRIPTS = {"__main__", "__mp_main__"}
 
 
 def pack(error: Exception, pickles: bool) -> list[Any]:
@@ -78,7 +78,7 @@ def _find(module: str, name: str) -> type[Exception] | None:
         return found if isinstance(found, type) and issubclass(found, Exception) else None
     named = [kind for kind in _subclasses(Exception) if kind.__qualname__ == name]
     same = [kind for kind in named if kind.__module__ == module]
-    same = same or [kind for kind in named if {module, kind.__module__} & _SCRIPTS]
+    same = same or [kind for kind in named if {module, kind.__module__} & SCRIPTS]
     return same[-1] if same else None
 
 

@@ -11,10 +11,14 @@ from contextlib import suppress
 from .. import _native
 from .._errors import ConflictError, ProcedureError, UsageError
 from . import runner
+from .classes import RUN_LIMIT
 from .stored import BYTES_MAX, Swap
 
 #: How long a call tries again while other changes keep coming first, in seconds.
 _PATIENCE = 30.0
+
+#: The default of the cluster's ``commit_limit_ms``.
+_COMMIT_LIMIT_MS = 5000
 
 #: A swap may carry an object and an answer, both in Base64.
 _REQUEST_BYTES = 3 * BYTES_MAX
@@ -37,11 +41,26 @@ def attempts() -> Iterator[None]:
 class Link:
     """Sends requests, and returns when their changes are committed and visible here."""
 
-    def __init__(self, native: _native.Database, own: runner.Runner, *, is_alone: bool) -> None:
+    def __init__(
+        self,
+        native: _native.Database,
+        own: runner.Runner,
+        *,
+        is_alone: bool,
+        commit_limit_ms: int | None = None,
+    ) -> None:
         self.native, self.runner = native, own
         self._turn = threading.Lock() if is_alone else None
+        self._commit_limit = (commit_limit_ms or _COMMIT_LIMIT_MS) / 1000
+        #: Seconds to wait for an outcome. None is the cluster's limit for a commit.
+        self._limit: float | None = None
 
-    def send(self, request: bytes, run_limit: float = 5.0) -> bytes:
+    def allow_for(self, run_limit: float) -> None:
+        """Makes time for such a method. All requests get it, since they wait behind the method."""
+        if run_limit > RUN_LIMIT:
+            self._limit = max(self._limit or 0, run_limit + self._commit_limit)
+
+    def send(self, request: bytes, run_limit: float = RUN_LIMIT) -> bytes:
         if runner.this_thread.is_in_method:
             raise UsageError(
                 "a method of a shared object cannot change another one, since all changes wait for"
@@ -68,7 +87,11 @@ class Link:
                 return self._here(request)
         try:
             return self.native.call(
-                runner.PROCEDURE, request, run_limit=run_limit, max_bytes=_REQUEST_BYTES
+                runner.PROCEDURE,
+                request,
+                limit=self._limit,
+                run_limit=run_limit,
+                max_bytes=_REQUEST_BYTES,
             )
         except ProcedureError as error:
             if error._cause == "run limit":

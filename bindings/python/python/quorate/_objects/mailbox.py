@@ -58,7 +58,8 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
                 raise NoClassError(
                     f"no node with the class {call.class_name!r} ran {call.member!r} within"
                     f" {timeout} s, and nothing was changed; start a program that has the class"
-                    " and calls db.share() or db.shared(), or import the class here"
+                    " and calls db.share() or db.shared(), or import the class here. A class that"
+                    " has moved to another module needs one call of db.share()"
                 )
         time.sleep(_BUSY)
 
@@ -104,7 +105,11 @@ class Server:
             is_open = row.stamp == row.first
             if not is_open and time.time() - int(path.split("/")[1]) > _ABANDONED_SECONDS:
                 swaps = [Swap(path, row.stamp, None)]
-            elif is_open and (shared := runner.willing(call := Call.decode(row.data))):
+            elif is_open:
+                call, rows = Call.decode(row.data), stored.table(tx)
+                target = rows.get(call.path)
+                if target is None or not (shared := runner.willing(rows, target, call)):
+                    return False
                 change, answer = runner.prepare(tx, call, shared)
                 swaps = [change, Swap(path, row.stamp, answer)]
             else:

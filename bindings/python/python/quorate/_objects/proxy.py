@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import functools
 import inspect
+import operator
 from collections.abc import Callable, Iterable
+from time import monotonic
 from typing import Any, NamedTuple
 
 from .._errors import UsageError
 from . import stored
-from .classes import SPECIALS, SharedClass
-from .frozen import freeze
-from .replica import Replica, detached
+from .classes import SPECIALS, Marks, SharedClass
+from .replica import Replica
+from .results import read_only
 from .values import IMMUTABLE
 
 
@@ -33,14 +35,16 @@ class SharedObject:
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
-            raise AttributeError(f"{name!r} is private, and only public attributes are shared")
+            raise AttributeError(f"{name!r} is private, and only public attributes can be read")
         replica = self._replica
-        seen, shared = replica.current(), replica.shared
-        if name in seen.attributes:
-            value = seen.attributes[name]
-            return value if seen.is_frozen else freeze(detached(value), set())
-        if shared and (name in shared.properties or hasattr(shared.kind, name)):
-            return detached(getattr(seen.view, name))
+        view, shared = replica.current().view, replica.shared
+        if name in view.attributes:
+            value = view.attributes[name]
+            return value if view.lender.is_frozen else read_only(value)
+        if shared and name in shared.local:
+            return getattr(view.instance, name)
+        if shared and hasattr(shared.kind, name):
+            return read_only(getattr(view.instance, name))
         # The program lacks the class, or another node has a newer one.
         record = replica.record()
         if name in record.methods:
@@ -58,8 +62,8 @@ class SharedObject:
         self._replica.change("del", _assignable(self._replica, name), (), {})
 
     def __dir__(self) -> Iterable[str]:
-        _, methods, attributes = interface(self)
-        return sorted(methods | attributes)
+        found = interface(self)
+        return sorted(found.methods | found.attributes)
 
     def __reduce_ex__(self, _: object) -> Any:
         raise TypeError("a shared object cannot be copied or pickled; use db.shared(name) there")
@@ -72,27 +76,40 @@ class SharedObject:
 def _assignable(replica: Replica, name: str) -> str:
     if name.startswith("_") or not name.isprintable():
         raise AttributeError(
-            f"{name!r} is not a public name, and only public attributes are shared"
+            f"{name!r} is not a public name, and only public attributes can be assigned"
         )
+    if replica.shared and name in replica.shared.local:
+        raise UsageError(f"{name} is declared local, so it cannot be stored; nothing was changed")
     if name in replica.record().methods:
         raise UsageError(f"{name} is a method of the shared object; nothing was changed")
     return name
 
 
-def _reading(shared: SharedClass, name: str) -> Callable[..., Any]:
-    function = inspect.getattr_static(shared.kind, name)
-    if not inspect.isfunction(function):  # a static method, or another descriptor
+def _function(shared: SharedClass, name: str) -> Callable[..., Any]:
+    """A reading method, as a function of the view."""
+    own = inspect.getattr_static(shared.kind, name)
+    if inspect.isfunction(own):
+        return own
 
-        def function(view: Any, /, *args: Any, **kwargs: Any) -> Any:
+    def function(view: Any, /, *args: Any, **kwargs: Any) -> Any:
+        """For a class method, or another descriptor."""
+        before = shared.class_data()
+        try:
             return getattr(view, name)(*args, **kwargs)
+        finally:
+            shared.refuse_changes(before)
 
+    return function
+
+
+def _reading(function: Callable[..., Any]) -> Callable[..., Any]:
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         replica = self._replica
-        seen = replica.seen  # as `Replica.current`, whose call would be a fifth of the time
-        if seen[0] != replica.native.index:
-            seen = replica.refresh()
+        seen = replica.seen  # as `Replica.read`, whose call would be a fifth of the time
+        if seen[0] != replica.native.index or monotonic() >= seen[2].due:
+            return replica.read(function, args, kwargs)
         result = function(seen[1], *args, **kwargs)
-        return result if type(result) in IMMUTABLE else detached(result)
+        return result if type(result) in IMMUTABLE else seen[3].lender.lend(result)
 
     return method
 
@@ -118,9 +135,11 @@ def proxy(replica: Replica, record: stored.Record, database: object) -> SharedOb
     body: dict[str, Any] = {name: _foreign(name) for name in SPECIALS.intersection(record.methods)}
     if shared:
         for name in shared.reading | shared.writing:
-            method = _reading(shared, name) if name in shared.reading else _writing(name)
+            method = _reading(_function(shared, name)) if name in shared.reading else _writing(name)
             is_plain = inspect.isfunction(own := inspect.getattr_static(shared.kind, name))
             body[name] = functools.wraps(own, updated=())(method) if is_plain else method
+        for name in shared.properties - shared.cached:
+            body[name] = property(_reading(operator.attrgetter(name)))
         body["__doc__"] = shared.kind.__doc__
     made: SharedObject = type(replica.class_name, (SharedObject,), {**body, "__slots__": ()})(
         replica, database
@@ -134,6 +153,9 @@ class Interface(NamedTuple):
     name: str
     methods: frozenset[str]
     attributes: frozenset[str]
+    #: Such as ``__len__``.
+    specials: frozenset[str]
+    marks: Marks
 
 
 def interface(shared_object: Any) -> Interface:
@@ -142,10 +164,16 @@ def interface(shared_object: Any) -> Interface:
         raise TypeError(f"{shared_object!r:.80} did not come from db.share() or db.shared()")
     replica: Replica = shared_object._replica
     record, shared = replica.record(), replica.shared
-    methods = {*record.methods, *(shared.reading | shared.writing if shared else ())} - SPECIALS
+    methods = {*record.methods, *(shared.reading | shared.writing if shared else ())}
     names = {
         *record.properties,
-        *replica.current().attributes,
+        *replica.current().view.attributes,
         *(shared.properties if shared else ()),
     }
-    return Interface(stored.name_of(replica.path), frozenset(methods), frozenset(names))
+    return Interface(
+        stored.name_of(replica.path),
+        frozenset(methods - SPECIALS),
+        frozenset(names),
+        frozenset(methods & SPECIALS),
+        shared.marks() if shared else record.marks,
+    )

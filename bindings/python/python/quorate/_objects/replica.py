@@ -2,26 +2,35 @@
 
 from __future__ import annotations
 
-import copy
+import logging
+from collections.abc import Callable
+from time import monotonic
 from typing import Any, NamedTuple
 
+from .._errors import UsageError
 from . import mailbox, runner, stored, values
 from .classes import SharedClass
-from .frozen import FrozenDict, FrozenList, freeze
 from .link import Link, attempts
 from .runner import Call
+from .snapshots import Budget
+from .view import View
+
+_log = logging.getLogger("quorate")
 
 
 class Seen(NamedTuple):
     """The object at one index of the log."""
 
     log_index: int
-    #: An instance for reading methods, or None without the class.
-    view: Any
-    attributes: dict[str, Any]
+    #: These two are the view's. A reading method finds them faster here.
+    instance: Any
+    budget: Budget
+    view: View
     stamp: int
-    #: False if a caller could change a part of an attribute, such as an unpickled object.
-    is_frozen: bool
+
+
+_BLANK = View({}, None)
+_UNSEEN = Seen(-1, None, _BLANK.budget, _BLANK, -1)
 
 
 class Replica:
@@ -39,14 +48,53 @@ class Replica:
     ) -> None:
         self.link, self.path, self.class_name, self.shared = link, path, class_name, shared
         self.native = link.native
-        self.seen = Seen(-1, None, {}, -1, True)
+        self.seen = _UNSEEN
         self._timeout = timeout
         self._freshness = "linearizable" if is_linearizable else None
         self._pickles = shared is not None and shared.pickles
 
     def current(self) -> Seen:
         seen = self.seen
-        return seen if seen.log_index == self.native.index else self.refresh()
+        if seen.log_index != self.native.index:
+            seen = self.refresh()
+        if monotonic() >= seen.budget.due:
+            seen.budget.spend()
+            if not self._check(seen):
+                seen = self.refresh()
+        return seen
+
+    def _check(self, seen: Seen) -> bool:
+        """Drops a copy that the program has changed. The call that did it is over."""
+        if seen.view.is_intact():
+            return True
+        self.seen = _UNSEEN
+        _log.warning(
+            "a function such as heapq.heappop changed a value that was read from the shared object"
+            " %r. That change is not stored, and was dropped; make it in a method of the object",
+            stored.name_of(self.path),
+        )
+        return False
+
+    def read(
+        self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
+        """Runs a reading method, and refuses the changes that got past the frozen containers."""
+        seen = self.seen
+        if seen.log_index != self.native.index:
+            seen = self.refresh()
+        if monotonic() < seen.budget.due:
+            return seen.view.lender.lend(function(seen.instance, *args, **kwargs))
+        seen.budget.spend()
+        if not self._check(seen):
+            seen = self.refresh()
+        result = function(seen.instance, *args, **kwargs)
+        if not seen.view.is_intact():
+            self.seen = _UNSEEN
+            raise UsageError(
+                "a reading method changed its object through a function such as heapq.heappop;"
+                " nothing was changed, do that in a method that is not marked with @quorate.reads"
+            )
+        return seen.view.lender.lend(result)
 
     def refresh(self) -> Seen:
         seen, path = self.seen, self.path
@@ -60,16 +108,14 @@ class Replica:
             if (stamp := row.stamp) == seen.stamp:
                 self.seen = seen = Seen(index, *seen[1:])
                 return seen
-            state = stored.attributes(row.data, path, self.class_name, self._pickles)
+            state, deleted = stored.attributes(row.data, path, self.class_name, self._pickles)
             shared = self.shared
-            template = shared and self.link.runner.template(rows, path, shared, row.first)
+            template = self.link.runner.template(rows, path, shared, row.first) if shared else None
+        self._check(seen)
         if template:
-            template.complete(state)
-        state.pop("_deleted", None)
-        kinds: set[type] = set()
-        state = {name: freeze(item, kinds) for name, item in state.items()}
-        view = template and template.instance(template.shared.view, state)
-        self.seen = seen = Seen(index, view, state, stamp, kinds <= values.IMMUTABLE)
+            template.complete(state, deleted)
+        view = View(state, template)
+        self.seen = seen = Seen(index, view.instance, view.budget, view, stamp)
         return seen
 
     def record(self) -> stored.Record:
@@ -92,7 +138,7 @@ class Replica:
         if args or kwargs:
             encoded = values.encode([list(args), kwargs], self._pickles)
             arguments = stored.bounded(encoded, "the arguments")
-        version = shared.version if shared else ""
+        version = shared.signature if shared else ""
         call = Call(self.path, self.class_name, version, action, member, arguments)
         answer = link.send(call.encode(), shared.run_limit if shared else self._timeout)
         if answer == runner.DECLINED:
@@ -106,18 +152,3 @@ class Replica:
             if self.link.swap([change]):
                 return answer
         raise AssertionError("the attempts end with an error")
-
-
-def detached(value: Any) -> Any:
-    """A copy that the caller may change. Iterators and the like stay as they are."""
-    kind = type(value)
-    if kind in values.IMMUTABLE:
-        return value
-    if kind is FrozenList or kind is list:
-        return [detached(item) for item in value]
-    if kind is FrozenDict or kind is dict:
-        return {detached(key): detached(item) for key, item in value.items()}
-    try:
-        return copy.deepcopy(value)
-    except TypeError:
-        return value

@@ -1,7 +1,9 @@
 """Runs a method on an object's stored attributes. The leader's procedure is here too.
 
 A request is lines of bytes; encoded values contain no line feed. Its first line names its kind:
-``call`` has the fields of ``Call``, and ``swap`` has three lines for each ``Swap``.
+``call`` has the fields of ``Call``, and ``swap`` has three lines for each ``Swap``. The answer to a
+call is a value behind one byte: ``=`` for a result, ``&`` for a result in which the parts of the
+object are marked, and ``!`` for an exception.
 """
 
 from __future__ import annotations
@@ -10,14 +12,15 @@ import logging
 import threading
 from base64 import b64decode, b64encode
 from collections.abc import Sequence
-from contextlib import suppress
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NamedTuple
 
-from .._errors import EncodingError, UsageError
+from .._errors import EncodingError, Error
 from .._native import Table, Transaction
-from . import classes, exceptions, stored, values
+from . import classes, exceptions, origins, results, stored, values
 from .classes import SharedClass
-from .stored import Swap
+from .origins import Fit
+from .stored import Record, Swap
+from .template import Template
 
 PROCEDURE = "quorate.object"
 
@@ -25,6 +28,10 @@ PROCEDURE = "quorate.object"
 DECLINED, DONE = b"?", b"+"
 
 NO_ARGUMENTS = b"[[],{}]"
+_NO_RESULT = b"=null"
+
+#: The first line of a call that takes marks. The first release sends ``call``, and ignores it.
+_MARKED_CALL = "call with marks"
 
 _log = logging.getLogger("quorate")
 
@@ -41,22 +48,23 @@ class Call(NamedTuple):
 
     path: str
     class_name: str
-    #: Of the caller's class. Empty if the caller has none: then any version may answer.
+    #: The signature of the caller's class. Empty if it has none: then any version may answer.
     version: str
     #: ``call``, or ``get``, ``set`` or ``del`` of an attribute.
     action: str
     member: str
     #: The encoded pair of positional and named arguments.
     arguments: bytes
+    takes_marks: bool = True
 
     def encode(self) -> bytes:
-        return "\n".join(("call", *self[:5], "")).encode() + self.arguments
+        return "\n".join((_MARKED_CALL, *self[:5], "")).encode() + self.arguments
 
     @staticmethod
     def decode(request: bytes) -> Call:
-        _, path, class_name, version, action, member, arguments = request.split(b"\n")
+        kind, path, class_name, version, action, member, arguments = request.split(b"\n")
         texts = path.decode(), class_name.decode(), version.decode(), action.decode()
-        return Call(*texts, member.decode(), arguments)
+        return Call(*texts, member.decode(), arguments, kind.decode() == _MARKED_CALL)
 
 
 def encode_swaps(swaps: Sequence[Swap]) -> bytes:
@@ -74,69 +82,14 @@ def _decode_swaps(request: bytes) -> list[Swap]:
     ]
 
 
-_OWN = "each call has its own copy of the object, so reach it through self"
+class _Choice(NamedTuple):
+    """The class of an object. It holds while ``premises`` stay the same."""
 
-
-class _Spent:
-    """The class of an instance after its ``__init__``, in case a private attribute has kept it."""
-
-    def __getattr__(self, *_: object) -> NoReturn:
-        raise UsageError(f"a private attribute has kept the self of __init__; {_OWN}")
-
-    __setattr__ = __getattr__
-
-
-class Template:
-    """The attributes that ``__init__`` gives an object in this process.
-
-    The public ones are defaults for objects that an older class created. The private ones are never
-    stored, and every run of a method in this process starts with them.
-    """
-
-    def __init__(self, shared: SharedClass, arguments: bytes | None) -> None:
-        self.shared = shared
-        instance: Any = object.__new__(shared.kind)
-        if arguments is not None:
-            args, kwargs = values.decode(arguments, shared.pickles)
-            instance.__init__(*args, **kwargs)
-        self.private = {name: item for name, item in vars(instance).items() if name[:1] == "_"}
-        public = {**shared.containers, **self._public(instance)}
-        self.names = set(public)
-        self._defaults = values.encode(public, shared.pickles)
-        self.is_whole = arguments is not None
-        # A change through either of these would reach no stored object, and be lost.
-        containers = {id(item) for item in public.values() if type(item) in (list, dict, set)}
-        if alias := [name for name, item in self.private.items() if id(item) in containers]:
-            raise UsageError(f"{shared.name}.{alias[0]} is an alias of a public attribute; {_OWN}")
-        vars(instance).clear()
-        with suppress(TypeError):
-            object.__setattr__(instance, "__class__", _Spent)
-
-    def _public(self, instance: object) -> dict[str, Any]:
-        cached = self.shared.properties
-        return {n: item for n, item in vars(instance).items() if n[:1] != "_" and n not in cached}
-
-    def complete(self, state: dict[str, Any]) -> list[str]:
-        """Adds defaults for new attributes. Returns the names that methods have deleted."""
-        deleted: list[str] = state.pop("_deleted", [])
-        if not self.names <= state.keys():
-            for name, item in values.decode(self._defaults, self.shared.pickles).items():
-                if name not in deleted:
-                    state.setdefault(name, item)
-        return deleted
-
-    def instance(self, kind: type, state: dict[str, Any]) -> Any:
-        instance: Any = object.__new__(kind)
-        instance.__dict__.update(self.private, **state)
-        return instance
-
-    def encode(self, instance: object, deleted: list[str]) -> bytes:
-        state = self._public(instance)
-        if deleted or not self.names <= state.keys():
-            if gone := {*deleted, *self.names} - state.keys():
-                state["_deleted"] = sorted(gone)
-        state["_class"] = self.shared.name
-        return stored.bounded(values.encode(state, self.shared.pickles), "the attributes")
+    premises: tuple[Any, ...]
+    #: The stamp of the object's ``Record``.
+    stamp: int
+    shared: SharedClass | None
+    fit: Fit
 
 
 class Runner:
@@ -151,20 +104,45 @@ class Runner:
         self.classes: dict[str, SharedClass] = {}
         #: By path and class, with the object's first stamp.
         self.templates: dict[tuple[str, SharedClass], tuple[int, Template]] = {}
+        self._choices: dict[str, _Choice] = {}
 
-    def class_for(self, path: str, class_name: str) -> SharedClass | None:
-        shared = self.classes.get(path)
-        return shared if shared and shared.name == class_name else classes.named(class_name)
+    def class_for(self, rows: Table, path: str, record: Record) -> tuple[SharedClass | None, Fit]:
+        """The object's own class, if this program has it."""
+        used = self.classes.get(path)
+        others = [one for one in classes.named(record.class_name) if one is not used]
+        return origins.choose([*others, used] if used else others, record, _names_of(rows, path))
 
     def forget(self, path: str) -> None:
+        self._choices.pop(path, None)
         if shared := self.classes.pop(path, None):
             self.templates.pop((path, shared), None)
 
-    def willing(self, call: Call) -> SharedClass | None:
-        """This node's class, if the caller would accept it."""
-        shared = self.class_for(call.path, call.class_name)
-        if shared is None or call.version:
-            return shared if shared and shared.version == call.version else None
+    def _choice(self, rows: Table, row: Any, call: Call) -> _Choice:
+        path = call.path
+        premises = row.first, self.classes.get(path), classes.named(call.class_name)
+        known = self._choices.get(path)
+        if known and known.premises == premises:
+            # A later `share` on another node can make a doubtful class fit better, or worse.
+            if known.fit >= Fit.SAME_FILE or known.stamp == rows[stored.class_path(path)].stamp:
+                return known
+        record, stamp = Record.read(rows, path)
+        choice = self._choices[path] = _Choice(premises, stamp, *self.class_for(rows, path, record))
+        return choice
+
+    def willing(self, rows: Table, row: Any, call: Call) -> SharedClass | None:
+        """This node's class, if the caller would accept it. ``row`` is the object's record."""
+        try:
+            _, _, shared, fit = self._choice(rows, row, call)
+        except Error as error:  # a node that is sure of the class runs the call
+            _log.debug("no class was chosen for %r: %r", stored.name_of(call.path), error)
+            return None
+        if shared is None or shared.name != call.class_name:
+            return None
+        if call.version in (shared.signature, shared.code):
+            return shared
+        if call.version:  # equal code from another module may use other globals
+            is_same = fit >= Fit.SAME_FILE and call.version.startswith(shared.version)
+            return shared if is_same else None
         if call.action == "call":
             is_known = call.member in shared.writing or call.member in shared.reading
         else:
@@ -186,15 +164,13 @@ class Runner:
         was_in_method, this_thread.is_in_method = this_thread.is_in_method, True
         try:
             data = row.data
-            state = stored.attributes(data, path, shared.name, pickles)
+            state, deleted = stored.attributes(data, path, shared.name, pickles)
             template = self.template(rows, path, shared, row.first)
-            deleted = template.complete(state)
-            instance = template.instance(shared.kind, state)
-            is_bare = call.arguments == NO_ARGUMENTS
-            args, kwargs = ([], {}) if is_bare else values.decode(call.arguments, pickles)
-            result = _use(instance, call, args, kwargs)
-            answer = b"=" + stored.bounded(values.encode(result, pickles), "the result")
-            changed = template.encode(instance, deleted)
+            template.complete(state, deleted)
+            instance = template.instance(shared.kind, template.working(state))
+            answer = _answer(template, instance, call)
+            has_result = answer != _NO_RESULT
+            changed = template.encode(instance, state, deleted, data if has_result else None)
         except Exception as error:
             return b"", _raised(error, pickles)
         finally:
@@ -214,36 +190,70 @@ class Runner:
         if request.startswith(b"swap"):
             return DONE if stored.swap(tx, _decode_swaps(request)) else DECLINED
         call = Call.decode(request)
-        shared = self.willing(call)
-        if shared is None:
-            return DECLINED
         rows = stored.table(tx)
         row = rows.get(call.path)
-        if row is not None and not self.template(rows, call.path, shared, row.first).is_whole:
+        if row is None:
+            return _raised(stored.missing(call.path), False)
+        shared = self.willing(rows, row, call)
+        if shared is None:
+            return DECLINED
+        if not self.template(rows, call.path, shared, row.first).is_whole:
             return DECLINED  # the caller's `__init__` may have worked
         changed, answer = self.run(rows, row, call, shared)
-        if changed and row is not None:
+        if changed:
             tx.update(row, stamp=row.stamp + 1, data=changed)
         return answer
 
 
+def _names_of(rows: Table, path: str) -> origins.Names:
+    def names() -> list[str]:
+        class_name = Record.read(rows, path)[0].class_name
+        return list(stored.attributes(rows[path].data, path, class_name, False)[0])
+
+    return names
+
+
 def _template(rows: Table, path: str, shared: SharedClass) -> Template:
-    by_version = stored.Record.read(rows, path)[0].arguments
+    record = Record.read(rows, path)[0]
+    if not origins.fit(shared, record, _names_of(rows, path)):  # the name has a new object
+        raise stored.other_origin(path, record, shared)
+    by_version = record.arguments
     # This version's own arguments first, then the newest that its `__init__` takes.
     problem = None
-    for version in sorted(reversed(by_version), key=lambda version: version != shared.version):
+    for version in sorted(reversed(by_version), key=lambda version: version != shared.code):
         try:
             return Template(shared, by_version[version].encode("utf-8", "surrogatepass"))
         except Exception as error:
             problem = error
     _log.warning(
         "%s.__init__ fails with the stored arguments of the shared object %r (%r), so new and"
-        " private attributes are missing here; call db.share() with arguments that it takes",
+        " local attributes are missing here; call db.share() with arguments that it takes",
         shared.name,
         stored.name_of(path),
         problem,
     )
     return Template(shared, None)
+
+
+def _answer(template: Template, instance: Any, call: Call) -> bytes:
+    shared = template.shared
+    is_bare = call.arguments == NO_ARGUMENTS
+    args, kwargs = ([], {}) if is_bare else values.decode(call.arguments, shared.pickles)
+    class_data = shared.class_data()
+    try:
+        result = _use(instance, call, args, kwargs)
+    finally:
+        shared.refuse_changes(class_data)
+    sign = b"="
+    if type(result) not in values.IMMUTABLE:
+        own = template.attributes(instance)
+        kept = [item for name, item in own.items() if template.local.get(name, own) is not item]
+        parts = results.parts_of(kept, pickles=shared.pickles)
+        if result is getattr(instance, "__dict__", None):
+            parts[id(own)] = result = own
+        if call.takes_marks:
+            sign, result = b"&", results.marked(result, parts | class_data.parts)
+    return sign + stored.bounded(values.encode(result, shared.pickles), "the result")
 
 
 def _use(instance: Any, call: Call, args: list[Any], kwargs: dict[str, Any]) -> Any:
@@ -263,7 +273,7 @@ def _raised(error: Exception, pickles: bool) -> bytes:
 
 def result_of(answer: bytes, pickles: bool) -> Any:
     """Returns or raises as the method did."""
-    if answer == b"=null":
+    if answer == _NO_RESULT:
         return None
     try:
         value = values.decode(answer[1:], pickles)
@@ -272,4 +282,4 @@ def result_of(answer: bytes, pickles: bool) -> Any:
         raise
     if answer[0] == ord("!"):
         raise exceptions.unpack(value)
-    return value
+    return results.unmarked(value) if answer[0] == ord("&") else value

@@ -3,10 +3,9 @@
 They are records of the class ``ZkShared``, which comes with the tree. They are no znodes, because
 all writes to the tree conflict with each other: a slow method would hold up locks and sessions.
 
-``object/NAME`` holds the public attributes, beside ``_class`` and ``_deleted``. ``class/NAME``
-holds the names of the methods, and the arguments of ``__init__`` by version of the class. ``stamp``
-counts a record's changes from the random number ``first`` on, so a record that is created again has
-other stamps.
+``object/NAME`` holds the public attributes, beside ``_class``, ``_deleted`` and a dict of the
+private attributes. ``class/NAME`` holds a ``Record``. ``stamp`` counts a record's changes from the
+random number ``first`` on, so a record that is created again has other stamps.
 """
 
 from __future__ import annotations
@@ -18,8 +17,8 @@ from urllib.parse import quote, unquote
 
 from .._errors import EncodingError, NoObjectError, ParameterError, UnknownNameError, UsageError
 from .._native import Table, Transaction
-from . import values
-from .classes import SharedClass
+from . import aliases, values
+from .classes import RUN_LIMIT, Marks, Origin, SharedClass
 
 #: Of an object's attributes, a call's arguments, and its result. Each change sends all attributes.
 BYTES_MAX = 4 << 20
@@ -28,6 +27,13 @@ _NAME_MAX = 255
 
 #: The arguments of so many versions of a class are kept.
 _VERSIONS_MAX = 8
+_ORIGINS_MAX = 32
+
+#: The key of the private attributes. The first release drops keys that begin with ``_``. It writes
+#: this one back as an attribute that it does not know, and refuses to assign an unprintable name.
+_PRIVATE = "\tprivate"
+#: The key of their ``aliases``, among them.
+_ALIASES = "\taliases"
 
 
 def table(tx: Transaction) -> Table:
@@ -72,19 +78,46 @@ def bounded(data: bytes, part: str) -> bytes:
     return data
 
 
-def attributes(data: bytes, path: str, class_name: str, pickles: bool) -> dict[str, Any]:
-    """Decodes an object's record. Only ``_deleted`` is left beside the attributes."""
+def attributes(
+    data: bytes, path: str, class_name: str, pickles: bool
+) -> tuple[dict[str, Any], list[str]]:
+    """Decodes an object's record: its attributes, and the names that methods have deleted."""
     state = values.decode(data, pickles)
     found = state.pop("_class", None) if isinstance(state, dict) else None
     if found != class_name:
         raise other_class(path, found, class_name)
-    return state  # type: ignore[no-any-return]
+    deleted = state.pop("_deleted", [])
+    state.update(state.pop(_PRIVATE, ()))
+    aliases.join(state, state.pop(_ALIASES, ()))
+    return state, deleted
+
+
+def encode(state: dict[str, Any], deleted: list[str], shared: SharedClass) -> bytes:
+    """The inverse of ``attributes``."""
+    record = {n: item for n, item in state.items() if n[:1] != "_" and n not in shared.cached}
+    if len(record) < len(state):
+        private = {name: item for name, item in state.items() if name not in record}
+        if found := aliases.find(record, private):
+            private[_ALIASES] = found
+        record[_PRIVATE] = private
+    if deleted:
+        record["_deleted"] = deleted
+    record["_class"] = shared.name
+    return bounded(values.encode(record, shared.pickles), "the attributes")
 
 
 def other_class(path: str, found: object, wanted: str) -> UsageError:
     return UsageError(
         f"the shared object {name_of(path)!r} is of class {found!r}, not {wanted!r}; nothing was"
         " changed. A renamed class keeps its objects with @quorate.shared(name=...)"
+    )
+
+
+def other_origin(path: str, record: Record, shared: SharedClass) -> UsageError:
+    own = record.origins[-1] if record.origins else f"another {record.class_name}"
+    return UsageError(
+        f"the shared object {name_of(path)!r} is of class {own}, not {shared.origin}; nothing was"
+        f" changed. If they are the same class, mark it with @quorate.shared(name={shared.name!r})"
     )
 
 
@@ -96,6 +129,12 @@ class Record(NamedTuple):
     properties: list[str]
     #: The encoded arguments of ``__init__`` by version of the class, oldest first.
     arguments: dict[str, str]
+    # The first release lacks the other fields, and drops them when it adds a version.
+    #: The classes that have shared the object, oldest first.
+    origins: tuple[Origin, ...] = ()
+    #: These two are of the class that has shared the object last.
+    marks: Marks = Marks(None, [])
+    run_limit: float = RUN_LIMIT
 
     @staticmethod
     def read(rows: Table, path: str) -> tuple[Record, int]:
@@ -105,24 +144,29 @@ class Record(NamedTuple):
             raise missing(path)
         try:
             found = values.decode(row.data)
-            return Record(*(found[field] for field in Record._fields)), row.stamp
+            record = Record(**{field: found[field] for field in Record._fields if field in found})
+            origins = tuple(Origin(*one) for one in record.origins)
+            return record._replace(origins=origins, marks=Marks(*record.marks)), row.stamp
         except (KeyError, TypeError) as error:
             raise EncodingError(f"the record {row.key!r} describes no shared object") from error
 
     def including(self, shared: SharedClass, arguments: bytes) -> Record:
         """The record with one more version. Older programs may still run, so no method goes."""
-        if shared.version in self.arguments:
-            return self
+        newer = self._replace(marks=shared.marks(), run_limit=float(shared.run_limit))
+        if shared.origin not in self.origins:
+            newer = newer._replace(origins=(*self.origins[1 - _ORIGINS_MAX :], shared.origin))
+        if shared.code in self.arguments:
+            return newer
         kept = list(self.arguments.items())[1 - _VERSIONS_MAX :]
-        return Record(
-            self.class_name,
-            sorted({*self.methods, *shared.reading, *shared.writing}),
-            sorted({*self.properties, *shared.properties}),
-            dict([*kept, (shared.version, arguments.decode("utf-8", "surrogatepass"))]),
+        return newer._replace(
+            methods=sorted({*self.methods, *shared.reading, *shared.writing}),
+            properties=sorted({*self.properties, *shared.properties}),
+            arguments=dict([*kept, (shared.code, arguments.decode("utf-8", "surrogatepass"))]),
         )
 
     def encode(self) -> bytes:
-        return bounded(values.encode(self._asdict()), "the arguments of __init__")
+        plain = {"origins": [list(one) for one in self.origins], "marks": list(self.marks)}
+        return bounded(values.encode({**self._asdict(), **plain}), "the arguments of __init__")
 
 
 class Swap(NamedTuple):

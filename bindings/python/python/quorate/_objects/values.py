@@ -13,6 +13,7 @@ import json
 import logging
 import math
 import pickle
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -22,7 +23,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from .._errors import EncodingError
-from .frozen import FrozenDict, FrozenList, FrozenSet, rebuild
+from .frozen import PLAIN, FrozenDict, FrozenList, FrozenSet, rebuild
 
 #: Keeps cycles and hostile input far from the recursion limit.
 DEPTH_MAX = 100
@@ -47,6 +48,10 @@ def register(kind: type, name: str) -> None:
         )
     _by_name[name] = kind
     _names[kind] = name
+
+
+def is_registered(kind: type) -> bool:
+    return kind in _names
 
 
 @dataclasses.dataclass(frozen=True)
@@ -104,6 +109,13 @@ _LEAVES: dict[type, tuple[str, Callable[[Any], Any], Callable[[Any], Any]]] = {
 }
 _SEQUENCES: dict[type, str] = {tuple: "tuple", set: "set", FrozenSet: "set", frozenset: "frozenset"}
 
+#: The ``default_factory`` of a stored ``defaultdict``, by its stored name.
+_FACTORIES: dict[str | None, Any] = {None: None} | {
+    kind.__name__: kind
+    for kind in (bool, int, float, str, bytes, list, tuple, set, dict, Decimal)
+    + (deque, Counter, OrderedDict)
+}
+
 #: Callers cannot change values of these types, so they need no copy.
 IMMUTABLE = frozenset({NoneType, bool, str, *_LEAVES})
 
@@ -149,16 +161,51 @@ def _instance(value: Any, pickles: bool) -> tuple[str, Any]:
         fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
         return "dataclass", [_names[kind], {**fields, **getattr(value, _NEWER, {})}]
     if not pickles:
+        if found := _collection(value):
+            return found
         is_fit = dataclasses.is_dataclass(value) or issubclass(kind, enum.Enum)
         advice = "mark its class with @quorate.value" if is_fit else "use plain types"
-        raise EncodingError(
+        if PLAIN.get(kind) is defaultdict:
+            advice = "give it a built-in type as default_factory"
+        raise _unfit(
+            value,
             f"a value of type {kind.__qualname__} cannot be stored; {advice}, or declare the"
-            " object's class with @quorate.shared(pickle=True)"
+            " object's class with @quorate.shared(pickle=True)",
         )
     try:
         return "pickle", _base64(pickle.dumps(value, 5))
     except Exception as error:
-        raise EncodingError(f"a {kind.__qualname__} cannot be pickled: {error}") from error
+        raise _unfit(value, f"a {kind.__qualname__} cannot be pickled: {error}") from error
+
+
+def _collection(value: Any) -> tuple[str, Any] | None:
+    """A class with pickles stores these types as pickles, which the first release can read."""
+    plain = PLAIN.get(type(value))
+    if plain is deque:
+        return "deque", [value.maxlen, *value]
+    if plain is OrderedDict or plain is Counter:
+        return plain.__name__.lower(), [dict(value)]
+    if plain is defaultdict:
+        for name, factory in _FACTORIES.items():
+            if factory is value.default_factory:
+                return "defaultdict", [name, dict(value)]
+    return None
+
+
+def without_custom_factory(value: defaultdict[Any, Any]) -> defaultdict[Any, Any]:
+    is_known = any(factory is value.default_factory for factory in _FACTORIES.values())
+    return value if is_known else defaultdict(None, value)
+
+
+def _unfit(value: Any, message: str) -> EncodingError:
+    error = EncodingError(message)
+    vars(error)["_culprit"] = value
+    return error
+
+
+def culprit(error: EncodingError) -> Any:
+    """The innermost value that has no stored form, or None if the error has another cause."""
+    return vars(error).get("_culprit")
 
 
 def _dataclass_of(content: Any) -> Any:
@@ -194,6 +241,12 @@ def _decoder(pickles: bool) -> json.JSONDecoder:
     makers: dict[str, Callable[[Any], Any]] = {tag: make for tag, _, make in _LEAVES.values()}
     makers |= {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
     makers |= {"dataclass": _dataclass_of, "enum": _member_of}
+    makers |= {
+        "deque": lambda content: deque(content[1:], content[0]),
+        "ordereddict": lambda content: OrderedDict(content[0]),
+        "counter": lambda content: Counter(dict(content[0])),
+        "defaultdict": lambda content: defaultdict(_FACTORIES[content[0]], content[1]),
+    }
     if pickles:
         makers["pickle"] = lambda text: pickle.loads(base64.b64decode(text))
 
