@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Sized
@@ -10,7 +11,7 @@ from typing import Any, NamedTuple
 
 from . import _codecs, _frames
 from ._codecs import Codec
-from ._errors import FrameError, Refusal, SerializeError, UnknownObjectError
+from ._errors import FrameError, MessageTooLargeError, Refusal, SerializeError, UnknownObjectError
 from ._frames import Frame
 from ._pyro import Libraries
 
@@ -23,6 +24,11 @@ MAX_HANDSHAKE_BYTES = 16 << 10
 MESSAGE_SECONDS = 30.0
 #: A short batch could otherwise ask for the whole list of names thousands of times.
 MAX_BATCH_ITEMS = 1_000_000
+#: A client reads no reply before it has sent its request, so a refused one is read to its end. This
+#: is Pyro5's own limit for a message.
+MAX_SKIPPED_BYTES = 1 << 30
+
+_log = logging.getLogger("quorate.naming")
 
 
 class Caller(NamedTuple):
@@ -44,6 +50,10 @@ class Target(ABC):
     @abstractmethod
     def members(self, version: int) -> tuple[Collection[str], Collection[str]]:
         """The methods and attributes for a client that connects. An exception refuses it."""
+
+    def oneway(self) -> Collection[str]:
+        """The methods for which a client waits for no reply."""
+        return ()
 
     @abstractmethod
     def call(self, caller: Caller, method: str, args: list[Any], kwargs: dict[str, Any]) -> Any:
@@ -70,7 +80,7 @@ class Protocol:
         request = _frames.receive(sock, self.key, MAX_HANDSHAKE_BYTES, limit, limit)
         self._greet(sock, request)
         while True:
-            request = _frames.receive(sock, self.key, self._max_bytes, self._idle, MESSAGE_SECONDS)
+            request = self._receive(sock)
             if request.distrust:
                 raise FrameError(request.distrust)
             if request.kind == _frames.PING:
@@ -81,6 +91,22 @@ class Protocol:
             flags, body = self._answer(request, Caller(self._codec(request), location))
             if not request.flags & _frames.ONEWAY:
                 self._send(sock, request, _frames.RESULT, flags, body)
+
+    def _receive(self, sock: socket.socket) -> Frame:
+        try:
+            return _frames.receive(sock, self.key, self._max_bytes, self._idle, MESSAGE_SECONDS)
+        except _frames.TooLarge as error:
+            if error.unread <= MAX_SKIPPED_BYTES:
+                _frames.skip(sock, error.unread, MESSAGE_SECONDS)
+            if not error.frame.flags & _frames.ONEWAY:
+                codec = self._codec(error.frame)
+                refusal = MessageTooLargeError(
+                    f"the request is above the limit of {self._max_bytes} bytes; the call was not"
+                    " done, so send less at once"
+                )
+                body = codec.dumps(codec.exception(refusal))
+                self._send(sock, error.frame, _frames.RESULT, _frames.EXCEPTION, body)
+            raise
 
     def _send(
         self, sock: socket.socket, request: Frame, kind: int, flags: int, body: bytes
@@ -118,9 +144,11 @@ class Protocol:
     def _members(self, codec: Codec, target: str) -> dict[str, list[str]]:
         methods: Collection[str] = ("get_metadata", "info", "ping", "registered")
         attributes: Collection[str] = ()
+        oneway: Collection[str] = ()
         if self._check(target) != DAEMON:
             methods, attributes = self.target.members(codec.version)
-        return {"methods": sorted(methods), "attrs": sorted(attributes), "oneway": []}
+            oneway = self.target.oneway()
+        return {"methods": sorted(methods), "attrs": sorted(attributes), "oneway": sorted(oneway)}
 
     def _check(self, target: str) -> str:
         if target not in (DAEMON, self.target.id):
@@ -135,6 +163,8 @@ class Protocol:
                 return _frames.BATCH, codec.dumps(self._batch(caller, target, args))
             return 0, codec.dumps(self._call(caller, target, method, args, kwargs))
         except Exception as error:
+            if request.flags & _frames.ONEWAY:
+                _log.warning("a oneway call of %s failed: %.500r", self.target.id, error)
             try:
                 body = codec.dumps(codec.exception(error, self.target.exceptions))
             except SerializeError:

@@ -28,6 +28,12 @@ class SerializeError(Refusal):
     kind = "SerializeError"
 
 
+class MessageTooLargeError(Refusal):
+    """A request is above the port's limit. Pyro's clients connect again after this error."""
+
+    kind = "MessageTooLargeError"
+
+
 class UnknownObjectError(Refusal):
     """The port has no object with this id."""
 

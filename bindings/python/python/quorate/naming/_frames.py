@@ -46,6 +46,21 @@ class Frame(NamedTuple):
     distrust: str | None = None
 
 
+class TooLarge(FrameError):
+    """A message above the limit. ``frame`` has no body, and ``unread`` bytes are still to come."""
+
+    def __init__(self, reason: str, frame: Frame, unread: int) -> None:
+        super().__init__(reason)
+        self.frame, self.unread = frame, unread
+
+
+def skip(sock: socket.socket, count: int, limit: float) -> None:
+    """Drops the next bytes, for ``limit`` seconds at most."""
+    deadline = time.monotonic() + limit
+    while count > 0 and time.monotonic() < deadline:
+        count -= len(_read(sock, min(count, 65536), deadline))
+
+
 def _read(sock: socket.socket, count: int, deadline: float) -> bytes:
     data = bytearray()
     while len(data) < count:
@@ -81,13 +96,14 @@ def receive(
         raise FrameError(f"it began with {prefix!r}, which is not the protocol of Pyro4 or Pyro5")
     if not is_sound:
         raise FrameError("the header of its message is damaged")
-    if size + noted > max_bytes:
-        raise FrameError(f"its message has {size + noted} bytes, and the limit is {max_bytes}")
+    frame = Frame(version, kind, flags, sequence, serializer, b"", correlation)
+    if (total := size + noted) > max_bytes:
+        raise TooLarge(f"its message has {total} bytes, and the limit is {max_bytes}", frame, total)
     notes, body = _read(sock, noted, deadline), _read(sock, size, deadline)
     distrust = _distrust(version, key, notes, body)
     if flags & COMPRESSED and not distrust:
-        body = _inflate(body, max_bytes)
-    return Frame(version, kind, flags, sequence, serializer, body, correlation, distrust)
+        body = _inflate(frame, body, max_bytes)
+    return frame._replace(body=body, distrust=distrust)
 
 
 def _distrust(version: int, key: bytes | None, notes: bytes, body: bytes) -> str | None:
@@ -108,14 +124,16 @@ def _distrust(version: int, key: bytes | None, notes: bytes, body: bytes) -> str
     return None if is_right else "the HMAC key is missing or wrong"
 
 
-def _inflate(body: bytes, max_bytes: int) -> bytes:
+def _inflate(frame: Frame, body: bytes, max_bytes: int) -> bytes:
     inflater = zlib.decompressobj()
     try:
         plain = inflater.decompress(body, max_bytes)
     except zlib.error as error:
         raise FrameError("its compressed message is damaged") from error
+    if not inflater.eof and len(plain) == max_bytes:
+        raise TooLarge(f"its compressed message is above {max_bytes} bytes", frame, 0)
     if not inflater.eof:
-        raise FrameError(f"its compressed message is cut short or above {max_bytes} bytes")
+        raise FrameError("its compressed message is cut short")
     return plain
 
 

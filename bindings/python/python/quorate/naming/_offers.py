@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
-import copy
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import (
+    Callable,
+    Collection,
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    ValuesView,
+)
 from contextlib import ExitStack, closing
 from typing import Any
 
 from .._database import Database
 from .._errors import ParameterError
-from .._objects import interface
+from .._objects import detached, interface
 from ._calls import Caller, Protocol, Target
 from ._directory import Directory, Entry, escape, tags
 from ._port import MAX_CONNECTIONS, Port
@@ -30,13 +38,20 @@ class _SharedTarget(Target):
         name: str,
         exceptions: Iterable[type[Exception]],
         sync: Callable[[], None] | None,
+        needs_expose: bool,
     ) -> None:
-        self._shared, self._sync = shared, sync
+        self._shared, self._sync, self._needs_expose = shared, sync, needs_expose
         self.id, self.exceptions = escape(name), tuple(exceptions)
 
     def members(self, version: int) -> tuple[Collection[str], Collection[str]]:
         found = interface(self._shared)  # not kept, because a newer class can add members
-        return _public(found.methods), _public(found.attributes)
+        if found.marks.exposed is None or not self._needs_expose:
+            return _public(found.methods), _public(found.attributes)
+        exposed = set(found.marks.exposed)
+        return exposed & (found.methods | found.specials), exposed & found.attributes
+
+    def oneway(self) -> Collection[str]:
+        return set(interface(self._shared).marks.oneway).intersection(self.members(5)[0])
 
     def call(self, caller: Caller, method: str, args: list[Any], kwargs: dict[str, Any]) -> Any:
         if self._sync:
@@ -44,16 +59,20 @@ class _SharedTarget(Target):
         methods, attributes = self.members(caller.codec.version)
         match method, args:
             case "__getattr__", [str(name)] if name in attributes:
-                # The copy has plain containers in place of read-only ones, as serializers need.
-                return copy.deepcopy(getattr(self._shared, name))
+                return _plain(getattr(self._shared, name))
             case "__setattr__", [str(name), value] if name in attributes:
                 return setattr(self._shared, name, value)
             case (("__getattr__" | "__setattr__"), _):
                 raise AttributeError(f"{self.id} has no public attribute {args[:1]!r}")
         if method not in methods:
             raise AttributeError(f"{self.id} has no public method {method!r}")
-        result = getattr(self._shared, method)(*args, **kwargs)
-        return list(result) if isinstance(result, Iterator) else result
+        return _plain(getattr(self._shared, method)(*args, **kwargs))
+
+
+def _plain(result: Any) -> Any:
+    """A copy with plain containers in place of read-only ones, as serializers need."""
+    is_lazy = isinstance(result, Iterator | ItemsView | KeysView | ValuesView)
+    return detached(list(result) if is_lazy else result)
 
 
 def _public(names: Iterable[str]) -> set[str]:
@@ -105,7 +124,8 @@ def offer(
 
     Call it on every node that should serve the object. The name is the object's own by default,
     and replaces a registration. Clients can call the public methods, and read and assign the public
-    attributes. ``host`` must be an address at which they reach this node; the default is localhost.
+    attributes; if the class uses Pyro's ``expose``, they reach only the exposed methods and
+    properties. ``host`` must be an address at which they reach this node; the default is localhost.
 
     A call sees every change that any node has acknowledged, as with one Pyro server. Without
     ``linearizable``, reads answer from this node's memory, also without a quorum.
@@ -127,7 +147,9 @@ def offer(
     options = {"timeout": _TIMEOUT_SECONDS, **(session or {})}
     with ExitStack() as parts:
         directory = parts.enter_context(closing(Directory(db, root, options)))
-        target = _SharedTarget(shared, name, exceptions, directory.sync if linearizable else None)
+        sync = directory.sync if linearizable else None
+        needs_expose = libraries.setting("REQUIRE_EXPOSE", True)  # Pyro4 can ignore the marks
+        target = _SharedTarget(shared, name, exceptions, sync, needs_expose)
         served = Port(
             Protocol(libraries, target, hmac_key),
             host,
