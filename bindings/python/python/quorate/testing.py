@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import logging
 import os
 import socket
 from collections.abc import Callable, Iterable
@@ -13,7 +14,7 @@ from typing import Any
 from . import _schema
 from ._database import Cluster, Database, open
 from ._errors import BusyError
-from ._native import Canceller, Dictionary
+from ._native import Canceller, Dictionary, forward_logs
 
 _names = itertools.count()
 
@@ -114,11 +115,17 @@ class LocalCluster:
         traceback: TracebackType | None,
     ) -> None:
         busy: BusyError | None = None
-        for node, database in enumerate(self._nodes):
-            try:
-                if database is not None:
-                    self.kill(node)
-            except BusyError as problem:
-                busy = problem
+        # The last nodes would warn that they have lost their quorum.
+        level = min(logging.getLogger("quorate").getEffectiveLevel(), 255)
+        forward_logs(max(level, logging.ERROR))
+        try:
+            for node, database in enumerate(self._nodes):
+                try:
+                    if database is not None:
+                        self.kill(node)
+                except BusyError as problem:
+                    busy = problem
+        finally:
+            forward_logs(level)
         if busy is not None and error is None:  # otherwise report the block's own error
             raise busy
