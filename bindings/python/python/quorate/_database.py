@@ -502,7 +502,8 @@ def _open(
     _procedures.register(native, named, {_objects.PROCEDURE: runner.serve} if has_tree else {})
     if cluster is not None:
         native.start()
-    link = _objects.Link(native, runner, is_alone=cluster is None)
+    wait_ms = None if cluster is None else cluster._options.get("commit_limit_ms")
+    link = _objects.Link(native, runner, is_alone=cluster is None, commit_limit_ms=wait_ms)
     return Database(native, callbacks, _objects.Directory(link))
 
 
