@@ -198,9 +198,8 @@ def test_a_value_without_a_stored_form_changes_nothing(node: quorate.Database) -
 def test_no_change_gets_past_the_log(node: quorate.Database) -> None:
     site = node.share("site", Site, "prod")
     site.put(1, [[]])
-    copy.deepcopy(site.machines)[1][0].append("a copy is the caller's own")
-    with pytest.raises(quorate.UsageError, match="read-only view"):
-        site.everything()[1][0].append(1)
+    site.everything()[1][0].append("a result is the caller's own")
+    copy.deepcopy(site.machines)[1][0].append("and so is a copy")
     with pytest.raises(quorate.UsageError, match="read-only view"):
         site.machines[1][0].append(1)
     for how in [
@@ -213,7 +212,7 @@ def test_no_change_gets_past_the_log(node: quorate.Database) -> None:
             site.cheat(how)
     assert site.machines == {1: [[]]}
     site.put(2, Machine("a"))
-    copy.deepcopy(site.everything())[2].tags.append("x")
+    site.everything()[2].tags.append("x")
     for how in ["self.machines[2].name = 'b'", "self.machines[2].tags.append('x')"]:
         with pytest.raises(quorate.UsageError, match="read-only view"):
             site.cheat(how)

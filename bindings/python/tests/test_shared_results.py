@@ -43,7 +43,14 @@ class Settings:
     def __setitem__(self, code: str, value: Any) -> None:
         exec(f"{code} = value")
 
+    def get(self, code: str) -> Any:
+        return self[code]
+
     def ask(self, code: str) -> Any:
+        return self[code]
+
+    @quorate.reads
+    def look(self, code: str) -> Any:
         return self[code]
 
     def __iter__(self) -> Iterator[list[int]]:
@@ -74,7 +81,7 @@ def refused() -> Any:
     return pytest.raises(quorate.UsageError, match="read-only view")
 
 
-@pytest.mark.parametrize("way", ["__getitem__", "ask"])
+@pytest.mark.parametrize("way", ["__getitem__", "get"])
 @pytest.mark.parametrize("attribute", ["self.open", "self._closed", "self.LIMITS"])
 def test_parts_refuse_changes_and_new_containers_take_them(
     settings: Settings, way: str, attribute: str
@@ -105,6 +112,18 @@ def test_parts_refuse_changes_and_new_containers_take_them(
     assert read("X") == before
 
 
+@pytest.mark.parametrize("way", ["ask", "look"])
+@pytest.mark.parametrize("attribute", ["self.open", "self._closed", "self.LIMITS"])
+def test_an_ordinary_method_gives_a_plain_copy(
+    settings: Settings, way: str, attribute: str
+) -> None:
+    own = getattr(settings, way)(attribute)
+    assert (type(own), type(own["db"])) == (dict, list)
+    own["db"].append(9)
+    getattr(settings, way)("self._route").hops.append(9)
+    assert 9 not in settings[attribute]["db"] + settings["self._route"].hops
+
+
 def test_properties_iterators_and_views_hand_out_no_part(settings: Settings) -> None:
     parts = [
         settings.closed["db"],
@@ -124,8 +143,8 @@ def test_properties_iterators_and_views_hand_out_no_part(settings: Settings) -> 
         with refused():
             part.append(1)
     with refused():
-        settings.ask("self._route").hops = []
-    settings.ask("self._closed.pop('db')").append("it is no part any more")
+        settings.get("self._route").hops = []
+    settings.get("self._closed.pop('db')").append("it is no part any more")
 
 
 @pytest.mark.parametrize(
@@ -192,7 +211,7 @@ def test_an_unpickled_object_refuses_changes(db: quorate.Database) -> None:
             return self.peers[0]
 
     peers = db.share("peers", Peers)
-    for peer in (peers.peers[0], peers[0], peers.first()):
+    for peer in (peers.peers[0], peers[0]):
         assert isinstance(peer, Peer) and peer.me is peer
         with refused():
             peer.name = "b"
@@ -200,6 +219,7 @@ def test_an_unpickled_object_refuses_changes(db: quorate.Database) -> None:
             peer.tags.append("y")
         peer._hash = 1  # type: ignore[assignment]
         copy.deepcopy([peer])[0].tags.append("y")
+    peers.first().tags.append("a result is the caller's own")
     peers.peers = [peers[0]]
     assert (peers[0].name, peers[0].tags) == ("a", ["x"])
 

@@ -5,16 +5,20 @@ from __future__ import annotations
 import functools
 import inspect
 import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from time import monotonic
 from typing import Any, NamedTuple
 
 from .._errors import UsageError
 from . import stored
 from .classes import SPECIALS, Marks, SharedClass
+from .frozen import PLAIN
 from .replica import Replica
-from .results import read_only
+from .results import detached, read_only
 from .values import IMMUTABLE
+
+#: In a class with ``__getitem__``, these methods look as if they reached into a dict.
+_OF_A_MAPPING = frozenset({"get", "items", "setdefault", "values"})
 
 
 class SharedObject:
@@ -102,21 +106,31 @@ def _function(shared: SharedClass, name: str) -> Callable[..., Any]:
     return function
 
 
-def _reading(function: Callable[..., Any]) -> Callable[..., Any]:
+def _gives_copies(name: str, methods: Collection[str]) -> bool:
+    """True if the results of a method are the caller's own. The others give parts of the object,
+    which refuse changes."""
+    return name not in SPECIALS and not (name in _OF_A_MAPPING and "__getitem__" in methods)
+
+
+def _reading(function: Callable[..., Any], *, copies: bool) -> Callable[..., Any]:
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         replica = self._replica
         seen = replica.seen  # as `Replica.read`, whose call would be a fifth of the time
         if seen[0] != replica.native.index or monotonic() >= seen[2].due:
-            return replica.read(function, args, kwargs)
-        result = function(seen[1], *args, **kwargs)
-        return result if type(result) in IMMUTABLE else seen[3].lender.lend(result)
+            result = replica.read(function, args, kwargs)
+        elif type(result := function(seen[1], *args, **kwargs)) in IMMUTABLE:
+            return result
+        elif not (copies and type(result) in PLAIN):
+            result = seen[3].lender.lend(result)
+        return detached(result) if copies else result
 
     return method
 
 
-def _writing(name: str) -> Callable[..., Any]:
+def _writing(name: str, *, copies: bool) -> Callable[..., Any]:
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
-        return self._replica.change("call", name, args, kwargs)
+        result = self._replica.change("call", name, args, kwargs)
+        return detached(result) if copies else result
 
     return method
 
@@ -124,6 +138,8 @@ def _writing(name: str) -> Callable[..., Any]:
 def _foreign(name: str) -> Callable[..., Any]:
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         result = self._replica.change("call", name, args, kwargs, is_own=False)
+        if _gives_copies(name, self._replica.record().methods):
+            return detached(result)
         return iter(result) if name == "__iter__" else result
 
     return method
@@ -134,12 +150,16 @@ def proxy(replica: Replica, record: stored.Record, database: object) -> SharedOb
     # Python looks for special methods in the class only.
     body: dict[str, Any] = {name: _foreign(name) for name in SPECIALS.intersection(record.methods)}
     if shared:
-        for name in shared.reading | shared.writing:
-            method = _reading(_function(shared, name)) if name in shared.reading else _writing(name)
+        for name in (methods := shared.reading | shared.writing):
+            copies = _gives_copies(name, methods)
+            if name in shared.reading:
+                method = _reading(_function(shared, name), copies=copies)
+            else:
+                method = _writing(name, copies=copies)
             is_plain = inspect.isfunction(own := inspect.getattr_static(shared.kind, name))
             body[name] = functools.wraps(own, updated=())(method) if is_plain else method
         for name in shared.properties - shared.cached:
-            body[name] = property(_reading(operator.attrgetter(name)))
+            body[name] = property(_reading(operator.attrgetter(name), copies=False))
         body["__doc__"] = shared.kind.__doc__
     made: SharedObject = type(replica.class_name, (SharedObject,), {**body, "__slots__": ()})(
         replica, database

@@ -2,7 +2,8 @@
 
 A part of the object refuses changes, since they could not be stored. A container that the method
 has built is the caller's own, and the parts inside it refuse changes. A part is known by its
-identity. An answer from another node has a mark around each part.
+identity. An answer from another node has a mark around each part. The proxy copies the result of
+an ordinary method after all this, as the caller's own.
 """
 
 from __future__ import annotations
