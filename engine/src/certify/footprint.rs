@@ -103,6 +103,8 @@ pub struct ReadSet {
 
 /// The shortest encoding of one range, in bytes.
 const RANGE_BYTES: usize = 4 + 16 + 16;
+/// From so many points or ranges on, a read set looks for repetitions before it grows.
+const LARGE_READS: usize = 1 << 16;
 
 impl ReadSet {
     /// True if nothing was read.
@@ -117,13 +119,33 @@ impl ReadSet {
 
     pub(crate) fn point(&mut self, point: u64) {
         if self.points.last() != Some(&point) {
+            if self.points.len() == self.points.capacity() && self.points.len() >= LARGE_READS {
+                self.make_room();
+            }
             self.points.push(point);
         }
+    }
+
+    /// A join reads the same records again and again. So a large set drops its repetitions before
+    /// it grows, and its memory is bounded by the data that was read.
+    #[cold]
+    fn make_room(&mut self) {
+        self.normalise();
+        // Doubling keeps the time of the sorts in proportion to the reads.
+        self.points.reserve(self.points.len());
+        self.ranges.reserve(self.ranges.len());
     }
 
     /// Adds a range. A range that touches the previous range widens it, so that a cursor's steps
     /// become one range.
     pub(crate) fn range(&mut self, index: IndexId, low: KeyPrefix, high: KeyPrefix) {
+        if self.ranges.len() == self.ranges.capacity() && self.ranges.len() >= LARGE_READS {
+            self.make_room();
+        }
+        self.append_range(index, low, high);
+    }
+
+    fn append_range(&mut self, index: IndexId, low: KeyPrefix, high: KeyPrefix) {
         debug_assert!(low <= high, "a range of {index:?} ends before it starts");
         if let Some(last) = self.ranges.last_mut()
             && last.index == index
@@ -144,7 +166,7 @@ impl ReadSet {
         let mut ranges = std::mem::take(&mut self.ranges);
         ranges.sort_unstable();
         for range in ranges {
-            self.range(range.index, range.low, range.high);
+            self.append_range(range.index, range.low, range.high);
         }
         let is_before = |a: &&RangeRead, b: &&RangeRead| (a.index, a.high) < (b.index, b.low);
         debug_assert!(self.ranges.iter().is_sorted_by(is_before), "merged ranges overlap");
@@ -235,6 +257,19 @@ mod tests {
             high: at(high),
         });
         assert_eq!(reads.ranges, expected);
+    }
+
+    #[test]
+    fn repeated_reads_take_no_more_memory() {
+        let mut reads = ReadSet::default();
+        for step in 0..300_000_u64 {
+            reads.point(step % 1000);
+            let key = key_prefix(&[(step % 100) as u8]);
+            reads.range(IndexId(0), key, key);
+        }
+        assert!(reads.points.len().max(reads.ranges.len()) <= 1 << 17);
+        reads.normalise();
+        assert_eq!((reads.points.len(), reads.ranges.len()), (1000, 100));
     }
 
     #[test]
