@@ -101,6 +101,12 @@ impl DatabaseParams {
         self
     }
 
+    /// The memory of the machine or container, in bytes; none if the system does not tell.
+    /// [`DatabaseParams::with_half_of_memory`] gives a database half of it.
+    pub fn machine_memory_bytes() -> Option<u64> {
+        quorate_store::memory_bytes()
+    }
+
     /// The same parameters with another size of the history, in bytes.
     #[must_use]
     pub fn with_history_bytes(mut self, history_bytes: u64) -> Self {

@@ -1,10 +1,9 @@
 //! Statements that write, each as a whole or not at all: under a savepoint inside `BEGIN`, and as a
 //! transaction of its own outside.
 
-use std::time::Duration;
+use quorate::{Access, Index, Isolation};
 
-use quorate::Access;
-
+use crate::attempts::Attempts;
 use crate::change::{Change, Changed, run_to_end};
 use crate::context::Counters;
 use crate::prepare::{Action, Cache};
@@ -38,13 +37,35 @@ impl Session {
     }
 
     /// Runs an INSERT, UPDATE or DELETE as a whole or not at all, and commits outside of `BEGIN`.
-    pub(crate) fn change(&mut self, values: &[SqlValue<'_>]) -> Result<Done, Error> {
+    ///
+    /// `may_be_stale` says that it has begun the engine's transaction on a node that may lag. None
+    /// if it wrote nothing and the node did lag; the node has caught up then.
+    pub(crate) fn change(
+        &mut self,
+        sql: &str,
+        values: &[SqlValue<'_>],
+        may_be_stale: bool,
+    ) -> Result<Option<Done>, Error> {
         if let Some(error) = self.explicit.as_ref().and_then(|it| it.cannot_write.clone()) {
             self.leave();
             return Err(engine(error));
         }
         let rowid_before = self.context.rowids.last.get();
         let mut result = self.change_atomically(values);
+        if may_be_stale && let Some(snapshot) = self.unchecked_snapshot(result.as_ref().err()) {
+            match self.is_behind(sql, snapshot) {
+                Ok(false) => {}
+                Ok(true) => {
+                    self.context.rowids.last.set(rowid_before);
+                    self.rollback_engine();
+                    return Ok(None);
+                }
+                Err(error) => {
+                    self.rollback_engine();
+                    result = result.and(Err(error));
+                }
+            }
+        }
         if self.explicit.is_none() {
             result = result.and_then(|(changed, failure)| {
                 self.commit_change(values, changed).map(|changed| (changed, failure))
@@ -56,7 +77,18 @@ impl Session {
             self.count(0);
         })?;
         self.count(changed.rows);
-        failure.map_or(Ok((changed.returned, Some(changed.rows))), Err)
+        failure.map_or(Ok(Some((changed.returned, Some(changed.rows)))), Err)
+    }
+
+    /// The snapshot of a statement whose result depends on rows, and that no commit will check.
+    fn unchecked_snapshot(&self, error: Option<&Error>) -> Option<Index> {
+        let open = self.context.open.borrow();
+        let transaction = open.as_ref()?.transaction();
+        let is_unchecked = match error {
+            Some(error) => error.kind() == ErrorKind::Constraint,
+            None => transaction.writes() == 0,
+        };
+        is_unchecked.then(|| transaction.snapshot())
     }
 
     /// Gives the error of `OR FAIL` beside the result, as the rows before that error stay.
@@ -68,6 +100,7 @@ impl Session {
         self.catch_up_savepoints(&open);
         let savepoint = self.explicit.is_some().then(|| open.transaction().savepoint());
         let change = current_change(&mut self.cache);
+        self.context.uncommitted.borrow_mut().begin_statement(open.transaction().writes());
         let (changed, result) = change.run(&self.context, values, self.explicit.is_none());
         let violated = |on_violation| {
             changed.on_violation == on_violation
@@ -80,6 +113,7 @@ impl Session {
                 open.transaction().rollback_to(&savepoint)?;
             }
             open.transaction().release(savepoint)?;
+            self.context.uncommitted.borrow_mut().end_statement(open.transaction().writes());
         }
         drop(open);
         if ends && self.explicit.is_some() {
@@ -100,7 +134,9 @@ impl Session {
         // RETURNING runs again with the numbers that the commit gave. The statement has committed,
         // so if that fails, the rows of the first run stand.
         if current_change(&mut self.cache).resolve(&mut changed, &committed)
-            && self.enter(Access::ReadOnly).unwrap_or(false)
+            && self
+                .enter(Access::ReadOnly, Isolation::Snapshot, &mut Attempts::default())
+                .unwrap_or(false)
         {
             let change = current_change(&mut self.cache);
             let _ = change.evaluate_returning(&self.context, values, &mut changed);
@@ -112,25 +148,6 @@ impl Session {
         let Counters { changes, total_changes, .. } = &*self.context.counters;
         changes.set(Some(changed_rows as i64));
         total_changes.set(Some(total_changes.get().unwrap_or(0) + changed_rows as i64));
-    }
-
-    /// Lets other writers go first, for longer after each attempt, or gives up.
-    pub(crate) fn wait_after_conflict(&self, attempts: u32, error: Error) -> Result<(), Error> {
-        const EAGER_ATTEMPTS: u32 = 4;
-        if attempts >= self.database.params().transact_attempts {
-            return Err(match error.into_engine()? {
-                quorate::Error::Commit(last) => {
-                    engine(quorate::Error::Exhausted { attempts, last })
-                }
-                other => other.into(),
-            });
-        }
-        match attempts.checked_sub(EAGER_ATTEMPTS + 1) {
-            None => std::thread::yield_now(),
-            // From 50 microseconds to about 6 milliseconds, which is a few commits of a cluster.
-            Some(more) => std::thread::park_timeout(Duration::from_micros(50 << more.min(7))),
-        }
-        if self.context.interrupt.is_due() { Err(Error::interrupted()) } else { Ok(()) }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::guard::Guarded;
 use crate::tokens::Tokens;
-use crate::{Error, Session};
+use crate::{Error, ErrorKind, Session};
 
 impl Session {
     /// The catalog of the current tables, made when it is first wanted.
@@ -36,7 +36,11 @@ impl Session {
             // SQLite refuses names that start with `sqlite_`, and more than 2000 columns. Such a
             // class is left out, so that the others can be seen.
             match catalog.run(&sql) {
-                Err(error) if error.kind() == crate::ErrorKind::Interrupted => return Err(error),
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::Memory) =>
+                {
+                    return Err(error);
+                }
                 _ => {}
             }
         }

@@ -369,14 +369,21 @@ pub(crate) fn run_to_end(
     statement: &mut Statement,
     values: &[SqlValue<'_>],
 ) -> Result<Vec<OwnedRow>, Error> {
-    let mut rows = Vec::new();
+    let (mut rows, mut meter) = (Vec::new(), crate::memory::Meter::default());
     let result = statement.bind_all(values).and_then(|()| {
         while statement.step()? {
-            rows.push((0..statement.width()).map(|at| statement.value(at).into_owned()).collect());
+            let mut row = Vec::with_capacity(statement.width());
+            meter
+                .gather((0..statement.width()).map(|at| statement.value(at)), |it| row.push(it))?;
+            rows.push(row);
         }
         Ok(())
     });
     statement.reset();
     statement.unbind();
-    result.map(|()| rows).map_err(|error| context.failure.take().unwrap_or(error))
+    // Without memory for a value, SQLite gives a callback NULL, which may be refused as such.
+    let cause = |error: Error| {
+        context.failure.take().filter(|_| error.kind() != ErrorKind::Memory).unwrap_or(error)
+    };
+    result.map(|()| rows).map_err(cause)
 }

@@ -1,6 +1,6 @@
 //! A table or index as SQLite has understood its declaration, read back in the engine's terms.
 //!
-//! A constraint that the engine cannot keep is refused here, never left out.
+//! A constraint that the engine cannot keep is refused here, or named in a warning.
 
 use quorate::schema::{FieldDef, Type};
 use quorate::{Dictionary, Value};
@@ -8,6 +8,7 @@ use quorate::{Dictionary, Value};
 use crate::convert::{convert, misfit};
 use crate::edit::{checked_name, field_line};
 use crate::guard::Guarded;
+use crate::numeric::{self, Marks};
 use crate::shape::Reader;
 use crate::tables::{PRIMARY_KEY, UNIQUE_PREFIX};
 use crate::tokens::{Kind, Token, Tokens};
@@ -51,6 +52,24 @@ pub(crate) fn check_words(tokens: &[Token<'_>], wants_foreign_keys: bool) -> Res
     Ok(())
 }
 
+/// The warnings for the clauses that are accepted, and mean less than they say.
+pub(crate) fn warnings(tokens: &[Token<'_>], table: &str) -> Vec<String> {
+    let has = |words| (0..tokens.len()).any(|at| Reader(&tokens[at..]).take(words));
+    let is_deferred = |at: usize| {
+        Reader(&tokens[at..]).take("DEFERRABLE INITIALLY DEFERRED") && !tokens[at - 1].is("NOT")
+    };
+    if has("REFERENCES") {
+        vec![format!(
+            "the foreign keys of {table} are left out: the database checks none of them, and \
+             ON DELETE and ON UPDATE do nothing; keep related rows consistent in the program"
+        )]
+    } else if (1..tokens.len()).any(is_deferred) {
+        vec![format!("the constraints of {table} are checked at once; DEFERRED is left out")]
+    } else {
+        Vec::new()
+    }
+}
+
 /// The field type for a SQL type. Names that have no type of their own go by SQLite's affinities.
 pub(crate) fn field_type(declared: &str) -> Option<Type> {
     let declared = declared.to_ascii_uppercase();
@@ -92,19 +111,25 @@ impl Scratch<'_> {
     }
 
     /// The fields and indexes of a new table. With `AUTOINCREMENT` its key is an autoid.
-    pub(crate) fn members(&self, table: &str, has_autoid: bool) -> Result<Vec<String>, Error> {
-        let mut columns = self.columns(table)?;
+    pub(crate) fn members(
+        &self,
+        table: &str,
+        has_autoid: bool,
+        marks: &mut Marks,
+    ) -> Result<Vec<String>, Error> {
+        let columns = self.columns(table)?;
         let line = |column: &DeclaredColumn| match has_autoid && column.in_key > 0 {
             true => Ok(format!("autoid {};", checked_name(&column.name)?)),
-            false => self.field_line(column),
+            false => self.field_line(column, marks),
         };
         let mut members: Vec<String> = columns.iter().map(line).collect::<Result<_, _>>()?;
-        columns.retain(|column| column.in_key > 0);
-        columns.sort_by_key(|column| column.in_key);
-        let key: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-        if !key.is_empty() {
-            members.push(format!("unique tree<{}> {PRIMARY_KEY};", key.join(", ")));
-        }
+        let sql = "SELECT name FROM pragma_index_list(?, 'main') WHERE origin = 'pk'";
+        let key = match self.select(sql, table, |row| row.get::<_, String>(0))?.first() {
+            Some(index) => Some(self.parts(index, str::to_owned)?),
+            // SQLite has no index for an INTEGER PRIMARY KEY.
+            None => columns.iter().find(|column| column.in_key > 0).map(|key| key.name.clone()),
+        };
+        members.extend(key.map(|parts| format!("unique tree<{parts}> {PRIMARY_KEY};")));
         let sql =
             "SELECT name FROM pragma_index_list(?, 'main') WHERE origin = 'u' ORDER BY seq DESC";
         let unique: Vec<String> = self.select(sql, table, |row| row.get(0))?;
@@ -115,7 +140,11 @@ impl Scratch<'_> {
         Ok(members)
     }
 
-    pub(crate) fn field_line(&self, column: &DeclaredColumn) -> Result<String, Error> {
+    pub(crate) fn field_line(
+        &self,
+        column: &DeclaredColumn,
+        marks: &mut Marks,
+    ) -> Result<String, Error> {
         let name = checked_name(&column.name)?.to_owned();
         if column.is_generated {
             let message =
@@ -138,7 +167,14 @@ impl Scratch<'_> {
         if let Some(text) = &column.default {
             let value = self.constant(text)?.ok_or_else(not_constant)?;
             let wrong = |why: String| misfit(&format!("the default of {name}"), &why);
-            default = Some(convert(self.dictionary, &ty, &value).map_err(wrong)?);
+            let converted = convert(self.dictionary, &ty, &value).map_err(wrong)?;
+            if numeric::is_declared(&column.ty) {
+                numeric::expect_exact(&value, &converted).map_err(wrong)?;
+            }
+            default = Some(converted);
+        }
+        if ty == Type::Double && numeric::is_declared(&column.ty) {
+            marks.add(&name);
         }
         let nullable = !column.is_not_null && column.in_key == 0;
         let default = default.filter(|value| *value != Value::Null);

@@ -1,7 +1,8 @@
 //! CREATE, ALTER and DROP as changes of the engine's schema.
 //!
 //! The statement runs on a fresh catalog first, so SQLite parses and checks it. The difference that
-//! it makes there becomes an [`Edit`] of the dictionary. The change commits by itself.
+//! it makes there becomes an [`Edit`] of the dictionary. The change commits by itself, and
+//! inside a transaction `undo` takes it back on a rollback.
 
 use std::time::Duration;
 
@@ -9,13 +10,16 @@ use quorate::schema::{FieldDef, Type};
 use quorate::{Dictionary, EvolveError, Isolation, SchemaChangeError, Value};
 
 use crate::change::OwnedRow;
-use crate::declared::{Scratch, check_words, field_type};
+use crate::convert::misfit;
+use crate::declared::{Scratch, check_words, field_type, warnings};
 use crate::edit::{Edit, checked_name, field_line};
 use crate::guard::Definition;
+use crate::numeric::{self, Marks};
 use crate::shape::{self, Reader};
 use crate::tables::{Table, is_internal};
 use crate::tokens::Token;
 use crate::transaction::engine;
+use crate::undo::{Made, with_row};
 use crate::{Column, Error, ErrorKind, Session, SqlValue, to_value};
 
 /// The offset of the query of `CREATE TABLE ... AS`, behind that word.
@@ -27,12 +31,19 @@ pub(crate) fn query_start(tokens: &[Token<'_>]) -> Option<usize> {
 impl Session {
     pub(crate) fn define(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<(), Error> {
         let tokens = shape::statement(sql)?;
-        match query_start(&tokens) {
-            Some(start) => self.create_from_query(sql, start, values),
-            None => {
-                self.change_schema(|session, from| session.edit_of(sql, &tokens, from)).map(drop)
-            }
+        // IF EXISTS, and the rows of CREATE TABLE AS, must go by the commits of other nodes too.
+        if self.finds_newer_schema() {
+            self.refresh()?;
         }
+        let mut told = Vec::new();
+        let is_changed = match query_start(&tokens) {
+            Some(start) => self.create_from_query(sql, start, values, &mut told)?,
+            None => {
+                self.change_schema(|session, from| session.edit_of(sql, &tokens, from, &mut told))?
+            }
+        };
+        told.iter().filter(|_| is_changed).for_each(|warning| self.warn(warning));
+        Ok(())
     }
 
     /// Makes the edit for the newest schema, again if another change comes first. False if there
@@ -51,8 +62,12 @@ impl Session {
             }
             let Some(edit) = edit_of(self, from)? else { return Ok(false) };
             self.expect_no_snapshot()?;
-            match database.change_schema(from, &edit.apply(from)?) {
+            let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
+            match database.change_schema(from, &edited(&edit, from)?) {
                 Ok(index) => {
+                    if let Some(explicit) = &mut self.explicit {
+                        explicit.made.extend(made);
+                    }
                     self.last_commit = Some(index);
                     return Ok(true);
                 }
@@ -83,11 +98,16 @@ impl Session {
         sql: &str,
         tokens: &[Token<'_>],
         dictionary: &Dictionary,
+        told: &mut Vec<String>,
     ) -> Result<Option<Edit>, Error> {
         let catalog = self.new_catalog()?;
         let (mut statement, facts) = catalog.compile(sql)?;
         // IF EXISTS and IF NOT EXISTS may leave nothing to do.
-        let Some(definition) = facts.definition else { return Ok(None) };
+        let Some(definition) = facts.definition else {
+            let is_conditional = tokens.iter().any(|token| token.is("EXISTS"));
+            let unknown = || Error::refused("this statement is not available; nothing was changed");
+            return if is_conditional { Ok(None) } else { Err(unknown()) };
+        };
         if matches!(&definition, Definition::CreateTable(name) if self.tables.find(name).is_some())
         {
             return Ok(None);
@@ -100,15 +120,22 @@ impl Session {
         Ok(Some(match definition {
             Definition::CreateTable(name) => {
                 let has_autoid = tokens.iter().any(|token| token.is("AUTOINCREMENT"));
-                Edit::AddClass {
-                    class: new_name(&name)?,
-                    members: scratch.members(&name, has_autoid)?,
-                }
+                let (class, mut marks) = (new_name(&name)?, Marks::new(None));
+                let mut members = scratch.members(&name, has_autoid, &mut marks)?;
+                *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
+                members.extend(marks.lines);
+                Edit::AddClass { class, members }
             }
             Definition::DropTable(name) => {
                 Edit::DropClass { class: self.changeable(&name)?.class().name.clone() }
             }
-            Definition::AlterTable(name) => alteration(&scratch, self.changeable(&name)?)?,
+            Definition::AlterTable(name) => {
+                let table = self.changeable(&name)?;
+                let mut marks = Marks::new(Some(table.class()));
+                let edit = alteration(&scratch, table, &mut marks)?;
+                *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
+                edit
+            }
             Definition::CreateIndex { table, index } => {
                 let table = self.changeable(&table)?;
                 let field = |name: &str| {
@@ -131,12 +158,14 @@ impl Session {
         table.map(|table| &**table).ok_or_else(|| internal_name(name))
     }
 
+    /// False if the table exists.
     fn create_from_query(
         &mut self,
         sql: &str,
         start: usize,
         values: &[SqlValue<'_>],
-    ) -> Result<(), Error> {
+        told: &mut Vec<String>,
+    ) -> Result<bool, Error> {
         let head = format!("{} SELECT 1", &sql[..start]);
         let name = |session: &mut Session| match session.catalog()?.compile(&head)?.1.definition {
             Some(Definition::CreateTable(name)) if session.tables.find(&name).is_none() => {
@@ -144,7 +173,7 @@ impl Session {
             }
             _ => Ok(None),
         };
-        let Some(class) = name(self)? else { return Ok(()) };
+        let Some(class) = name(self)? else { return Ok(false) };
         self.expect_no_snapshot()?;
         let result = self.query(&sql[start..], values).and_then(|rows| {
             let columns = rows.columns().to_vec();
@@ -153,36 +182,63 @@ impl Session {
         self.rollback_engine();
         let (columns, rows) = result.map_err(|error| error.moved_by(start))?;
         let database = self.database.clone();
-        let (fields, rows) = typed(database.dictionary(), &columns, rows)?;
+        let mut marks = Marks::new(None);
+        let (fields, rows) = typed(database.dictionary(), &columns, rows, &mut marks, told)?;
+        told.extend(marks.warnings(&class));
         let is_made = self.change_schema(|session, from| {
-            let members = fields.iter().filter_map(|field| field_line(from, field)).collect();
+            let members = fields.iter().filter_map(|field| field_line(from, field));
+            let members = members.chain(marks.lines.iter().cloned()).collect();
             Ok(name(session)?.map(|class| Edit::AddClass { class, members }))
         })?;
-        if !is_made {
-            return Ok(());
+        if is_made {
+            self.fill(&class, &fields, &rows)?;
         }
+        Ok(is_made)
+    }
+
+    /// Gives a new table its rows in a commit of their own, or drops it again.
+    fn fill(&mut self, class: &str, fields: &[FieldDef], rows: &[Vec<Value>]) -> Result<(), Error> {
         let names: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
-        let filled = database
+        let filled = self
+            .database
             .connect_internal()
             .map_err(engine)?
             .transact_committed(Isolation::Snapshot, |transaction| {
-                transaction.insert_many(&class, &names, &rows).map(drop)
+                transaction.insert_many(class, &names, rows).map(drop)
             });
+        let made = self.explicit.as_mut().and_then(|explicit| explicit.made.last_mut());
         let error = match filled {
             Ok(((), committed)) => {
+                if let Some(Made::Table { rows: fingerprint, .. }) = made {
+                    *fingerprint = rows.iter().fold(0, |sum, row| with_row(sum, row));
+                }
                 self.last_commit = Some(committed.index);
                 return Ok(());
             }
             Err(error) => Error::from(error),
         };
-        let drop_it = |session: &mut Session, _: &Dictionary| {
-            Ok(session.tables.find(&class).map(|_| Edit::DropClass { class: class.clone() }))
-        };
-        if error.kind() != ErrorKind::InDoubt && self.change_schema(drop_it).is_ok() {
+        let empty = Made::Table { class: class.to_owned(), rows: 0 };
+        if error.kind() != ErrorKind::InDoubt && self.undo(&[empty]).is_ok() {
+            self.explicit.as_mut().and_then(|explicit| explicit.made.pop());
             return Err(error);
         }
         Err(error.with_note(&format!("the table {class} was created")))
     }
+}
+
+/// The dictionary after an edit.
+pub(crate) fn edited(edit: &Edit, from: &Dictionary) -> Result<Dictionary, Error> {
+    Ok(match edit {
+        Edit::DropField { .. } => {
+            let to = edit.apply(from)?;
+            numeric::without_stale_marks(&to).unwrap_or(to)
+        }
+        // A node of an earlier release drops a column and leaves its mark.
+        Edit::AddMember { .. } => {
+            edit.apply(numeric::without_stale_marks(from).as_ref().unwrap_or(from))?
+        }
+        _ => edit.apply(from)?,
+    })
 }
 
 fn new_name(name: &str) -> Result<String, Error> {
@@ -193,14 +249,11 @@ fn internal_name(name: &str) -> Error {
     Error::refused(format!("{name:?} is an internal table, and SQL only reads it"))
 }
 
-fn alteration(scratch: &Scratch<'_>, table: &Table) -> Result<Edit, Error> {
+fn alteration(scratch: &Scratch<'_>, table: &Table, marks: &mut Marks) -> Result<Edit, Error> {
     let (now, class) = (scratch.columns(&table.name)?, table.class().name.clone());
     if let Some(added) = now.get(table.visible) {
-        return Ok(Edit::AddMember {
-            class,
-            name: added.name.clone(),
-            line: scratch.field_line(added)?,
-        });
+        let line = scratch.field_line(added, marks)? + &marks.lines.concat();
+        return Ok(Edit::AddMember { class, name: added.name.clone(), line });
     }
     let is_gone = |at: &usize| now.iter().all(|column| column.name != table.columns[*at].name);
     match (0..table.visible).find(is_gone) {
@@ -219,6 +272,8 @@ fn typed(
     dictionary: &Dictionary,
     columns: &[Column],
     rows: Vec<OwnedRow>,
+    marks: &mut Marks,
+    told: &mut Vec<String>,
 ) -> Result<(Vec<FieldDef>, Vec<Vec<Value>>), Error> {
     let mut fields: Vec<FieldDef> = Vec::new();
     for (at, column) in columns.iter().enumerate() {
@@ -234,7 +289,7 @@ fn typed(
             Some(ty) => Some(ty.clone()),
             None => column.declared_type.as_deref().and_then(field_type),
         };
-        let mut values = rows.iter().map(|row| &row[at]);
+        let values = rows.iter().map(|row| &row[at]);
         let has = |is_it: fn(&SqlValue<'_>) -> bool| values.clone().any(is_it);
         let found = match () {
             () if has(|value| matches!(value, SqlValue::Blob(_))) => Type::Binary(None),
@@ -244,9 +299,30 @@ fn typed(
             () => Type::String,
         };
         let field = |ty| FieldDef { name: name.clone(), ty, nullable: true, default: None };
-        let fits =
-            |field: &FieldDef| values.all(|value| to_value(dictionary, field, value).is_ok());
-        fields.push(declared.map(field).filter(fits).unwrap_or_else(|| field(found)));
+        let rounded = |field: &FieldDef| {
+            let doubles = values.clone().filter(|_| field.ty == Type::Double);
+            let mut pairs =
+                doubles.filter_map(|it| Some((it, to_value(dictionary, field, it).ok()?)));
+            pairs.find_map(|(given, converted)| numeric::expect_exact(given, &converted).err())
+        };
+        let fits = |field: &FieldDef| {
+            values.clone().all(|value| to_value(dictionary, field, value).is_ok())
+                && rounded(field).is_none()
+        };
+        let declared = declared.map(field).filter(fits);
+        let has_number = has(|value| matches!(value, SqlValue::Integer(_) | SqlValue::Real(_)));
+        if declared.is_none() && found == Type::String && has_number {
+            told.push(format!("the column {name} has text and numbers, and keeps all as text"));
+        }
+        let field = declared.unwrap_or_else(|| field(found));
+        if let Some(why) = rounded(&field) {
+            return Err(misfit(&name, &why));
+        }
+        let is_numeric = column.declared_type.as_deref().is_some_and(numeric::is_declared);
+        if is_numeric && field.ty == Type::Double {
+            marks.add(&name);
+        }
+        fields.push(field);
     }
     let convert = |row: OwnedRow| {
         row.iter().zip(&fields).map(|(value, field)| to_value(dictionary, field, value)).collect()

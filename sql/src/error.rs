@@ -32,8 +32,10 @@ pub enum ErrorKind {
     Schema,
     /// Another error of the engine, such as a full segment; see [`Error::engine`].
     Engine,
-    /// SQLite has no memory, or a defect of this library was caught.
+    /// A defect of this library was caught.
     Internal,
+    /// The statement needs more memory than `PRAGMA memory_limit` allows.
+    Memory,
 }
 
 /// Why a statement failed.
@@ -157,5 +159,8 @@ impl From<quorate::Error> for Error {
 
 /// The error of a call that this library made for itself, with fixed text.
 pub(crate) fn internal(error: rusqlite::Error) -> Error {
+    if error.sqlite_error_code() == Some(rusqlite::ErrorCode::OutOfMemory) {
+        return crate::memory::exceeded();
+    }
     Error::new(ErrorKind::Internal, format!("SQLite failed: {error}"))
 }

@@ -173,7 +173,8 @@ impl Facts {
                 if !is_read && !DESCRIBING.contains(&name.as_str()) {
                     let known = DESCRIBING.join(", ");
                     return Err(format!(
-                        "the pragma {name:?} is not available; these are: {known}"
+                        "the pragma {name:?} is not available; these are: {known}, foreign_keys, \
+                         memory_limit"
                     ));
                 }
                 self.describes = true;

@@ -31,6 +31,7 @@
 mod manual {}
 
 mod atomic;
+mod attempts;
 mod bounds;
 mod calendar;
 mod catalog;
@@ -44,16 +45,22 @@ mod error;
 mod guard;
 mod interrupt;
 mod json;
+mod memory;
+mod numeric;
 mod plan;
+mod pragmas;
 mod prepare;
 mod rowid;
 mod rows;
 mod session;
 mod shape;
 mod sqlite;
+mod status;
 mod tables;
 mod tokens;
 mod transaction;
+mod turns;
+mod undo;
 mod value;
 mod vtab;
 mod walk;

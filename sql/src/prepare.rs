@@ -8,6 +8,7 @@ use quorate::schema::Type;
 use crate::change::Change;
 use crate::define::query_start;
 use crate::guard::{Facts, is_catalog};
+use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader};
 use crate::sqlite::{ResultColumn, Statement};
 use crate::tokens::Token;
@@ -65,8 +66,7 @@ pub(crate) enum Action {
     Control(Control),
     /// Changes the schema. It is compiled when it runs, against the schema of that moment.
     Define,
-    /// `PRAGMA foreign_keys = ...`
-    ForeignKeys(bool),
+    Pragma(Pragma),
 }
 
 /// Compiled statements by their text. When it is full, the least recently used one goes.
@@ -163,8 +163,8 @@ impl Session {
         if tokens.is_empty() || starts("VACUUM") || starts("ANALYZE") || starts("REINDEX") {
             return Ok(Prepared::new(StatementKind::Query, Action::Nothing));
         }
-        if starts("PRAGMA foreign_keys") {
-            return self.compile_foreign_keys(&tokens[2..]);
+        if let Some(pragma) = pragmas::compile(tokens)? {
+            return Ok(pragma);
         }
         if starts("CREATE") || starts("ALTER") || starts("DROP") {
             let is_temporary = starts("CREATE TEMP") || starts("CREATE TEMPORARY");
@@ -221,16 +221,6 @@ impl Session {
         let description = Description { kind, parameters, columns };
         let has_numeric_text = self.has_numeric_text(&facts);
         Ok(Prepared { description, action, has_collate: false, has_numeric_text })
-    }
-
-    fn compile_foreign_keys(&mut self, rest: &[Token<'_>]) -> Result<Prepared, Error> {
-        let Some(value) = rest.iter().find(|token| !token.is_any(&["=", "("])) else {
-            let sql = format!("SELECT {} AS foreign_keys", i32::from(self.wants_foreign_keys));
-            return self.compile_plain(&sql, false, None);
-        };
-        let value = value.name().unwrap_or_else(|| value.text.to_owned()).to_lowercase();
-        let is_on = !["0", "off", "no", "false"].contains(&value.as_str());
-        Ok(Prepared::new(StatementKind::Query, Action::ForeignKeys(is_on)))
     }
 
     fn defines_temporary(&mut self, sql: &str) -> Result<bool, Error> {

@@ -3,6 +3,7 @@
 use quorate::schema::Type;
 
 use crate::change::OwnedRow;
+use crate::memory::Meter;
 use crate::prepare::Action;
 use crate::sqlite::Statement;
 use crate::{Error, Session, SqlValue};
@@ -82,13 +83,27 @@ impl<'s> Rows<'s> {
         Ok(Some(Row { statement, copied: &[], width: prepared.description.columns.len() }))
     }
 
-    /// Copies of all remaining rows. Errors as [`Rows::next`].
+    /// Copies of all remaining rows. Errors as [`Rows::next`], and
+    /// [`ErrorKind::Memory`](crate::ErrorKind) if they need more than `PRAGMA memory_limit`.
     pub fn into_vec(mut self) -> Result<Vec<Vec<SqlValue<'static>>>, Error> {
-        let mut rows = Vec::new();
+        // A statement that is complete has counted its rows, and must not fail after its commit.
+        let (mut rows, mut meter) = (self.copied.by_ref().collect::<Vec<_>>(), Meter::default());
         while let Some(row) = self.next()? {
-            rows.push(row.values().map(SqlValue::into_owned).collect());
+            let mut copy = Vec::with_capacity(row.width);
+            meter.gather(row.values(), |value| copy.push(value))?;
+            rows.push(copy);
         }
         Ok(rows)
+    }
+
+    /// As [`Rows::into_vec`], with the values of all rows in one list, row after row.
+    pub fn into_values(mut self) -> Result<Vec<SqlValue<'static>>, Error> {
+        let mut values: Vec<_> = self.copied.by_ref().flatten().collect();
+        let mut meter = Meter::default();
+        while let Some(row) = self.next()? {
+            meter.gather(row.values(), |value| values.push(value))?;
+        }
+        Ok(values)
     }
 }
 

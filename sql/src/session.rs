@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate::{Access, Connection, Database, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
+use crate::attempts::Attempts;
 use crate::change::OwnedRow;
 use crate::context::{Context, Counter, Counters};
 use crate::guard::Guarded;
@@ -14,14 +15,14 @@ use crate::tables::Tables;
 use crate::transaction::{Explicit, engine};
 use crate::{
     Description, Error, ErrorKind, InterruptHandle, Params, Rows, SqlValue, StatementKind,
-    TableInfo, split, sqlite, vtab,
+    TableInfo, memory, split, sqlite, vtab,
 };
 
 /// Runs SQL on a [`Database`], one statement at a time. It may move between threads.
 ///
-/// Outside of `BEGIN` each statement is a transaction of its own, and runs again after a conflict.
-/// Dropping a session rolls its transaction back. A session takes none of the database's
-/// `max_connections`, and keeps the database alive as a clone of it does.
+/// Outside of `BEGIN` each statement is a serializable transaction of its own, and runs again after
+/// a conflict. Dropping a session rolls its transaction back. A session takes none of the
+/// database's `max_connections`, and keeps the database alive as a clone of it does.
 pub struct Session {
     pub(crate) cache: Cache,
     pub(crate) catalog: Option<Guarded>,
@@ -32,13 +33,17 @@ pub struct Session {
     pub(crate) connection: Option<Connection>,
     pub(crate) database: Database,
     pub(crate) explicit: Option<Explicit>,
-    pub(crate) isolation: Isolation,
+    /// None until the program chooses.
+    pub(crate) isolation: Option<Isolation>,
+    /// It is a node or a guest, so others may have commits that it lacks.
+    pub(crate) may_lag: bool,
     /// The current statement of the cache has rows to come.
     pub(crate) is_streaming: bool,
     /// The cache and the catalog were made for other temporary objects or settings.
     pub(crate) is_stale: bool,
     pub(crate) wants_foreign_keys: bool,
     pub(crate) last_commit: Option<Index>,
+    warning_handler: Box<dyn FnMut(&str) + Send>,
 }
 
 /// The rows of a statement that is complete, and how many rows it has changed.
@@ -51,6 +56,7 @@ impl Session {
     ///
     /// The database is closed.
     pub fn new(database: &Database) -> Result<Session, Error> {
+        memory::start();
         let context = Rc::<Context>::default();
         let main = Guarded::open(&context.interrupt)?;
         type Pick = fn(&Counters) -> &Counter;
@@ -76,11 +82,13 @@ impl Session {
             connection: Some(database.connect_internal().map_err(engine)?),
             database: database.clone(),
             explicit: None,
-            isolation: Isolation::Snapshot,
+            isolation: None,
+            may_lag: database.cluster().is_some() || database.is_guest(),
             is_streaming: false,
             is_stale: false,
             wants_foreign_keys: true,
             last_commit: None,
+            warning_handler: Box::new(|warning| tracing::warn!("{warning}")),
         })
     }
 
@@ -142,14 +150,17 @@ impl Session {
         self.explicit.is_some()
     }
 
-    /// The isolation of single statements and of a plain `BEGIN`; at first [`Isolation::Snapshot`].
+    /// The isolation of a plain `BEGIN`; at first [`Isolation::Snapshot`].
+    ///
+    /// Until [`Session::set_isolation`] is called, single statements are serializable, and so is a
+    /// transaction whose first statement is a write with a `SELECT` in it.
     pub fn isolation(&self) -> Isolation {
-        self.isolation
+        self.isolation.unwrap_or(Isolation::Snapshot)
     }
 
-    /// Sets the isolation for the transactions that begin from now on.
+    /// Sets the isolation of single statements and of a plain `BEGIN`, from now on.
     pub fn set_isolation(&mut self, isolation: Isolation) {
-        self.isolation = isolation;
+        self.isolation = Some(isolation);
     }
 
     /// The index of the session's last commit, for `Freshness::AtLeast` on another node.
@@ -168,12 +179,22 @@ impl Session {
         self.context.interrupt.set_check(Some(Box::new(check)));
     }
 
+    /// Gives warnings to `handler`, on the statement's thread, and no longer to `tracing`. A
+    /// statement warns if it succeeds without keeping all that it says, such as a foreign key.
+    pub fn set_warning_handler(&mut self, handler: impl FnMut(&str) + Send + 'static) {
+        self.warning_handler = Box::new(handler);
+    }
+
+    pub(crate) fn warn(&mut self, warning: &str) {
+        (self.warning_handler)(warning);
+    }
+
     fn run(&mut self, sql: &str, params: Params<'_>) -> Result<Done, Error> {
         self.finish();
         self.context.interrupt.clear();
         // A caller may have caught a panic of the statement before, whose writes must not commit.
         self.leave();
-        let mut attempts = 0;
+        let mut attempts = Attempts::default();
         loop {
             self.prepare(sql)?;
             let prepared = self.cache.current();
@@ -185,18 +206,27 @@ impl Session {
                 Action::Change(_) => Some(Access::ReadWrite),
                 _ => None,
             };
-            if let Some(access) = access
-                && !self.enter(access)?
-            {
-                continue;
-            }
-            let is_single_write = access == Some(Access::ReadWrite) && self.explicit.is_none();
-            match self.act(sql, &values) {
-                Err(error) if is_single_write && error.kind() == ErrorKind::Conflict => {
-                    attempts += 1;
-                    self.wait_after_conflict(attempts, error)?;
+            let (writes, begins) =
+                (access == Some(Access::ReadWrite), self.context.open.borrow().is_none());
+            if let Some(access) = access.filter(|_| begins) {
+                let isolation = self.isolation_for(sql, writes, &attempts);
+                if !self.enter(access, isolation, &mut attempts)? {
+                    continue;
                 }
-                result => return result,
+            }
+            if !writes {
+                return self.act(sql, &values);
+            }
+            let is_single = self.explicit.is_none();
+            let may_be_stale = begins && self.may_lag && !attempts.is_fresh;
+            let mut result =
+                self.change(sql, &values, may_be_stale).map_err(|error| self.follow_sqlite(error));
+            attempts.is_fresh |= matches!(result, Ok(None));
+            if is_single {
+                result = self.judge(sql, result, &mut attempts);
+            }
+            if let Some(done) = result? {
+                return Ok(done);
             }
         }
     }
@@ -208,7 +238,7 @@ impl Session {
                 self.is_streaming = true;
                 statement.bind_all(values).inspect_err(|_| self.finish())
             }
-            Action::Change(_) => return self.change(values).map_err(|e| self.follow_sqlite(e)),
+            Action::Change(_) => unreachable!("the caller has looked at the action"),
             Action::Temporary { .. } => {
                 return self.write_temporary(values).map_err(|error| self.follow_sqlite(error));
             }
@@ -222,9 +252,9 @@ impl Session {
                     self.cache.insert("", Prepared::new(StatementKind::Query, Action::Nothing));
                 }
             }),
-            Action::ForeignKeys(is_on) => {
-                (self.wants_foreign_keys, self.is_stale) = (*is_on, true);
-                Ok(())
+            Action::Pragma(pragma) => {
+                let pragma = *pragma;
+                return self.pragma(pragma);
             }
             Action::Nothing => Ok(()),
         };
@@ -236,7 +266,14 @@ impl Session {
     fn prepare(&mut self, sql: &str) -> Result<(), Error> {
         self.refresh()?;
         if !self.cache.select(sql) {
-            let prepared = self.compile(sql)?;
+            let prepared = match self.compile(sql) {
+                // Another node may have acknowledged the table or column that is missing here.
+                Err(error) if error.kind() == ErrorKind::Statement && self.finds_newer_schema() => {
+                    self.refresh()?;
+                    self.compile(sql)?
+                }
+                compiled => compiled?,
+            };
             self.cache.insert(sql, prepared);
         }
         Ok(())

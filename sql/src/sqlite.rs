@@ -308,7 +308,8 @@ fn last_error(connection: &Connection, code: c_int, otherwise: ErrorKind) -> Err
         ffi::SQLITE_INTERRUPT => return Error::interrupted(),
         ffi::SQLITE_CONSTRAINT => ErrorKind::Constraint,
         ffi::SQLITE_AUTH => ErrorKind::Refused,
-        ffi::SQLITE_NOMEM | ffi::SQLITE_INTERNAL | ffi::SQLITE_MISUSE => ErrorKind::Internal,
+        ffi::SQLITE_NOMEM => return crate::memory::exceeded(),
+        ffi::SQLITE_INTERNAL | ffi::SQLITE_MISUSE => ErrorKind::Internal,
         _ => otherwise,
     };
     // SAFETY: the connection is open, and its message lasts until the next call.

@@ -1,5 +1,6 @@
 //! The classes of one dictionary as tables: their SQL names, columns, keys and declarations.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
@@ -9,7 +10,7 @@ use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::convert::{declared_type, integer_range};
 use crate::plan::Plan;
-use crate::{Error, ErrorKind, SqlValue, json, quote_name, to_sql};
+use crate::{Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
 
 /// The name of the index that `PRIMARY KEY` makes.
 pub(crate) const PRIMARY_KEY: &str = "primary_key";
@@ -96,6 +97,8 @@ pub(crate) struct TableColumn {
     pub(crate) path: Vec<FieldId>,
     pub(crate) ty: Type,
     pub(crate) is_nullable: bool,
+    /// It was declared `NUMERIC` or `DECIMAL`.
+    pub(crate) is_numeric: bool,
 }
 
 pub(crate) struct TableIndex {
@@ -247,13 +250,24 @@ impl Table {
         is_numbered.then_some((index, column))
     }
 
+    /// The value of a column as SQLite gets it.
+    #[inline]
+    pub(crate) fn shown<'v>(&self, column: usize, value: SqlValue<'v>) -> SqlValue<'v> {
+        let is_numeric = || self.columns.get(column).is_some_and(|column| column.is_numeric);
+        if matches!(value, SqlValue::Real(_)) && is_numeric() {
+            numeric::read(value)
+        } else {
+            value
+        }
+    }
+
     /// The text that declares the virtual table.
     pub(crate) fn declaration(&self) -> String {
         let declare = |(at, column): (usize, &TableColumn)| {
             let hidden = if at < self.visible { "" } else { " HIDDEN" };
             // SQLite's planner trusts NOT NULL, and NaN and a pending autoid read as NULL.
             let not_null = if column.may_read_null() { "" } else { " NOT NULL" };
-            let (name, ty) = (quote_name(&column.name), declared_type(&column.ty));
+            let (name, ty) = (quote_name(&column.name), column.declared_type());
             format!("{name} {ty}{hidden}{not_null} COLLATE {}, ", column.collation())
         };
         let columns: String = self.columns.iter().enumerate().map(declare).collect();
@@ -319,7 +333,7 @@ impl Table {
             SqlValue::Blob(bytes) => format!("x'{}'", json::hex(&bytes)),
         };
         let default = field.default.as_ref().map(|value| format!(" DEFAULT {}", literal(value)));
-        let (name, ty) = (quote_name(&column.name), declared_type(&field.ty));
+        let (name, ty) = (quote_name(&column.name), column.declared_type());
         format!("{name} {ty}{not_null}{}", default.unwrap_or_default())
     }
 
@@ -356,7 +370,12 @@ impl TableColumn {
             path: path.to_vec(),
             ty: steps.last().expect("a path has a field").ty.clone(),
             is_nullable: steps.iter().any(|field| field.accepts_null()),
+            is_numeric: steps[0].ty == Type::Double && numeric::is_marked(class, &steps[0].name),
         }
+    }
+
+    fn declared_type(&self) -> Cow<'static, str> {
+        if self.is_numeric { "NUMERIC".into() } else { declared_type(&self.ty) }
     }
 
     /// The position of the field of the class in which the column lies.

@@ -9,23 +9,38 @@
 use std::rc::Rc;
 
 use quorate::{Access, BeginError, Committed, Isolation, Savepoint};
+use self_cell::MutBorrow;
 
+use crate::attempts::Attempts;
 use crate::context::Open;
 use crate::shape::Control;
-use crate::{Error, ErrorKind, Session};
+use crate::undo::Made;
+use crate::{Error, ErrorKind, Session, status, turns};
 
 /// A transaction that `BEGIN` or `SAVEPOINT` began.
 pub(crate) struct Explicit {
-    isolation: Isolation,
+    /// None leaves it to the first statement.
+    pub(crate) isolation: Option<Isolation>,
     access: Access,
     /// `SAVEPOINT` began it, so the release of the first savepoint commits.
     is_savepoint: bool,
-    /// Each name with the engine's savepoint; none if no class had been used before it.
-    savepoints: Vec<(String, Option<Savepoint>)>,
+    savepoints: Vec<Mark>,
+    /// Its changes of the schema. All of them came before its first use of a class.
+    pub(crate) made: Vec<Made>,
     /// Why the engine began it for reading only.
     pub(crate) cannot_write: Option<BeginError>,
     /// A rollback may take temporary objects away, or bring them back.
     pub(crate) has_defined_temporary: bool,
+}
+
+/// A savepoint.
+struct Mark {
+    name: String,
+    /// None if no class had been written before it.
+    engine: Option<Savepoint>,
+    /// The length of [`Explicit::made`] at its time.
+    made: usize,
+    uncommitted_bytes: u64,
 }
 
 impl Explicit {
@@ -35,18 +50,17 @@ impl Explicit {
 }
 
 impl Session {
-    /// Opens the engine's transaction for a statement, unless it is open. False if the schema has
-    /// changed since the statement was compiled; then nothing is open.
+    /// Opens the engine's transaction for a statement. False if the schema has changed since the
+    /// statement was compiled; then nothing is open.
     #[inline]
-    pub(crate) fn enter(&mut self, access: Access) -> Result<bool, Error> {
-        if self.context.open.borrow().is_some() {
-            return Ok(true);
-        }
-        let (access, isolation) = match &self.explicit {
-            Some(explicit) => (explicit.access, explicit.isolation),
-            None => (access, self.isolation),
-        };
-        let open = match self.begin_engine(access, isolation) {
+    pub(crate) fn enter(
+        &mut self,
+        access: Access,
+        isolation: Isolation,
+        attempts: &mut Attempts,
+    ) -> Result<bool, Error> {
+        let access = self.explicit.as_ref().map_or(access, |explicit| explicit.access);
+        let open = match self.begin_engine(access, isolation, attempts) {
             Ok(open) => open,
             Err(error) => self.begin_reading(error, isolation)?,
         };
@@ -60,12 +74,23 @@ impl Session {
     }
 
     #[inline]
-    fn begin_engine(&mut self, access: Access, isolation: Isolation) -> Result<Open, BeginError> {
+    fn begin_engine(
+        &mut self,
+        access: Access,
+        isolation: Isolation,
+        attempts: &mut Attempts,
+    ) -> Result<Open, BeginError> {
         let connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.database.connect_internal().map_err(|_| BeginError::Closed)?,
         };
-        Open::begin(connection, access, isolation)
+        if attempts.losses == 0 {
+            return Open::begin(connection, access, isolation);
+        }
+        Open::try_new(MutBorrow::new(connection), |connection| {
+            let Attempts { losses, series, .. } = attempts;
+            connection.borrow_mut().begin_again(isolation, *losses, series).map(Some)
+        })
     }
 
     /// A node that cannot write can still be read, and BEGIN does not say which is wanted.
@@ -73,7 +98,7 @@ impl Session {
     fn begin_reading(&mut self, error: BeginError, isolation: Isolation) -> Result<Open, Error> {
         let Some(explicit) = &mut self.explicit else { return Err(engine(error)) };
         explicit.cannot_write = Some(error);
-        self.begin_engine(Access::ReadOnly, isolation).map_err(engine)
+        self.begin_engine(Access::ReadOnly, isolation, &mut Attempts::default()).map_err(engine)
     }
 
     /// Ends a statement's use of the engine without a commit.
@@ -87,6 +112,10 @@ impl Session {
     #[inline]
     fn take_open(&mut self) -> Option<Open> {
         let open = self.context.open.take()?;
+        self.context.uncommitted.borrow_mut().lower_to(0);
+        if let Some(explicit) = &mut self.explicit {
+            explicit.savepoints.iter_mut().for_each(|mark| mark.engine = None);
+        }
         Some(Rc::into_inner(open).expect("statements are reset before their transaction ends"))
     }
 
@@ -98,6 +127,9 @@ impl Session {
     }
 
     pub(crate) fn commit_engine(&mut self) -> Result<Option<Committed>, Error> {
+        if self.context.open.borrow().as_ref().is_some_and(|it| it.transaction().writes() > 0) {
+            turns::give_way(&self.database, &self.context.interrupt)?;
+        }
         let Some(open) = self.take_open() else { return Ok(None) };
         let (connection, result) = open.commit();
         self.connection = Some(connection);
@@ -142,10 +174,11 @@ impl Session {
         }
         self.main.run("BEGIN")?;
         self.explicit = Some(Explicit {
-            isolation: isolation.unwrap_or(self.isolation),
+            isolation: isolation.or(self.isolation),
             access: if is_read_only { Access::ReadOnly } else { Access::ReadWrite },
             is_savepoint,
             savepoints: Vec::new(),
+            made: Vec::new(),
             cannot_write: None,
             has_defined_temporary: false,
         });
@@ -155,7 +188,15 @@ impl Session {
     /// Ends the explicit transaction, also if its commit fails.
     pub(crate) fn end(&mut self, commits: bool) -> Result<(), Error> {
         let explicit = self.explicit.take().ok_or_else(|| misplaced("no transaction is open"))?;
-        let result = if commits { self.commit_engine().map(drop) } else { Ok(()) };
+        let result = match commits {
+            true if status::has_deferred_violation(&self.main.connection) => Err(Error::new(
+                ErrorKind::Constraint,
+                "FOREIGN KEY constraint failed in a temporary table; the transaction was rolled \
+                 back, give each row its parent before COMMIT",
+            )),
+            true => self.commit_engine().map(drop),
+            false => Ok(()),
+        };
         self.rollback_engine();
         self.context.rowids.settle(None);
         self.is_stale |= explicit.has_defined_temporary;
@@ -166,35 +207,47 @@ impl Session {
                 self.main.run("ROLLBACK")?;
             }
         }
-        result
+        let may_be_kept = |error: &Error| error.kind() == ErrorKind::InDoubt;
+        if explicit.made.is_empty() || result.as_ref().map_or_else(may_be_kept, |()| commits) {
+            return result;
+        }
+        match (result, self.undo(&explicit.made)) {
+            (Err(error), Err(stays)) => Err(error.with_note(&stays.to_string())),
+            (result, undone) => result.and(undone),
+        }
     }
 
     fn savepoint(&mut self, name: String) -> Result<(), Error> {
         if self.explicit.is_none() {
             self.start(None, false, true)?;
         }
-        let savepoints = &mut self.explicit.as_mut().expect("it was begun above").savepoints;
+        let Explicit { savepoints, made, .. } = self.explicit.as_mut().expect("it was begun above");
         self.main.run(&format!("SAVEPOINT s{}", savepoints.len()))?;
         let open = self.context.open.borrow();
-        savepoints.push((name, open.as_ref().map(|open| open.transaction().savepoint())));
+        savepoints.push(Mark {
+            name,
+            engine: open.as_ref().map(|open| open.transaction().savepoint()),
+            made: made.len(),
+            uncommitted_bytes: self.context.uncommitted.borrow().bytes(),
+        });
         Ok(())
     }
 
     /// Gives the engine's savepoints to those that were set before its transaction began.
     pub(crate) fn catch_up_savepoints(&mut self, open: &Open) {
         let Some(explicit) = &mut self.explicit else { return };
-        if explicit.savepoints.first().is_some_and(|first| first.1.is_none()) {
+        if explicit.savepoints.first().is_some_and(|first| first.engine.is_none()) {
             // Nothing is written yet, so all of them mark the same state. They are set anew, as
             // the engine wants them in order.
-            for (_, savepoint) in &mut explicit.savepoints {
-                *savepoint = Some(open.transaction().savepoint());
+            for mark in &mut explicit.savepoints {
+                mark.engine = Some(open.transaction().savepoint());
             }
         }
     }
 
     fn depth_of(&self, name: &str) -> Result<usize, Error> {
         let savepoints = self.explicit.as_ref().map_or(&[][..], |explicit| &explicit.savepoints);
-        let depth = savepoints.iter().rposition(|(known, _)| known.eq_ignore_ascii_case(name));
+        let depth = savepoints.iter().rposition(|mark| mark.name.eq_ignore_ascii_case(name));
         depth.ok_or_else(|| misplaced(&format!("no such savepoint: {name:?}")))
     }
 
@@ -204,7 +257,7 @@ impl Session {
             return self.end(true);
         }
         self.main.run(&format!("RELEASE s{depth}"))?;
-        let released = explicit.savepoints.drain(depth..).find_map(|(_, savepoint)| savepoint);
+        let released = explicit.savepoints.drain(depth..).find_map(|mark| mark.engine);
         if let (Some(savepoint), Some(open)) = (released, &*self.context.open.borrow()) {
             open.transaction().release(savepoint)?;
         }
@@ -216,9 +269,17 @@ impl Session {
         self.main.run(&format!("ROLLBACK TO s{depth}"))?;
         self.is_stale |= explicit.has_defined_temporary;
         explicit.savepoints.truncate(depth + 1);
-        let open = self.context.open.borrow();
-        if let (Some(savepoint), Some(open)) = (&explicit.savepoints[depth].1, &*open) {
+        let mark = &explicit.savepoints[depth];
+        if mark.made < explicit.made.len() {
+            // The savepoint is older than any use of a class.
+            let made = explicit.made.split_off(mark.made);
+            self.rollback_engine();
+            self.context.rowids.settle(None);
+            return self.undo(&made);
+        }
+        if let (Some(savepoint), Some(open)) = (&mark.engine, &*self.context.open.borrow()) {
             open.transaction().rollback_to(savepoint)?;
+            self.context.uncommitted.borrow_mut().lower_to(mark.uncommitted_bytes);
         }
         Ok(())
     }

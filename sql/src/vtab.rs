@@ -363,7 +363,7 @@ unsafe extern "C" fn column(
         let (copy, value) = (ffi::SQLITE_TRANSIENT(), binding.column(cursor, column as usize)?);
         // SAFETY: SQLite copies the bytes, of which there are as many as it is told.
         unsafe {
-            match value {
+            match binding.table.shown(column as usize, value) {
                 SqlValue::Null => ffi::sqlite3_result_null(result),
                 SqlValue::Integer(number) => ffi::sqlite3_result_int64(result, number),
                 SqlValue::Real(number) => ffi::sqlite3_result_double(result, number),
@@ -417,6 +417,7 @@ unsafe extern "C" fn update(
             (SqlValue::Integer(rowid), None) => writing.delete(target, rowid),
             (SqlValue::Integer(rowid), Some(row)) => writing.update(target, rowid, row),
             (_, row) => writing.insert(target, row.unwrap_or_default()),
-        }
+        }?;
+        context.uncommitted.borrow_mut().count(target, writing, arguments)
     })
 }

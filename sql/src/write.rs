@@ -291,5 +291,9 @@ fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, E
     }
     // In SQLite's own digits, so that the text equals the number in later comparisons.
     let value = if column.is_text() { argument.with_real_as_text() } else { argument.value() };
-    convert(&table.dictionary, &column.ty, &value).map_err(|why| wrong(&why))
+    let converted = convert(&table.dictionary, &column.ty, &value).map_err(|why| wrong(&why))?;
+    if column.is_numeric {
+        crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why))?;
+    }
+    Ok(converted)
 }

@@ -78,6 +78,7 @@ const UNSAFE: &[&str] = &[
     "forks/src/lib.rs",
     "forks/tests/children.rs",
     "sql/src/sqlite.rs",
+    "sql/src/status.rs",
     "sql/src/vtab.rs",
     "store/src/pages.rs",
     "store/src/pins.rs",

@@ -5,10 +5,11 @@ use quorate_sql::{Error, ErrorKind, Session, SqlValue, StatementKind, TableInfo}
 use unicode_width::UnicodeWidthStr as _;
 
 use super::console::Printer;
-use super::screen::Look;
+use super::screen::{Look, fitted};
 use super::source::Opened;
 use super::{interrupt, table};
 use crate::failure::Failure;
+use crate::output;
 use crate::transfer::datum::Datum;
 
 /// The SQL session of a console.
@@ -21,6 +22,7 @@ impl<'d> Sql<'d> {
     pub(super) fn new(opened: &'d Opened) -> Result<Sql<'d>, Failure> {
         let mut session = Session::new(&opened.database).map_err(Failure::new)?;
         session.set_interrupt_check(interrupt::is_raised);
+        session.set_warning_handler(|text| output::note(&fitted(&format!("warning: {text}"))));
         Ok(Sql { session, opened })
     }
 

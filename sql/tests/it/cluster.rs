@@ -14,7 +14,7 @@ use quorate_sql::{ErrorKind, Session};
 use crate::support::{ask, dictionary, failure};
 
 const CLASSES: &str = "class Account { string name; int8 money; unique hash<name> by_name; };
-    class Note { string text; tree<text> by_text; };";
+    class Note { string text; tree<text> by_text; }; local class Own { int8 n; };";
 
 struct Cluster {
     addresses: Vec<String>,
@@ -116,6 +116,32 @@ fn three_nodes_share_tables_and_report_conflicts() {
 }
 
 #[test]
+fn a_write_sees_the_commits_that_other_nodes_have_acknowledged() {
+    let cluster = Cluster::start(60_000);
+    let mut sessions = [0, 1, 2].map(|node| cluster.session(node));
+    insist(&mut sessions[0], "INSERT OR REPLACE INTO Account VALUES ('ann', 100)");
+    // A guest hears of a commit later than any node does.
+    let guest = Database::visit(&cluster.addresses[2], GuestOptions::default()).unwrap();
+    let mut late = Session::new(&guest).unwrap();
+    for turn in 0..60 {
+        let early = &mut sessions[turn % 2];
+        let insert = format!("INSERT INTO Account VALUES ('{turn}', 0)");
+        ask(early, &insert);
+        let is_explicit = turn % 3 == 0;
+        ask(&mut late, if is_explicit { "BEGIN" } else { "" });
+        let update = format!("UPDATE Account SET money = 1 WHERE name = '{turn}'");
+        assert_eq!(late.execute(&update, ()).unwrap(), 1, "turn {turn}");
+        ask(&mut late, if is_explicit { "COMMIT" } else { "" });
+        let delete = format!("DELETE FROM Account WHERE name = '{turn}' AND money = 1");
+        assert_eq!(early.execute(&delete, ()).unwrap(), 1, "turn {turn}");
+        ask(&mut late, &insert); // the key is free again
+    }
+    sessions[0].execute_script("BEGIN; CREATE TABLE t (n NUMERIC); ROLLBACK").unwrap();
+    ask(&mut sessions[1], "CREATE TABLE t (n NUMERIC, m INT)");
+    assert_eq!(ask(&mut late, "INSERT INTO t VALUES (5, 1) RETURNING n / 2"), "2");
+}
+
+#[test]
 fn without_a_quorum_commit_fails_and_reading_goes_on() {
     let mut cluster = Cluster::start(500);
     let mut a = cluster.session(0);
@@ -141,5 +167,7 @@ fn without_a_quorum_commit_fails_and_reading_goes_on() {
         }
     });
     assert_eq!(failure(&mut a, "DELETE FROM Account").kind(), ErrorKind::NoQuorum);
+    assert_eq!(failure(&mut a, "DELETE FROM Note").kind(), ErrorKind::NoQuorum);
     assert_eq!(ask(&mut a, "SELECT money FROM Account"), "100");
+    assert_eq!(a.execute("DELETE FROM Own", ()).unwrap(), 0);
 }

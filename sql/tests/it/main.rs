@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used)] // a test that fails panics
 
 mod cluster;
+mod declarations;
+mod isolation;
 mod keys;
 mod logic;
 mod manual;

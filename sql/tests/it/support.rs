@@ -1,5 +1,7 @@
 //! Sessions and plain SQLite behind one interface.
 
+use std::sync::mpsc;
+
 use proptest::test_runner::{Config, RngSeed};
 use quorate::{Database, Dictionary, Options};
 use quorate_sql::{Error, Session, SqlValue};
@@ -55,6 +57,13 @@ pub(crate) fn dictionary(classes: &str) -> Dictionary {
 
 pub(crate) fn session(classes: &str) -> Session {
     Session::new(&Database::open("test", dictionary(classes), Options::default()).unwrap()).unwrap()
+}
+
+/// The warnings of a session from now on.
+pub(crate) fn warnings(session: &mut Session) -> mpsc::Receiver<String> {
+    let (sender, warnings) = mpsc::channel();
+    session.set_warning_handler(move |text| drop(sender.send(text.to_owned())));
+    warnings
 }
 
 pub(crate) fn lines(rows: &Table, separator: &str) -> Vec<String> {

@@ -1,0 +1,182 @@
+//! Running a statement that writes until its result can be trusted.
+//!
+//! * Outside of `BEGIN` a statement that loses a conflict runs again. A serializable statement
+//!   loses to any write of the rows that it has read, so a long one needs help against short ones:
+//!   it takes a [`Turn`] among this node's sessions, and the leader reserves its rows.
+//! * A transaction that writes nothing is never certified. On a node that lags, an UPDATE would
+//!   then miss a row that another node has acknowledged. So the node catches up in that case, and
+//!   the statement runs once more.
+
+use std::time::Duration;
+
+use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
+
+use crate::memory::WRITE_SET_BYTES;
+use crate::session::Done;
+use crate::tokens::Tokens;
+use crate::transaction::engine;
+use crate::turns::Turn;
+use crate::{Error, ErrorKind, Session};
+
+/// A statement takes a turn after so many losses.
+const LOSSES_BEFORE_TURN: u32 = 2;
+/// Far more than a statement loses with a turn and a reservation.
+const LOSSES_BEFORE_SNAPSHOT: u32 = 24;
+/// The first attempts only yield to other threads, without a pause.
+const EAGER_ATTEMPTS: u32 = 4;
+/// An error in a statement's text is not held back for longer while the node catches up.
+const SCHEMA_WAIT: Duration = Duration::from_secs(2);
+
+/// The earlier runs of one statement.
+#[derive(Default)]
+pub(crate) struct Attempts {
+    pub(crate) losses: u32,
+    /// The number by which the leader knows these runs as one statement's.
+    pub(crate) series: u64,
+    /// The node has caught up since the statement was given.
+    pub(crate) is_fresh: bool,
+    turn: Option<Turn>,
+    /// Why the statement cannot commit as a serializable one.
+    weakened: Option<&'static str>,
+}
+
+impl Session {
+    /// The isolation of the engine's transaction that this statement begins.
+    #[inline]
+    pub(crate) fn isolation_for(&self, sql: &str, writes: bool, attempts: &Attempts) -> Isolation {
+        let (asked, protects_reads) = match &self.explicit {
+            Some(explicit) => (explicit.isolation, writes && has_query(sql)),
+            None => (self.isolation, attempts.weakened.is_none()),
+        };
+        asked.unwrap_or(if protects_reads { Isolation::Serializable } else { Isolation::Snapshot })
+    }
+
+    /// Judges a run of a write outside of `BEGIN`. None if the statement is to run again.
+    #[inline]
+    pub(crate) fn judge(
+        &mut self,
+        sql: &str,
+        result: Result<Option<Done>, Error>,
+        attempts: &mut Attempts,
+    ) -> Result<Option<Done>, Error> {
+        match (result, attempts.weakened) {
+            (Ok(Some(done)), Some(why)) => {
+                self.warn(&format!(
+                    "the statement committed under snapshot isolation and not as serializable, \
+                     because {why}; an index for its conditions helps"
+                ));
+                Ok(Some(done))
+            }
+            (Err(error), _) => self.prepare_again(sql, error, attempts).map(|()| None),
+            (result, _) => result,
+        }
+    }
+
+    #[cold]
+    fn prepare_again(
+        &mut self,
+        sql: &str,
+        error: Error,
+        attempts: &mut Attempts,
+    ) -> Result<(), Error> {
+        let may_weaken = self.isolation.is_none() && attempts.weakened.is_none();
+        if may_weaken && has_read_too_much(&error) {
+            attempts.weakened = Some("it read more rows than a commit can name");
+            return self.take_turn(attempts);
+        }
+        if error.kind() != ErrorKind::Conflict {
+            return Err(error);
+        }
+        attempts.losses += 1;
+        if attempts.losses >= self.database.params().transact_attempts {
+            return Err(match error.into_engine()? {
+                quorate::Error::Commit(last) => {
+                    engine(quorate::Error::Exhausted { attempts: attempts.losses, last })
+                }
+                other => other.into(),
+            });
+        }
+        // Turns do not hold back the transactions of objects. Without a query, the statement
+        // decides on each row by that row alone, and its write protects that.
+        if may_weaken && attempts.losses >= LOSSES_BEFORE_SNAPSHOT && !has_query(sql) {
+            attempts.weakened = Some("other transactions kept writing the rows that it read");
+        }
+        if attempts.losses >= LOSSES_BEFORE_TURN {
+            self.take_turn(attempts)?;
+        }
+        match attempts.losses.checked_sub(EAGER_ATTEMPTS + 1) {
+            None => std::thread::yield_now(),
+            // From 50 microseconds to about 6 milliseconds, which is a few commits of a cluster.
+            Some(more) => std::thread::park_timeout(Duration::from_micros(50 << more.min(7))),
+        }
+        if self.context.interrupt.is_due() { Err(Error::interrupted()) } else { Ok(()) }
+    }
+
+    fn take_turn(&self, attempts: &mut Attempts) -> Result<(), Error> {
+        if attempts.turn.is_none() {
+            attempts.turn = Some(Turn::take(&self.database, &self.context.interrupt)?);
+        }
+        Ok(())
+    }
+
+    /// Catches up with the cluster. True if it has commits that the snapshot lacks.
+    #[cold]
+    pub(crate) fn is_behind(&self, sql: &str, snapshot: Index) -> Result<bool, Error> {
+        if self.writes_local_class(sql) {
+            return Ok(false);
+        }
+        let newest = self.catch_up(None).map_err(|error| {
+            let why = match &error {
+                FreshError::Begin(error) => return engine(error.clone()),
+                FreshError::NoQuorum { reason } => format!("no quorum: {reason}"),
+                FreshError::TimedOut { limit_ms, .. } => format!("no answer in {limit_ms} ms"),
+                _ => "the node takes no part in its cluster".to_owned(),
+            };
+            let message = format!(
+                "the statement found nothing to change, but this node may lack newer commits \
+                 ({why}); nothing was written, run it again once there is a quorum"
+            );
+            Error::new(ErrorKind::NoQuorum, message).caused_by(error)
+        })?;
+        Ok(newest > snapshot)
+    }
+
+    /// True if this node lacked a change of the schema, and has it now. A node that cannot catch
+    /// up goes by the schema that it has.
+    #[cold]
+    pub(crate) fn finds_newer_schema(&self) -> bool {
+        self.context.open.borrow().is_none()
+            && self.may_lag
+            && self.catch_up(Some(SCHEMA_WAIT)).is_ok()
+            && !self.tables.are_of(self.database.dictionary())
+    }
+
+    pub(crate) fn catch_up(&self, limit: Option<Duration>) -> Result<Index, FreshError> {
+        // The session's own connection may be lent to a transaction.
+        let connection = self.database.connect_internal();
+        connection.map_err(|_| quorate::BeginError::Closed)?.fresh(Freshness::Linearizable, limit)
+    }
+
+    /// No other node has rows of a local class, and it can be written without a quorum.
+    fn writes_local_class(&self, sql: &str) -> bool {
+        let outer = Tokens::new(sql).filter(|token| token.depth == 0);
+        let behind = outer.skip_while(|token| !token.is_any(&["INTO", "UPDATE", "FROM"])).skip(1);
+        let mut tables = behind.filter_map(|token| self.tables.find(&token.name()?));
+        tables.next().is_some_and(|table| table.class().local)
+    }
+}
+
+/// True for a write such as `INSERT ... WHERE NOT EXISTS (SELECT ...)`, which decides by rows that
+/// it only reads.
+fn has_query(sql: &str) -> bool {
+    Tokens::new(sql).any(|token| token.is("SELECT"))
+}
+
+/// The engine has the same error for reads and writes, and the lower limit for reads.
+fn has_read_too_much(error: &Error) -> bool {
+    matches!(
+        error.engine(),
+        Some(quorate::Error::Commit(CommitError::TooLarge { limit_bytes, .. }))
+            if *limit_bytes < WRITE_SET_BYTES
+    )
+}

@@ -1,0 +1,81 @@
+//! The limit on memory. It is one for the process, so this is a program of its own with one test.
+#![allow(clippy::unwrap_used)] // a test that fails panics
+
+use quorate::{CommitError, Database, Dictionary, Options};
+use quorate_sql::{Error, ErrorKind, Session, SqlValue};
+
+const ENDLESS: &str = "WITH RECURSIVE c(i, a) AS (SELECT 1, zeroblob(20000) \
+                       UNION ALL SELECT i + 1, a FROM c)";
+
+fn number(session: &mut Session, sql: &str) -> i64 {
+    match session.query(sql, ()).unwrap().into_values().unwrap()[..] {
+        [SqlValue::Integer(number)] => number,
+        ref other => panic!("{other:?}"),
+    }
+}
+
+fn failure(session: &mut Session, sql: &str) -> Error {
+    session.query(sql, ()).and_then(|rows| rows.into_vec()).map(drop).expect_err(sql)
+}
+
+fn statements_without_an_end_fail(session: &mut Session) {
+    for rest in [
+        "SELECT * FROM c",
+        "SELECT * FROM c ORDER BY -i",
+        "SELECT count(DISTINCT CAST(a AS TEXT) || i) FROM c",
+        "SELECT sum(i) OVER (), a FROM c",
+        "SELECT length(group_concat(a)) FROM (SELECT a FROM c LIMIT 5000)",
+        ", d(a) AS (SELECT a FROM (SELECT a FROM c LIMIT 1) UNION ALL SELECT a FROM d, \
+         (SELECT 1 UNION SELECT 2)) SELECT count(a) FROM d",
+        "SELECT zeroblob(100000000 + i) FROM c LIMIT 1",
+        "INSERT INTO T SELECT * FROM c",
+        "INSERT INTO T SELECT i, x'' FROM c RETURNING *",
+        "INSERT INTO T SELECT * FROM c WHERE 1 ON CONFLICT DO NOTHING",
+        "INSERT INTO T SELECT i, x'' FROM c LIMIT 5000 RETURNING zeroblob(20000)",
+        "INSERT INTO T SELECT i, zeroblob(100000000 + i) FROM c LIMIT 1",
+        "INSERT INTO own SELECT * FROM c",
+    ] {
+        let error = failure(session, &format!("{ENDLESS} {rest}"));
+        assert_eq!(error.kind(), ErrorKind::Memory, "{rest}: {error}");
+        assert!(error.to_string().contains("16 MiB"), "{error}");
+    }
+    for create in ["CREATE TABLE", "CREATE TEMP TABLE"] {
+        let sql = format!("{create} copy AS {ENDLESS} SELECT * FROM c");
+        assert_eq!(failure(session, &sql).kind(), ErrorKind::Memory);
+    }
+    assert_eq!(number(session, "SELECT (SELECT count(*) FROM T) + count(*) FROM own"), 0);
+}
+
+fn a_transaction_counts_the_rows_that_it_holds(session: &mut Session) {
+    let insert = "INSERT INTO T VALUES (?, zeroblob(1000000))";
+    session.execute_script("BEGIN; SAVEPOINT s").unwrap();
+    let mut results = (0..20).map(|i| session.execute(insert, &[i.into()]));
+    assert_eq!(results.find_map(Result::err).unwrap().kind(), ErrorKind::Memory);
+    session.execute("ROLLBACK TO s", ()).unwrap();
+    session.execute(insert, &[1.into()]).unwrap();
+    for _ in 0..20 {
+        session.execute("UPDATE T SET a = zeroblob(1000000)", ()).unwrap();
+    }
+    let ignored = format!("{ENDLESS} INSERT OR IGNORE INTO T SELECT 1, a FROM c LIMIT 2000");
+    session.execute_script(&format!("{ignored}; COMMIT")).unwrap();
+}
+
+#[test]
+fn a_statement_ends_at_the_limit_and_the_session_goes_on() {
+    let schema = "declare database d; class T { int8 i; blob a; unique tree<i> by_i; };";
+    let database = Database::open("d", Dictionary::parse(schema).unwrap(), Options::default());
+    let mut session = Session::new(&database.unwrap()).unwrap();
+    assert!(number(&mut session, "PRAGMA memory_limit") > 16 << 20);
+    assert_eq!(failure(&mut session, "PRAGMA memory_limit = 1").kind(), ErrorKind::Statement);
+    session.execute_script("PRAGMA memory_limit = 16777216; CREATE TEMP TABLE own (i, a)").unwrap();
+    statements_without_an_end_fail(&mut session);
+    a_transaction_counts_the_rows_that_it_holds(&mut session);
+    // A query that is read row by row holds none of them.
+    session.execute(&format!("{ENDLESS} SELECT * FROM c LIMIT 2000"), ()).unwrap();
+
+    session.execute("PRAGMA memory_limit = 1000000000", ()).unwrap();
+    assert_eq!(number(&mut session, "PRAGMA memory_limit"), 1_000_000_000);
+    assert_eq!(number(&mut session, "SELECT length(hex(zeroblob(10000000)))"), 20_000_000);
+    let error = failure(&mut session, &format!("{ENDLESS} INSERT INTO T SELECT -i, a FROM c"));
+    assert!(matches!(error.engine(), Some(quorate::Error::Commit(CommitError::TooLarge { .. }))));
+}
