@@ -6,6 +6,7 @@ import gc
 import pickle
 from collections.abc import Iterator
 from datetime import date
+from decimal import Decimal
 from pathlib import Path
 
 import pandas
@@ -118,6 +119,54 @@ def test_the_second_of_two_transactions_conflicts(
         other.commit()
     assert isinstance(lost.value, dbapi.OperationalError) and lost.value.retryable
     assert not other.in_transaction and texts(con) == ["first", "b"]
+
+
+def test_a_write_that_asks_first_protects_the_answer(con: dbapi.Connection) -> None:
+    once = "INSERT INTO note (id, text) SELECT ?, 'x' WHERE NOT EXISTS (SELECT 1 FROM note)"
+    other = dbapi.connect(con.database)
+    con.execute(once, [1])
+    other.execute(once, [2])
+    con.commit()
+    with pytest.raises(dbapi.ConflictError):
+        other.commit()
+    other.close()
+
+
+def test_a_serializable_connection_is_so_after_its_own_begin(con: dbapi.Connection) -> None:
+    other = dbapi.connect(con.database, autocommit=True, serializable=True)
+    other.execute("begin transaction;")
+    other.execute("SELECT * FROM note")
+    other.execute("INSERT INTO note (id, text) VALUES (7, 'x')")
+    with con:
+        add(con, "a")
+    with pytest.raises(dbapi.ConflictError):
+        other.commit()
+    other.close()
+
+
+def test_a_batch_that_commits_by_itself_runs_again_after_a_conflict(con: dbapi.Connection) -> None:
+    def rows() -> Iterator[list[str]]:
+        row = ["a"]
+        yield row
+        con.database.sql("INSERT INTO note (text) VALUES ('first')")
+        row[0] = "b"
+        yield row
+
+    con.autocommit = True
+    assert con.executemany("INSERT INTO note (text) VALUES (?)", rows()).rowcount == 2
+    assert texts(con) == ["first", "a", "b"]
+
+
+def test_a_decimal_is_not_rounded_in_silence(con: dbapi.Connection) -> None:
+    con.execute("CREATE TABLE ledger (amount DECIMAL(20, 2), count INTEGER)")
+    insert = "INSERT INTO ledger VALUES (?, ?) RETURNING *"
+    assert con.execute(insert, [Decimal("0.10"), Decimal(2**53 + 1)]).fetchone() == (0.1, 2**53 + 1)
+    for amount in (Decimal(2**53 + 1), Decimal("1234567890123456.78"), Decimal("1e999")):
+        with pytest.raises(dbapi.DataError, match="would round"):
+            con.execute(insert, [amount, 0])
+    with pytest.warns(RuntimeWarning, match="rounds a Decimal") as told:
+        con.execute(insert, [Decimal(1) / 3, 0])
+    assert told[0].filename == __file__
 
 
 def test_errors_have_the_classes_of_the_specification(con: dbapi.Connection) -> None:

@@ -97,3 +97,21 @@ def test_with_mursiw_transactions_of_statements_take_turns(con: exdb.Connection)
 
     together(append, append, append)
     assert keys(con) == list(range(90))
+
+
+def test_a_rollback_leaves_the_schema_as_it_was(con: exdb.Connection) -> None:
+    cursor = con.cursor()
+    cursor.execute("CREATE TABLE kept (n INTEGER)")
+    con.commit()
+    for end, names in ((con.rollback, []), (con.commit, [("by_n",), ("made",)])):
+        con.startTransaction()
+        with pytest.raises(exdb.UsageError, match="could not undo a DROP"):
+            cursor.execute("DROP TABLE kept")
+        cursor.execute("CREATE TABLE made (n INTEGER)")
+        cursor.execute("CREATE INDEX by_n ON made (n)")
+        cursor.execute("INSERT INTO made VALUES (1)")
+        end()
+        cursor.execute("SELECT name FROM sqlite_master WHERE tbl_name = 'made' ORDER BY 1")
+        assert cursor.fetchall() == names
+        con.commit()
+    assert cursor.execute("SELECT count(*) FROM kept").fetchall() == [(0,)]

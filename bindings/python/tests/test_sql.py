@@ -6,6 +6,7 @@ import asyncio
 import os
 import pickle
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -319,3 +320,37 @@ def test_asyncio_programs_await_statements_and_cancel_long_ones() -> None:
         return db.blocking
 
     asyncio.run(main()).close()  # the loop's end waits for the statement
+
+
+WITHIN_A_ULIMIT = """
+import resource, quorate
+db = quorate.open("d", "declare database d; class T { int8 n; };")
+db.sql("SELECT 1")
+status = dict(line.split(":", 1) for line in open("/proc/self/status"))
+room = (int(status["VmData"].split()[0]) << 10) + (200 << 20)
+resource.setrlimit(resource.RLIMIT_DATA, (room, room))
+endless = "WITH RECURSIVE c(n) AS (VALUES (1) UNION ALL SELECT n + 1 FROM c) "
+for rest in ("SELECT zeroblob(99999) FROM c", "SELECT n FROM c", "INSERT INTO T SELECT n FROM c"):
+    try:
+        db.sql(endless + rest)
+    except quorate.SqlMemoryError as error:
+        print("memory_limit" in str(error), db.sql("SELECT count(*) FROM T").scalar())
+"""
+
+
+def test_a_statement_without_an_end_stays_within_the_memory_of_its_process() -> None:
+    command = [sys.executable, "-c", WITHIN_A_ULIMIT]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=300)
+    assert (ended.returncode, ended.stdout) == (0, "True 0\n" * 3), ended.stderr
+
+
+def test_the_command_warns_and_leaves_nothing_of_an_open_transaction(tmp_path: Path) -> None:
+    def query(*statements: str) -> subprocess.CompletedProcess[str]:
+        command = [sys.executable, "-m", "quorate", "query", "--db", str(tmp_path / "db"), "--csv"]
+        return subprocess.run([*command, *statements], capture_output=True, text=True, timeout=300)
+
+    made = query("PRAGMA foreign_keys = OFF", "CREATE TABLE kept (n INT REFERENCES other)")
+    assert made.returncode == 0 and "warning: the foreign keys of kept" in made.stderr
+    tried = query("BEGIN", "CREATE TABLE made (n INT)", "DROP TABLE kept")
+    assert tried.returncode == 1 and "could not undo a DROP" in tried.stderr
+    assert query("SELECT name FROM sqlite_master").stdout.split() == ["name", "kept"]

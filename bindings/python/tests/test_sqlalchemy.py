@@ -45,7 +45,8 @@ class Mood(enum.Enum):
 @pytest.fixture
 def engine() -> Iterator[sa.Engine]:
     made = sa.create_engine("quorate://", pool_pre_ping=True)
-    Base.metadata.create_all(made)
+    with pytest.warns(RuntimeWarning, match="foreign keys of book are left out"):
+        Base.metadata.create_all(made)
     yield made
     made.dispose()
 
@@ -89,6 +90,28 @@ def test_two_sessions_that_write_one_row_conflict(engine: sa.Engine) -> None:
     with engine.connect().execution_options(isolation_level="SERIALIZABLE") as connection:
         assert connection.get_isolation_level() == "SERIALIZABLE"
         assert connection.scalar(sa.select(Author.name)) == "upserted"
+
+
+def test_a_program_that_asks_for_foreign_keys_gets_no_table_with_one() -> None:
+    made = sa.create_engine("quorate://")
+    sa.event.listen(made, "connect", lambda raw, _: raw.execute("PRAGMA foreign_keys = ON"))
+    with pytest.warns(RuntimeWarning, match="stays 0"), made.connect() as connection:
+        assert connection.exec_driver_sql("PRAGMA foreign_keys").scalar() == 0
+    with pytest.raises(sa.exc.NotSupportedError, match="foreign key"):
+        Base.metadata.create_all(made)
+    assert "book" not in sa.inspect(made).get_table_names()
+    made.dispose()
+
+
+def test_numeric_rounds_nothing_within_its_scale(engine: sa.Engine) -> None:
+    table = sa.Table("ledger", sa.MetaData(), sa.Column("amount", sa.Numeric(30, 2)))
+    table.create(engine)
+    with engine.begin() as connection:
+        for amount in (2**53 + 1, Decimal(2**53 + 1), Decimal("12345678901234567.89")):
+            with pytest.raises(sa.exc.DataError, match="would round"):
+                connection.execute(table.insert(), {"amount": amount})
+        connection.execute(table.insert(), [{"amount": it} for it in (Decimal(1) / 3, 5, None)])
+        assert connection.scalars(table.select()).all() == [Decimal("0.33"), 5, None]
 
 
 def test_tables_are_reflected(engine: sa.Engine) -> None:

@@ -82,6 +82,10 @@ class SqlRefusedError(SqlError):
     """The statement is SQL that Quorate does not offer there. It changed nothing."""
 
 
+class SqlMemoryError(Error):
+    """The statement needs more memory than ``PRAGMA memory_limit`` allows. It changed nothing."""
+
+
 class FieldError(Error, ValueError):
     """A value does not fit its field; nothing was written."""
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 
 import json
 import math
+import warnings
 from datetime import date, datetime, time, timezone
+from decimal import Decimal
 from typing import Any
 
 from . import _native, _times
@@ -13,6 +15,9 @@ from ._errors import FieldError
 
 #: How deeply lists and dicts may nest. The limit also stops at a list that contains itself.
 _DEPTH_MAX = 64
+
+#: Half a cent. A ``Decimal`` that a double misses by this much is refused.
+_ROUNDING_MAX = Decimal("0.005")
 
 
 def stored(value: object) -> object:
@@ -23,9 +28,34 @@ def stored(value: object) -> object:
     return plain
 
 
+def warn(text: str) -> None:
+    """Gives a warning of SQL at the line of the program that ran the statement."""
+    warnings.warn(text, RuntimeWarning, stacklevel=_times._level_of_program())
+
+
+def _number(value: Decimal) -> int | float:
+    """SQL has no decimals, so this is a double, or an integer if only that is exact."""
+    near = float(value)
+    if not value.is_finite():
+        return near
+    if -(2**63) <= value < 2**63 and value == int(value):
+        return near if near == int(value) else int(value)
+    if value in (Decimal(repr(near)), Decimal.from_float(near)):
+        return near
+    if not math.isfinite(near) or abs(value - Decimal.from_float(near)) >= _ROUNDING_MAX:
+        raise FieldError(
+            f"SQL keeps about 15 digits, and would round {value!r} to {near!r}; nothing was run, "
+            "keep it as text or as an integer of its smallest unit"
+        )
+    warn("SQL rounds a Decimal to about 15 digits; quantize it first, or keep it as text")
+    return near
+
+
 def _plain(value: Any) -> Any:
     if value is None or isinstance(value, int | float | str | bytes | dict | list | tuple):
         return value
+    if isinstance(value, Decimal):
+        return _number(value)
     if isinstance(value, bytearray | memoryview):
         return bytes(value)
     if isinstance(value, date) and value == value:  # pandas' NaT is a date, and equal to nothing

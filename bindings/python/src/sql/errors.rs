@@ -32,6 +32,7 @@ impl Raise for (Error, &str) {
             (Ok(engine), _) => return engine.raise(py),
             (_, ErrorKind::Value) => "FieldError",
             (_, ErrorKind::Refused) => "SqlRefusedError",
+            (_, ErrorKind::Memory) => "SqlMemoryError",
             (_, ErrorKind::Conflict) => "ConflictError",
             (_, ErrorKind::NoQuorum) => "NoQuorumError",
             (_, ErrorKind::Interrupted | ErrorKind::Internal | ErrorKind::Engine) => "Error",

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use quorate_sql::{Error, ErrorKind, Session, SqlValue, StatementKind};
+use quorate_sql::{Error, ErrorKind, Session, StatementKind};
 
 use super::values::{Answer, AwaitedRow, Given, LastId, Outcome};
 use crate::database::Database;
@@ -68,6 +68,7 @@ struct Watch {
     looked: Option<Instant>,
     /// The exception of a signal handler.
     raised: Option<PyErr>,
+    warnings: Vec<String>,
 }
 
 /// A thread that runs statements until this is dropped.
@@ -95,13 +96,14 @@ pub(super) fn run<'py>(
         Watch { interrupter: job.interrupter.take(), hears_signals, ..Watch::default() };
     let may_not_wait = hears_signals && database.has_slow_commits;
     let tried = py.detach(|| attempt(session, &job, may_not_wait));
-    let raised = std::mem::take(&mut *watch.lock()).raised;
+    let Watch { raised, mut warnings, .. } = std::mem::take(&mut *watch.lock());
     if let Some(raised) = raised {
         if let Err(error) = &tried {
             raised.add_note(py, error.to_string())?; // it says whether a transaction goes on
         }
         return Err(raised);
     }
+    let tried_helper = matches!(tried, Ok(Tried::WantsHelper));
     let outcome = match tried.map_err(|error| (error, statement)).or_raise(py)? {
         Tried::Done(outcome) => outcome,
         Tried::WantsHelper => by_helper(py, database, place, job)?,
@@ -113,7 +115,14 @@ pub(super) fn run<'py>(
             return Err(error(py, "SqlRefusedError", message));
         }
     };
-    let session = &place.as_ref().expect("a statement that ends gives its session back").session;
+    let Watched { session, watch } =
+        place.as_ref().expect("a statement that ends gives its session back");
+    if tried_helper {
+        warnings = std::mem::take(&mut watch.lock().warnings);
+    }
+    for warning in warnings {
+        py.import("quorate._parameters")?.call_method1("warn", (warning,))?;
+    }
     outcome.into_python(py, session.database().dictionary())
 }
 
@@ -145,13 +154,9 @@ fn execute(session: &mut Session, statement: &str, given: &Given) -> Result<Outc
     };
     let id_before = last_row(session);
     let mut outcome = given.with_params(|params| {
-        let mut rows = session.query(statement, params)?;
-        let mut values = Vec::new();
-        while let Some(row) = rows.next()? {
-            values.extend(row.values().map(SqlValue::into_owned));
-        }
+        let rows = session.query(statement, params)?;
         let (columns, changes) = (rows.columns().to_vec(), rows.changed_rows());
-        Ok::<_, Error>(Outcome { columns, values, changes, last_id: None })
+        Ok::<_, Error>(Outcome { columns, values: rows.into_values()?, changes, last_id: None })
     })?;
     // The session keeps its last id, which may be that of another caller's statement.
     let has_inserted = |id: &LastId| Some(id) != id_before.as_ref() || is_plain_insert(statement);
@@ -230,6 +235,8 @@ impl Watched {
         let watch = Arc::<Mutex<Watch>>::default();
         let seen = Arc::clone(&watch);
         session.set_interrupt_check(move || is_due(&seen));
+        let told = Arc::clone(&watch);
+        session.set_warning_handler(move |text| told.lock().warnings.push(text.to_owned()));
         Ok(place.insert(Watched { session, watch }))
     }
 }

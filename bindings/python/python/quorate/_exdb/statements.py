@@ -27,6 +27,7 @@ class SqlTransaction:
         self.statements, self.may_write, self.is_implicit = statements, write, is_implicit
         self.is_open = True
         statements.begin = "BEGIN" if write else "BEGIN READ ONLY"
+        statements.is_explicit = not is_implicit
 
     @property
     def is_idle(self) -> bool:

@@ -41,7 +41,8 @@ class Connection:
 
     @property
     def autocommit(self) -> bool:
-        """If true, each statement outside of a ``BEGIN`` of the program's commits by itself."""
+        """If true, each statement outside of a ``BEGIN`` of the program's commits by itself, and
+        is serializable."""
         return self._autocommit
 
     @autocommit.setter
@@ -50,7 +51,7 @@ class Connection:
 
     @property
     def serializable(self) -> bool:
-        """If true, implicit transactions also protect the records that they only read."""
+        """If true, all transactions also protect the records that they only read."""
         return self._serializable
 
     @serializable.setter
@@ -113,6 +114,7 @@ class Connection:
         self._autocommit, self._serializable = autocommit, serializable
         begin = "BEGIN SERIALIZABLE" if serializable else "BEGIN"
         self._statements.begin = None if autocommit else begin
+        self._statements.is_serializable = serializable
 
     def _open(self) -> Statements:
         if not self._end.alive:

@@ -14,11 +14,12 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from datetime import date, datetime, time, timezone
+from decimal import Decimal
 from typing import Any
 
 from sqlalchemy import exc, types
 from sqlalchemy.dialects.sqlite import JSON
-from sqlalchemy.dialects.sqlite.base import SQLiteDDLCompiler, SQLiteDialect
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect
 from sqlalchemy.engine import URL
 from sqlalchemy.util import asbool
 
@@ -87,9 +88,21 @@ class _Json(JSON):
         return lambda value: value if isinstance(value, dict | tuple) else read(value)
 
 
-class _Definitions(SQLiteDDLCompiler):
-    def visit_foreign_key_constraint(self, constraint: Any, **options: Any) -> Any:
-        """The database keeps no foreign keys. Relationships need only those of the metadata."""
+class _Numeric(types.Numeric[Any]):
+    """SQLAlchemy would make a float of every value. The driver gets those that this would round."""
+
+    def bind_processor(self, dialect: Any) -> _Processor:
+        def stored(value: Any) -> Any:
+            if value is None:
+                return None
+            near = float(value)
+            if isinstance(value, Decimal) and self.scale is not None:
+                places = max(self.scale, 0)
+                is_kept = f"{Decimal(repr(near)):.{places}f}" == f"{value:.{places}f}"
+                return near if is_kept else value
+            return value if isinstance(value, int | Decimal) and near != value else near
+
+        return stored
 
 
 class Dialect(SQLiteDialect):
@@ -99,13 +112,14 @@ class Dialect(SQLiteDialect):
     driver = "quorate"
     supports_statement_cache = True
     returns_native_bytes = True
-    ddl_compiler = _Definitions
     colspecs = {
         **SQLiteDialect.colspecs,
         types.DateTime: _DateTime,
         types.Date: _Date,
         types.Time: _Time,
         types.JSON: _Json,
+        types.Numeric: _Numeric,
+        types.Float: types.Float,  # a Numeric in SQLAlchemy 2.0
     }
     ischema_names = {**SQLiteDialect.ischema_names, "FLOAT4": types.FLOAT}
 
@@ -148,6 +162,16 @@ class Dialect(SQLiteDialect):
         with self._lock:
             self._memory = self._memory or _sources.empty(**options)
         return driver.connect(self._memory)
+
+    def on_connect(self) -> _Processor:
+        """As in SQLite, foreign keys are off until the program says otherwise. So a table that
+        declares one is made with a warning; after ``PRAGMA foreign_keys = ON`` it is refused."""
+
+        def prepare(connection: Any) -> None:
+            connection.execute("PRAGMA foreign_keys = OFF")
+            connection.rollback()
+
+        return prepare
 
     def is_disconnect(self, e: Exception, connection: Any, cursor: Any) -> bool:
         return isinstance(e, driver.InterfaceError)

@@ -41,7 +41,7 @@ class IntegrityError(DatabaseError):
 
 
 class InternalError(DatabaseError):
-    """A defect of the library, or no memory."""
+    """A defect of the library."""
 
 
 class ProgrammingError(DatabaseError):
