@@ -13,6 +13,7 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
+use quorate_forks::Sending;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use rustls::{ClientConnection, StreamOwned};
 use thiserror::Error;
@@ -483,10 +484,10 @@ impl Write for Timed {
         let left = self.left()?;
         match &mut self.socket {
             Socket::Tcp(stream) => {
-                stream.set_write_timeout(left).and_then(|()| stream.write(bytes))
+                stream.set_write_timeout(left).and_then(|()| Sending(stream).write(bytes))
             }
             Socket::Unix(stream) => {
-                stream.set_write_timeout(left).and_then(|()| stream.write(bytes))
+                stream.set_write_timeout(left).and_then(|()| Sending(stream).write(bytes))
             }
         }
     }

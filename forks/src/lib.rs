@@ -1,4 +1,5 @@
-//! Descriptors that a forked child does not keep.
+//! Descriptors that a forked child does not keep, and sockets that [raise no SIGPIPE](send): the
+//! forks and signals of the process are the program's, not the library's.
 //!
 //! A forked child gets a copy of every descriptor of its parent. As long as the child lives, a
 //! folder stays locked, a port bound and a connection open, even if the parent was killed.
@@ -23,6 +24,8 @@
 
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
+mod sending;
+
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
@@ -30,6 +33,8 @@ use std::sync::{Once, OnceLock};
 use std::thread;
 
 use nix::libc;
+
+pub use self::sending::{Sending, send};
 
 /// This slot of the table is unused.
 const FREE: RawFd = -1;
@@ -56,6 +61,9 @@ static TABLE: Table = Table::new();
 static BEGUN: AtomicU32 = AtomicU32::new(0);
 static OVER: AtomicU32 = AtomicU32::new(0);
 
+static DEPTH: AtomicU32 = AtomicU32::new(0);
+static HANDLERS: Once = Once::new();
+
 impl Table {
     const fn new() -> Table {
         Table { places: [const { AtomicI32::new(FREE) }; PLACES], more: OnceLock::new() }
@@ -73,14 +81,7 @@ impl Unshared {
     /// Registers a descriptor. A child that another thread forks at this very moment may keep it;
     /// where that matters, use [`unshared`].
     pub fn new(descriptor: &impl AsRawFd) -> Unshared {
-        static HANDLERS: Once = Once::new();
-        HANDLERS.call_once(|| {
-            // SAFETY: the handlers are functions without arguments that live as long as the
-            // program. The child's handler only loads and stores atomics and makes system calls
-            // that POSIX allows there. If registration fails for lack of memory, children keep the
-            // descriptors, as they usually do.
-            let _ = unsafe { libc::pthread_atfork(Some(begins), Some(is_over), Some(in_child)) };
-        });
+        register_handlers();
         let number = descriptor.as_raw_fd();
         let mut table = &TABLE;
         loop {
@@ -126,6 +127,26 @@ pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Uns
     }
 }
 
+/// How many forks lie between this process and the one that first used this crate. A value that was
+/// made at another depth is a copy of an ancestor's. The call costs two loads, and notices the
+/// forks of C code too, which a language's own hooks miss.
+#[inline]
+pub fn depth() -> u32 {
+    register_handlers();
+    DEPTH.load(Ordering::Relaxed)
+}
+
+#[inline]
+fn register_handlers() {
+    HANDLERS.call_once(|| {
+        // SAFETY: the handlers are functions without arguments that live as long as the program.
+        // The child's handler only loads and stores atomics and makes system calls that POSIX
+        // allows there. If registration fails for lack of memory, children keep the descriptors,
+        // as they usually do.
+        let _ = unsafe { libc::pthread_atfork(Some(begins), Some(is_over), Some(in_child)) };
+    });
+}
+
 extern "C" fn begins() {
     BEGUN.fetch_add(1, Ordering::SeqCst);
 }
@@ -136,6 +157,7 @@ extern "C" fn is_over() {
 
 /// Runs in the child, in its only thread, before `fork` returns there.
 extern "C" fn in_child() {
+    DEPTH.fetch_add(1, Ordering::Relaxed);
     OVER.store(BEGUN.load(Ordering::SeqCst), Ordering::SeqCst);
     let mut nothing = open_nothing();
     let mut is_spare = true;

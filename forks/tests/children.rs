@@ -10,7 +10,7 @@ use std::path::Path;
 use std::thread;
 
 use nix::libc;
-use quorate_forks::{Unshared, unshared};
+use quorate_forks::{Unshared, depth, unshared};
 
 /// A child that lives until this is dropped, and how it ended.
 struct Child {
@@ -186,4 +186,11 @@ fn children_forked_while_a_lock_is_made_do_not_keep_it() {
         }
         drop(children);
     }
+}
+
+#[test]
+fn a_child_is_one_deeper_than_its_parent() {
+    let parents = depth();
+    assert!(Child::fork(|| depth() == parents + 1).was_right());
+    assert_eq!(depth(), parents);
 }

@@ -54,18 +54,34 @@ const BANS: &[Ban] = &[
         instead: "an error, or `expect` with the reason why it cannot fail",
     },
     Ban { needle: "mem::forget", folders: EVERYWHERE, instead: "`ManuallyDrop`" },
+    Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
+    Ban { needle: ".write_tls", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
+    Ban { needle: "writev", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
+    Ban { needle: "io::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
+    Ban { needle: "unistd::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "static mut", folders: EVERYWHERE, instead: "an atomic or a lock" },
 ];
+
+/// Folders that write to sockets in a process where SIGPIPE may be deadly.
+const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/python/"];
+
+const NO_SIGPIPE: &str = "a socket with `forks::send` or `forks::Sending`, which raise no SIGPIPE";
 
 /// Folders whose results must not depend on when they run.
 const PURE: &[&str] = &["schema/", "store/", "engine/", "consensus/"];
 
 /// (file, needle, reason). Empty is the goal.
-const ALLOWED: &[(&str, &str, &str)] = &[(
-    "engine/src/clock.rs",
-    "Instant::now",
-    "a node's limit on its own open transactions; no decision depends on it",
-)];
+const ALLOWED: &[(&str, &str, &str)] = &[
+    (
+        "engine/src/clock.rs",
+        "Instant::now",
+        "a node's limit on its own open transactions; no decision depends on it",
+    ),
+    ("cluster/src/transport/tls.rs", ".write_vectored", "into the session's buffer"),
+    ("cluster/src/transport/tls.rs", ".write_tls", "to the transport's `Socket`"),
+    ("coordination/src/server/tls/stream.rs", ".write_tls", "to the server's `Socket`"),
+    ("coordination/src/session/stream.rs", ".write_tls", "to a `Sending`"),
+];
 
 /// The files that may hold unsafe code: all others keep the lint. The head of each file gives its
 /// reason.
@@ -89,6 +105,7 @@ const UNSAFE: &[&str] = &[
     "store/src/tree/mod.rs",
     "store/src/trie.rs",
     "store/tests/pins.rs",
+    "tests/faults/src/sigpipe.rs",
 ];
 
 /// Words that mark something unfinished or a place on one developer's machine. Spelled in pieces,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -56,6 +57,7 @@ def start(worker: str) -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     place, worker, folder, address = sys.argv[1:]
     print(*numbers(place, folder, address), flush=True)
     if worker != "none":

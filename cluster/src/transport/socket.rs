@@ -4,14 +4,14 @@
 //! Nothing here knows frames or peers.
 
 use std::fmt;
-use std::io::{self, IoSlice, Read, Write};
+use std::io::{self, IoSlice, Read};
 use std::net::{Shutdown, SocketAddr, TcpStream as StdTcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 
 use mio::event::Source;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
-use quorate_forks::Unshared;
+use quorate_forks::{Unshared, send};
 use socket2::{Domain, Protocol, Socket as RawSocket, Type};
 
 use super::mpi;
@@ -136,10 +136,8 @@ impl Socket {
     /// Writes as much as fits.
     pub(super) fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match self {
-            // `send` goes straight to the socket; `writev` passes through the file layer.
-            Socket::Tcp(stream) if slices.len() == 1 => stream.write(&slices[0]),
-            Socket::Tcp(stream) => stream.write_vectored(slices),
-            Socket::Unix(stream) => stream.write_vectored(slices),
+            Socket::Tcp(stream) => send(stream, slices),
+            Socket::Unix(stream) => send(stream, slices),
             Socket::Mpi(stream) => stream.write(slices),
             Socket::Tls(tls) => tls.write(slices),
         }

@@ -7,7 +7,7 @@ use std::os::fd::AsRawFd;
 use mio::event::Event;
 use mio::net::TcpStream;
 use nix::sys::resource::{Resource, getrlimit};
-use quorate::forks::Unshared;
+use quorate::forks::{Sending, Unshared, send};
 
 /// Clients leave so many file descriptors, or a quarter of all if that is fewer, for the node's
 /// files and its links to other nodes.
@@ -50,7 +50,7 @@ impl Socket {
     pub(super) fn send(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut written = 0;
         while self.is_writable && written < bytes.len() {
-            match unless_blocked(|| self.stream.write(&bytes[written..]))? {
+            match unless_blocked(|| Sending(&self.stream).write(&bytes[written..]))? {
                 Some(count) => written += count,
                 None => self.is_writable = false,
             }
@@ -62,11 +62,11 @@ impl Socket {
 /// The way for rustls, which hands over many records in one call.
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.write(bytes)
+        Sending(&self.stream).write(bytes)
     }
 
     fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.stream.write_vectored(parts)
+        send(&self.stream, parts)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
-use quorate::forks::Unshared;
+use quorate::forks::{Sending, Unshared};
 use rustls::ClientConnection;
 
 use crate::tree::answers::REPLY_BYTES_MAX;
@@ -54,12 +54,13 @@ impl Stream {
 
     /// Writes as much as the socket takes.
     pub(super) fn flush(&mut self) -> io::Result<()> {
+        let mut socket = Sending(&self.socket);
         loop {
             let written = match &mut self.tls {
-                Some(tls) if tls.wants_write() => tls.write_tls(&mut self.socket),
+                Some(tls) if tls.wants_write() => tls.write_tls(&mut socket),
                 _ if self.output.is_empty() => return Ok(()),
                 Some(tls) => tls.writer().write(&self.output).inspect(|n| self.output.advance(*n)),
-                None => self.socket.write(&self.output).inspect(|n| self.output.advance(*n)),
+                None => socket.write(&self.output).inspect(|n| self.output.advance(*n)),
             };
             if matches!(unless_blocked(written)?, None | Some(0)) {
                 return Ok(());

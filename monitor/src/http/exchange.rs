@@ -5,7 +5,7 @@ use std::net::Shutdown;
 use std::time::Instant;
 
 use mio::net::TcpStream;
-use quorate::forks::Unshared;
+use quorate::forks::{Sending, Unshared};
 
 use super::reply::Reply;
 use super::request::{self, HEAD_BYTES_MAX, Hosts, Question, Route};
@@ -69,7 +69,7 @@ impl Exchange {
             }
         }
         while let Stage::Writing(bytes) = &mut self.stage {
-            let Some(count) = unless_blocked(|| self.stream.write(bytes))? else { break };
+            let Some(count) = unless_blocked(|| Sending(&self.stream).write(bytes))? else { break };
             bytes.drain(..count);
             if bytes.is_empty() {
                 self.stream.shutdown(Shutdown::Write)?;

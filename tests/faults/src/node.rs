@@ -50,6 +50,7 @@ struct Node {
 
 /// Runs a node until its standard input closes or it cannot go on.
 pub fn run() -> ExitCode {
+    crate::sigpipe::restore_default();
     if let Err(error) = prctl::set_pdeathsig(Signal::SIGKILL) {
         say(&Report::Failed { reason: format!("no signal at the conductor's end: {error}") });
         return ExitCode::FAILURE;

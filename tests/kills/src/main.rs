@@ -31,10 +31,13 @@ enum Command {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
-        Command::Node(setup) => node::run(&setup).map(|()| true).or_else(|trouble| {
-            node::say(&Word::Wrong(trouble.to_string()));
-            Ok(false)
-        }),
+        Command::Node(setup) => {
+            quorate_faults::sigpipe::restore_default();
+            node::run(&setup).map(|()| true).or_else(|trouble| {
+                node::say(&Word::Wrong(trouble.to_string()));
+                Ok(false)
+            })
+        }
         Command::Run(plan) => run(&plan),
         #[cfg(feature = "planted-bugs")]
         Command::Prove(proof) => proof.run(|line| println!("{line}")),

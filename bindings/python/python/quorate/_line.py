@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._errors import FieldError
+from ._sending import send_all
 from ._wire import Malformed, Names, Reader, encode
 
 #: The version of the protocol. A process with another version is refused.
@@ -54,9 +55,7 @@ class _Line:
         self.send(self.packed(self.encoded(message)))
 
     def send(self, packed: bytes, file: int | None = None) -> None:
-        if file is not None:
-            packed = packed[socket.send_fds(self._peer, [packed], [file]) :]
-        self._peer.sendall(packed)
+        send_all(self._peer, packed, file)
 
     def receive(self, *, takes_files: bool = False) -> Iterator[Any]:
         """Yields the messages of one frame. Each may name an object that an earlier one made."""
