@@ -263,6 +263,7 @@ impl Rows {
     }
 
     fn take(&self, py: Python<'_>) -> PyResult<Option<Found>> {
+        self.transaction.get().database.get().process.check(py)?;
         let lock = || self.ahead.try_lock().ok_or_else(|| in_use(py));
         let first = lock()?.pop_front();
         let (None, Some(cursor)) = (&first, &self.cursor) else { return Ok(first) };

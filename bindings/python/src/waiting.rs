@@ -3,7 +3,7 @@
 
 use std::hint::black_box;
 use std::mem::ManuallyDrop;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -21,14 +21,11 @@ pub(crate) const PATIENCE: Duration = Duration::from_millis(20);
 /// The note added to the exception that interrupts a wait.
 pub(crate) const GOES_ON: &str = "the interrupted operation goes on";
 
-/// How many forks lie between this process and the first that loaded the module.
-static FORKS: AtomicU32 = AtomicU32::new(0);
-
-/// Called first in a forked child: everything opened so far belongs to the parent.
+/// How often the process was forked on the way to this one, also by code that runs no hooks of
+/// Python.
 #[pyfunction]
-pub(crate) fn forked() {
-    FORKS.fetch_add(1, Ordering::Relaxed);
-    ATTACHED.store(0, Ordering::SeqCst); // those threads are the parent's
+pub(crate) fn forked() -> u32 {
+    Process::this().number()
 }
 
 /// The process in which something was opened.
@@ -42,7 +39,7 @@ impl Process {
     }
 
     pub(crate) fn this() -> Process {
-        Process(FORKS.load(Ordering::Relaxed))
+        Process(quorate::forks::depth())
     }
 
     pub(crate) fn is_this(self) -> bool {
@@ -56,7 +53,8 @@ impl Process {
             return Ok(());
         }
         let message = "this was opened before the process was forked, and belongs to the parent; \
-                       open the database in the child, or start children with the `spawn` method";
+                       open the database in the child (uWSGI: `lazy-apps`), or start children \
+                       with the `spawn` method";
         Err(error(py, "ForkedError", message))
     }
 }
@@ -145,8 +143,20 @@ impl PyCanceller {
     }
 }
 
-/// How many threads of the library run Python, or are about to.
-static ATTACHED: AtomicU32 = AtomicU32::new(0);
+/// How many threads of the library run Python, or are about to. The upper half has the number of
+/// their process, because a forked child has none of its parent's threads.
+static ATTACHED: AtomicU64 = AtomicU64::new(0);
+
+/// The threads of this process in a value of [`ATTACHED`].
+fn attached_here(packed: u64) -> u32 {
+    if Process((packed >> 32) as u32).is_this() { packed as u32 } else { 0 }
+}
+
+fn count_attached(change: i32) {
+    let process = u64::from(Process::this().number()) << 32;
+    let changed = |old| Some(process | u64::from(attached_here(old).saturating_add_signed(change)));
+    let _ = ATTACHED.fetch_update(Ordering::SeqCst, Ordering::SeqCst, changed);
+}
 
 /// True once the interpreter ends. A thread that wants to run Python then is ended by force.
 static HAS_ENDED: AtomicBool = AtomicBool::new(false);
@@ -160,7 +170,7 @@ pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
     struct Leaves;
     impl Drop for Leaves {
         fn drop(&mut self) {
-            ATTACHED.fetch_sub(1, Ordering::SeqCst);
+            count_attached(-1);
         }
     }
     /// Python up to 3.13 ends a thread that comes back to an interpreter which is gone, by
@@ -174,7 +184,7 @@ pub(crate) fn attached<F: FnOnce(Python<'_>) -> R, R>(run: F) -> Option<R> {
             }
         }
     }
-    ATTACHED.fetch_add(1, Ordering::SeqCst);
+    count_attached(1);
     let _leaves = Leaves;
     if HAS_ENDED.load(Ordering::SeqCst) {
         return None;
@@ -205,7 +215,7 @@ pub(crate) fn interpreter_ends(py: Python<'_>) {
         logs::settle(LAST_WORDS);
         HAS_ENDED.store(true, Ordering::SeqCst);
         let limit = Instant::now() + LAST_WORDS;
-        while ATTACHED.load(Ordering::SeqCst) > 0 && Instant::now() < limit {
+        while attached_here(ATTACHED.load(Ordering::SeqCst)) > 0 && Instant::now() < limit {
             thread::sleep(Duration::from_millis(1));
         }
     });

@@ -1,4 +1,4 @@
-"""A program that is killed while its workers live on starts again at once."""
+"""Forked workers use nothing of their parent, and do not keep it from starting again."""
 
 from __future__ import annotations
 
@@ -35,3 +35,10 @@ def test_a_killed_program_starts_again_though_its_worker_lives(
         assert not [path for path in held if str(tmp_path) in path]
     finally:
         os.kill(child, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("fork", ["python", "c"])
+def test_a_child_can_use_nothing_of_its_parent_and_opens_its_own(fork: str) -> None:
+    command = [sys.executable, str(PROGRAM.with_name("forked.py")), fork]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=200)
+    assert done.stdout == "done\ncount 1\n", done.stderr

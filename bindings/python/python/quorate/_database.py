@@ -15,7 +15,7 @@ from functools import partial
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, cast
 
-from . import _native, _objects, _procedures, _schema
+from . import _forks, _native, _objects, _procedures, _schema
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
@@ -25,8 +25,6 @@ from .zookeeper import Server, Session
 T = TypeVar("T")
 P = ParamSpec("P")
 
-# A forked child must not touch the parent's databases.
-os.register_at_fork(after_in_child=_native.forked)
 # The library's threads call back into Python, and must stop before the interpreter ends.
 atexit.register(_native.interpreter_ends)
 
@@ -512,6 +510,7 @@ def open_native(
 ) -> tuple[_native.Database, Callbacks]:
     """As ``open``, but the caller runs a cluster's listener. The callbacks are called as long as
     the caller keeps them alive."""
+    _forks.notice()
     _native.forward_logs(min(_log.getEffectiveLevel(), 255))
     given = dict(options, durable=durable)
     callbacks = Callbacks({} if cluster is None else cluster._options)

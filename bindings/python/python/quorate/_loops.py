@@ -16,7 +16,6 @@ import atexit
 import contextlib
 import contextvars
 import itertools
-import os
 import threading
 import weakref
 from collections import deque
@@ -24,6 +23,7 @@ from collections.abc import AsyncGenerator, Callable
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
+from . import _forks
 from ._native import Bell, Change, Events, Transaction
 
 P = ParamSpec("P")
@@ -39,6 +39,7 @@ class Threads:
     deadlock."""
 
     def __init__(self, most: int | None = None) -> None:
+        _forks.notice()
         self._most = most
         self.forget()
         _threads.add(self)
@@ -51,6 +52,7 @@ class Threads:
 
     def run(self, work: Callable[[], None]) -> None:
         """Runs ``work`` in a thread, now or when a thread is free."""
+        _forks.notice()
         with self._changed:
             self._waiting.append(work)
             if self._idle >= len(self._waiting):
@@ -98,11 +100,12 @@ def _forked() -> None:
 
 def _finish() -> None:
     """Delays the program's exit until all calls are done, as non-daemon threads would."""
+    _forks.notice()
     for threads in list(_threads):
         threads.finish()
 
 
-os.register_at_fork(after_in_child=_forked)
+_forks.on_fork(_forked)
 atexit.register(_finish)
 
 

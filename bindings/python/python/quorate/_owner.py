@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
 
-from . import _native
+from . import _forks, _native
 from ._errors import Error, FieldError, UsageError
 from ._line import _VERSION, _Line
 from ._places import Place, is_mine
@@ -32,13 +32,14 @@ def _forget() -> None:
         owner.forget()
 
 
-os.register_at_fork(after_in_child=_forget)
+_forks.on_fork(_forget)
 
 
 class Owner:
     """Lets other processes use a database by its name, which it reserves meanwhile."""
 
     def __init__(self, name: str) -> None:
+        _forks.notice()
         self._name = name
         self._lines: set[_Line] = set()
         self._listener: threading.Thread | None = None

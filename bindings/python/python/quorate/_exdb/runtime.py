@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from .. import _forks
 from .._errors import ParameterError, UsageError
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ class Runtime:
 chosen: Runtime | None = None
 #: The databases that this process has open, by name.
 opened: dict[str, Database] = {}
-#: Guards both.
+#: Guards both. ``_forks.notice`` comes first.
 lock = threading.Lock()
 
 
@@ -39,7 +39,7 @@ def _forget() -> None:
     opened.clear()
 
 
-os.register_at_fork(after_in_child=_forget)
+_forks.on_fork(_forget)
 
 
 def choose(
@@ -58,6 +58,7 @@ def choose(
         raise ParameterError("ha: use cluster=True, which has all that and no master to lose")
     if isinstance(options, Mapping) and options:
         raise ParameterError(f"options {sorted(options)}: there are none")
+    _forks.notice()
     with lock:
         asked = Runtime(bool(is_disk), bool(is_shm), bool(cluster), tmgr == "mursiw")
         if chosen not in (None, asked) and opened:

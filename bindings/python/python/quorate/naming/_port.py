@@ -17,7 +17,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from .. import _forks
 from .._errors import ParameterError
+from .._sending import block_sigpipe, send_all
 from ._calls import HANDSHAKE_SECONDS, Protocol
 from ._errors import FrameError
 from ._pyro import location
@@ -38,7 +40,7 @@ def _close_in_child() -> None:
         sock.close()
 
 
-os.register_at_fork(after_in_child=_close_in_child)
+_forks.on_fork(_close_in_child)
 
 
 def bind(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
@@ -86,6 +88,7 @@ class Loop:
     """A thread that calls ``ready`` whenever a socket can be read. It owns the socket."""
 
     def __init__(self, sock: socket.socket, ready: Callable[[], None]) -> None:
+        _forks.notice()
         sock.setblocking(False)
         _sockets.add(sock)
         self._sock, self._ready = sock, ready
@@ -106,7 +109,7 @@ class Loop:
 
     def close(self) -> None:
         """Ends the thread and closes the socket."""
-        self._rope.send(b".")
+        send_all(self._rope, b".")
         self._thread.join()
         for sock in (self._sock, self._bell, self._rope):
             sock.close()
@@ -195,6 +198,7 @@ class Port:
             self._drop(sock)
 
     def _serve(self, sock: socket.socket, peer: str) -> None:
+        block_sigpipe()
         try:
             own_address = ""
             if not self._path:

@@ -1,0 +1,41 @@
+"""Resets the package's own state in a forked child.
+
+The extension notices every fork by itself, and its objects then raise ``ForkedError``. State in
+Python needs a reset. Python's hook does that at once; but a server that forks in C, such as uWSGI,
+runs no hook. So a module calls ``notice`` before it uses its state or adds to it.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable
+
+from . import _native
+
+_resets: list[Callable[[], None]] = []
+#: The depth of the process to which the state belongs.
+_depth = _native.forked()
+#: A lock for each depth, because the parent may have held its own during the fork.
+_locks: dict[int, threading.RLock] = {}
+
+
+def on_fork(reset: Callable[[], None]) -> None:
+    """Calls ``reset`` once in each forked child, at the latest in its first ``notice``."""
+    notice()
+    _resets.append(reset)
+
+
+def notice() -> None:
+    """Runs the resets if this process is a child that has not run them."""
+    global _depth
+    if (depth := _native.forked()) == _depth:
+        return
+    with _locks.setdefault(depth, threading.RLock()):
+        if depth != _depth:
+            for reset in _resets:
+                reset()
+            _depth = depth
+
+
+os.register_at_fork(after_in_child=notice)
