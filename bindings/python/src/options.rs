@@ -225,6 +225,10 @@ pub(crate) fn tls(given: &Bound<'_, PyAny>) -> PyResult<TlsParams> {
         let name: String = name.extract()?;
         let is_known = match name.as_str() {
             "cert_file_pem" | "pkey_file_pem" | "ca_file_pem" => true,
+            "verify_mode" if value.eq("pinned")? => {
+                params.verify_mode = VerifyMode::Pinned;
+                true
+            }
             "verify_mode" => {
                 params.verify_mode = if take::<u32>(&name, &value)? == 0 {
                     VerifyMode::None

@@ -239,7 +239,7 @@ impl Checked {
     /// The harm that strangers can do because of `insecure`, if they can do any.
     pub(crate) fn danger(&self) -> Option<&'static str> {
         let has_certificates =
-            self.params.tls.as_ref().is_some_and(|tls| tls.verify_mode == VerifyMode::Mutual);
+            self.params.tls.as_ref().is_some_and(|tls| tls.verify_mode != VerifyMode::None);
         match self.params.insecure && !has_certificates {
             false => None,
             true if self.secrets.are_demanded() => {

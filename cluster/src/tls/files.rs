@@ -60,7 +60,7 @@ impl Tls {
         Ok(Self { params: independent(params), own, seen, failure: None, configs })
     }
 
-    /// Whether the other side has to prove its identity.
+    /// Whether the other side's certificate has to name it.
     pub(crate) fn is_mutual(&self) -> bool {
         self.params.verify_mode == VerifyMode::Mutual
     }
@@ -148,7 +148,7 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
             CERT_LIST_BYTES_MAX,
         )?,
     });
-    if params.verify_mode == VerifyMode::Mutual {
+    if params.verify_mode != VerifyMode::None {
         check_own(&verifier, &chain, own, now)
             .map_err(|why| wrong("cert_file_pem", &params.cert_file_pem, why))?;
     }
@@ -169,7 +169,7 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
         .with_protocol_versions(&suites.versions)
         .map_err(no_suites)?;
     let server = match params.verify_mode {
-        VerifyMode::Mutual => server.with_client_cert_verifier(verifier),
+        VerifyMode::Mutual | VerifyMode::Pinned => server.with_client_cert_verifier(verifier),
         VerifyMode::None => server.with_no_client_auth(),
     };
     let mut server = server.with_single_cert(chain, key).map_err(unfit)?;
@@ -194,7 +194,7 @@ fn check_own(
         let judged = verifier.judge(end, between, now, usage);
         judged.map_err(|error| told(&error))?;
     }
-    if own.is_named_by(end) {
+    if own.is_named_by(end) || verifier.mode == VerifyMode::Pinned {
         Ok(())
     } else {
         Err(format!("it does not have the name {own}, by which the others know its owner"))

@@ -91,6 +91,11 @@ pub enum VerifyMode {
     /// No certificate is verified: connections are encrypted, but open to any host that can reach
     /// the address. Refused unless `ClusterParams::insecure` declares the network trusted.
     None,
+    /// Each side presents one of the very certificates in `ca_file_pem`, and proves that it has the
+    /// key. Issuer and names do not count, so all nodes can share one self-signed certificate; but
+    /// the holder of any of these keys can act as every node. Operators' commands and guests cannot
+    /// connect.
+    Pinned,
 }
 
 impl TlsParams {

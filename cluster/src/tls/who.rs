@@ -89,6 +89,8 @@ pub(super) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
     /// The period of validity of each anchor.
     dates: Vec<(UnixTime, UnixTime)>,
+    /// The certificate of each anchor.
+    certificates: Vec<Vec<u8>>,
 }
 
 impl Authorities {
@@ -97,7 +99,23 @@ impl Authorities {
         Ok(Self {
             anchors: certificates.iter().map(anchor).collect::<Result<_, _>>()?,
             dates: certificates.iter().map(dates).collect::<Result<_, _>>()?,
+            certificates: certificates.iter().map(|one| one.to_vec()).collect(),
         })
+    }
+
+    /// Whether this very certificate is listed, and valid now.
+    fn expect_listed(&self, end: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+        let Some(at) = self.certificates.iter().position(|one| **one == **end) else {
+            return Err(refusal("the certificate is none of those in ca_file_pem".to_owned()));
+        };
+        let (time, (not_before, not_after)) = (now, self.dates[at]);
+        if time < not_before {
+            return Err(CertificateError::NotValidYetContext { time, not_before }.into());
+        }
+        if time > not_after {
+            return Err(CertificateError::ExpiredContext { time, not_after }.into());
+        }
+        Ok(())
     }
 
     /// Why a CA is not valid now; `None` if it is valid. A CA that was renewed with the same key
@@ -154,6 +172,9 @@ impl Verifier {
         now: UnixTime,
         usage: KeyUsage,
     ) -> Result<(), Error> {
+        if self.mode == VerifyMode::Pinned {
+            return self.authorities.expect_listed(end, now);
+        }
         let shown = 1 + between.len();
         if shown > self.depth {
             return Err(refusal(format!(
@@ -297,7 +318,8 @@ impl ServerCertVerifier for Verifier {
         self.judge(end, between, now, KeyUsage::server_auth())?;
         let (expected, names) = (expected.to_str(), names(end));
         let any = expected == Who::AnyNode.to_string();
-        if !names.iter().any(|name| *name == expected || any && is_node(name)) {
+        let is_named = names.iter().any(|name| *name == expected || any && is_node(name));
+        if !is_named && self.mode != VerifyMode::Pinned {
             let names = if names.is_empty() { "nobody".to_owned() } else { names.join(", ") };
             return Err(refusal(format!("the certificate is of {names}, not of {expected}")));
         }
