@@ -24,8 +24,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from . import _native
-from ._database import Callbacks, Cluster
+from . import _forks, _native
+from ._database import Callbacks
 from ._errors import (
     BusyError,
     ClosedError,
@@ -40,9 +40,11 @@ from ._errors import (
 )
 from ._exdb import backups, opening, restoring, runtime, statements, statistics, transactions
 from ._exdb.backups import Backup, BackupInfo
-from ._exdb.cluster import DEBUG_OUTPUT, EARLY_DATA_SEND, network_options, notifier, size_options
+from ._exdb.cluster import DEBUG_OUTPUT, EARLY_DATA_SEND, cluster_of, copied, translate
 from ._exdb.connection import ConnectionBase, one_of
 from ._exdb.constants import (
+    MCO_CLUSTER_MODE_DEBUG_OUTPUT,
+    MCO_CLUSTER_MODE_EARLY_DATA_SEND,
     MCO_EQ,
     MCO_EXCLUSIVE,
     MCO_GE,
@@ -51,6 +53,10 @@ from ._exdb.constants import (
     MCO_LT,
     MCO_READ_ONLY,
     MCO_READ_WRITE,
+    MCO_SSL_VERIFY_CLIENT_ONCE,
+    MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
+    MCO_SSL_VERIFY_NONE,
+    MCO_SSL_VERIFY_PEER,
     MCO_UPDATE,
     MISSING,
     Comparison,
@@ -74,6 +80,9 @@ __all__ = [
     "MCO_UPDATE", "NoQuorumError", "NodeInfo", "Object", "Operation", "ParameterError",
     "StoppedError", "Transaction", "UnknownNameError", "UsageError", "connect", "init_runtime",
     "load_dictionary", "open_database",
+    "MCO_CLUSTER_MODE_DEBUG_OUTPUT", "MCO_CLUSTER_MODE_EARLY_DATA_SEND",
+    "MCO_SSL_VERIFY_CLIENT_ONCE", "MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT", "MCO_SSL_VERIFY_NONE",
+    "MCO_SSL_VERIFY_PEER",
 ]  # fmt: skip
 
 
@@ -152,7 +161,10 @@ def load_dictionary(
 class ClusterParams:
     """This node's place in a cluster. ``notifyCallback(code, node)`` is called with 0 when a node
     is connected and 1 when it is not any more; ``quorumCallback(ids of neighbours)`` may forbid
-    this node to take part."""
+    this node to take part.
+
+    The arguments are attributes, which count when the database is opened. A size or time beyond
+    the library's range is then moved into it, with a warning in the log."""
 
     def __init__(
         self,
@@ -171,21 +183,17 @@ class ClusterParams:
         clusterRecvBuf: int = 0,
         mode_mask: int = 0,
     ) -> None:
-        options = network_options(nwtype, MPICluster, nwparams or {}, mode_mask) | size_options(
-            window,
-            conn_pool_factor=conn_pool_factor,
-            sync_msg_objects=sync_msg_objects,
-            sync_msg_size_bytes=sync_msg_size,
-            cluster_send_buf_bytes=clusterSendBuf,
-            cluster_recv_buf_bytes=clusterRecvBuf,
-        )
-        if notifyCallback is not None:
-            options["notify_callback"] = notifier(notifyCallback, NodeInfo)
-        options["quorum_callback"] = quorumCallback
-        self._cluster = Cluster(nodeId, [(node.addr, node.qrank) for node in nodes], **options)
+        self.nodeId, self.nwtype, self.nodes = nodeId, nwtype, list(nodes)
+        self.nwparams = copied(nwparams or {})
+        self.MPICluster, self.window, self.mode_mask = MPICluster, window, mode_mask
+        self.conn_pool_factor = conn_pool_factor
+        self.sync_msg_objects, self.sync_msg_size = sync_msg_objects, sync_msg_size
+        self.notifyCallback, self.quorumCallback = notifyCallback, quorumCallback
+        self.clusterSendBuf, self.clusterRecvBuf = clusterSendBuf, clusterRecvBuf
+        translate(self)  # refuses a mistake at the line that makes it
 
     def __repr__(self) -> str:
-        return f"<exdb.ClusterParams {self._cluster!r}>"
+        return f"<exdb.ClusterParams {translate(self)[0]!r}>"
 
 
 def open_database(
@@ -222,7 +230,7 @@ def open_database(
     """
     del cache_segment_size, disk_page_size, file_extension_quantum, max_indexes, max_classes
     del backup_map_size, backup_min_pages, backup_max_passes, backup_map_filename
-    cluster = clusterParams._cluster if clusterParams else None
+    cluster = cluster_of(clusterParams) if clusterParams else None
     chosen = opening.check(dbname, is_disk, cluster, db_log_type, iot_agent_id)
     size = opening.segment_size(db_segment_size, disk_max_database_size if is_disk else None)
     folder = (disk_path or opening.folder_of(dbname)) if is_disk else None
@@ -234,6 +242,7 @@ def connect(dbname: str, port: int | None = None, **options: Any) -> Connection:
     """A connection to a database that this process has open, or with ``init_runtime(is_shm=True)``
     another one of this machine. Other machines are refused: there is no server."""
     opening.refuse_server(port, options)
+    _forks.notice()
     with runtime.lock:
         database, chosen = runtime.opened.get(dbname), runtime.chosen
     if database is None and chosen is not None and chosen.is_shm:

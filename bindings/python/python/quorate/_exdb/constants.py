@@ -54,6 +54,15 @@ MCO_UPDATE, MCO_EXCLUSIVE = Transaction.MCO_UPDATE, Transaction.MCO_EXCLUSIVE
 
 MCO_LT, MCO_LE, MCO_EQ, MCO_GE, MCO_GT = map(Comparison, range(5))
 
+#: Has no effect: data is always sent with the commit, which takes one round trip.
+MCO_CLUSTER_MODE_EARLY_DATA_SEND = 1
+#: Traces every message between nodes.
+MCO_CLUSTER_MODE_DEBUG_OUTPUT = 2
+
+#: The bits of ``verify_mode``, as in OpenSSL. With any of them both sides are verified.
+MCO_SSL_VERIFY_NONE, MCO_SSL_VERIFY_PEER = 0, 1
+MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT, MCO_SSL_VERIFY_CLIENT_ONCE = 2, 4
+
 #: Further names of eXtremeDB's package, each with its alternative here.
 MISSING = {
     "SqlServer": "to reach a cluster from outside use quorate.dbapi.connect(address)",

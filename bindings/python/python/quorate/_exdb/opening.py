@@ -8,11 +8,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from .. import _native
+from .. import _forks, _native
 from .._database import Cluster, open_native
-from .._errors import ParameterError, UsageError
+from .._errors import OpenError, ParameterError, UsageError
 from .._sharing import Owner
 from . import runtime
+from .cluster import reword
 from .database import PAGE_SIZE
 from .turns import Together
 
@@ -52,7 +53,9 @@ class Plan:
             opens = partial(_native.Database.open, dbname, dictionary._native)
             # Objects read by name, and fetched rows have the order of the program's own schema.
             native = open_native(opens, cluster, durable, dict(options, fields_by_name=True))
-        except BaseException:
+        except BaseException as error:
+            if cluster is not None and isinstance(error, ParameterError | OpenError):
+                reword(error)
             if owner is not None:
                 owner.close()
             raise
@@ -73,6 +76,7 @@ def check(
     dbname: str, is_disk: bool, cluster: Cluster | None, db_log_type: str, iot_agent_id: int
 ) -> runtime.Runtime:
     """Refuses arguments that cannot be honoured; gives the runtime that allows the others."""
+    _forks.notice()
     with runtime.lock:
         if runtime.chosen is None:
             raise UsageError("call init_runtime first")

@@ -1,23 +1,28 @@
-"""Translates ``ssl_params`` from OpenSSL's terms to the library's options."""
+"""Translates ``ssl_params`` from OpenSSL's terms to the library's options.
+
+eXtremeDB's parameters name no CA, and its certificates name no node. Nodes with such a certificate
+still verify each other: each accepts the listed certificates only, by default its own.
+"""
 
 from __future__ import annotations
 
+import base64
+import binascii
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from .._errors import ParameterError
+from .ranges import Range, whole
 
-_TLS = {
-    "cipher_list": "cipher_list",
-    "max_cert_list": "max_cert_list_bytes",
-    "verify_mode": "verify_mode",
-    "verify_depth": "verify_depth",
-    "cert_file_pem": "cert_file_pem",
-    "pkey_file_pem": "pkey_file_pem",
-    "ca_file_pem": "ca_file_pem",
-}
+_AS_GIVEN = ("cipher_list", "verify_mode", "cert_file_pem", "pkey_file_pem", "ca_file_pem")
+
+#: OpenSSL's switches for old versions and for its buffers, and the key exchange of old versions.
+#: Nodes speak TLS 1.3 only, without compression, renegotiation or resumption.
+_WITHOUT_EFFECT = ("options", "mode", "tmp_dh")
+
+_CERT_LIST = Range("max_cert_list_bytes", 256, 1 << 16)
 
 #: A certificate in a file.
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
@@ -26,45 +31,88 @@ _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-
 _DEPTH_MAX = 8
 
 
-def known(names: Mapping[str, str], where: str, key: str) -> str:
-    """The library's name for a key of the argument ``where``."""
+def known(names: Collection[str], where: str, key: str) -> None:
+    """Refuses a key that the argument ``where`` does not have."""
     if key not in names:
         raise ParameterError(f"{where} has no {key!r}; there are {', '.join(sorted(names))}")
-    return names[key]
 
 
-def tls_options(given: Mapping[str, Any]) -> dict[str, Any]:
-    """The library's options for these parameters."""
-    options: dict[str, Any] = {}
-    for key, value in given.items():
-        options[known(_TLS, "ssl_params", key)] = value
+def tls_options(given: Mapping[str, Any], notes: list[str] | None = None) -> dict[str, Any]:
+    """The library's options for these parameters. ``notes`` gets the adjustments."""
+    notes = [] if notes is None else notes
+    if not isinstance(given, Mapping):
+        raise ParameterError("ssl_params must be a dict with cert_file_pem and pkey_file_pem")
+    for key in given:
+        known([*_AS_GIVEN, *_WITHOUT_EFFECT, "max_cert_list", "verify_depth"], "ssl_params", key)
+    options = {key: given[key] for key in _AS_GIVEN if given.get(key) not in (None, "")}
+    options |= _CERT_LIST.fitted("max_cert_list", given.get("max_cert_list"), notes)
     ciphers = options.get("cipher_list")
     if isinstance(ciphers, str):
         # OpenSSL's other words are about versions before 1.3, which nodes do not speak.
-        chosen = [name for name in ciphers.split(":") if name.startswith("TLS_")]
+        chosen = [name for name in re.split("[:, ]", ciphers) if name.startswith("TLS_")]
         if chosen:
             options["cipher_list"] = ":".join(chosen)
-        elif ciphers:
+        else:
             del options["cipher_list"]
-    if "verify_depth" in options:
+    if (depth := given.get("verify_depth")) not in (None, -1):  # OpenSSL's -1 is its default
         # OpenSSL does not count the node's certificate and the root.
-        options["verify_depth"] = min(options["verify_depth"] + 2, _DEPTH_MAX)
-    if "ca_file_pem" not in options and "cert_file_pem" in options:
-        options["ca_file_pem"] = _signers(options["cert_file_pem"])
+        options["verify_depth"] = min(whole("verify_depth", depth) + 2, _DEPTH_MAX)
+    if "cert_file_pem" in options:
+        options.setdefault("pkey_file_pem", options["cert_file_pem"])
+        options |= _trust(options, notes)
     return options
 
 
-def _signers(own: Any) -> bytes:
-    """The issuers' certificates, which may follow the node's own in its file."""
-    if isinstance(own, bytes) or isinstance(own, str) and "-----BEGIN" in own:
-        text = own.encode() if isinstance(own, str) else own
-    else:
-        with open(os.fspath(own), "rb") as file:
-            text = file.read()
-    signers = _CERTIFICATE.findall(text)[1:]
-    if not signers:
+def _trust(options: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
+    """The options that say which certificates of other nodes count."""
+    own, listed = options["cert_file_pem"], options.get("ca_file_pem")
+    if whole("verify_mode", options.get("verify_mode", 1)) == 0:
+        notes.append(
+            "ssl_params: verify_mode is 0, so connections are encrypted, but no node proves its "
+            "identity; leave verify_mode out to have certificates checked"
+        )
+        return {"ca_file_pem": listed or own}
+    chain = _certificates(own)
+    if chain and _names_no_node(chain[0]):
+        if listed is None:
+            notes.append(
+                "ssl_params has no ca_file_pem, so only nodes with the same cert_file_pem can "
+                "take part; if each has its own, put them all into ca_file_pem"
+            )
+            return {"verify_mode": "pinned", "ca_file_pem": own if len(chain) == 1 else chain[0]}
+        if _decoded(chain[0]) in map(_decoded, _certificates(listed)):
+            return {"verify_mode": "pinned"}
+    if listed is not None or not chain:
+        return {"ca_file_pem": listed or own}  # the library names a file that it cannot use
+    if len(chain) == 1:
         raise ParameterError(
             "ssl_params: name ca_file_pem, the certificate that signed those of the nodes; or put "
             "it behind the node's own in cert_file_pem"
         )
-    return b"\n".join(signers)
+    return {"ca_file_pem": b"\n".join(chain[1:])}
+
+
+def _certificates(source: Any) -> list[bytes]:
+    """The certificates in a text or a file; none if it cannot be read."""
+    text = source.encode() if isinstance(source, str) else source
+    if not (isinstance(text, bytes) and b"-----BEGIN" in text):
+        try:
+            with open(os.fspath(source), "rb") as file:
+                text = file.read(1 << 20)
+        except (OSError, TypeError, ValueError):
+            return []
+    return _CERTIFICATE.findall(text)
+
+
+def _decoded(certificate: bytes) -> bytes:
+    try:
+        return base64.b64decode(certificate.split(b"-----")[2])
+    except binascii.Error:
+        return b""
+
+
+def _names_no_node(certificate: bytes) -> bool:
+    """Whether this is a certificate without a name like ``node-0.quorate``. In DER it is a
+    sequence, in which names stand as plain text."""
+    der = _decoded(certificate)
+    return der.startswith(b"\x30") and not re.search(rb"node-\d+\.quorate", der)
