@@ -21,6 +21,7 @@ const OF_INDEXES: &[(&str, &str)] = &[
 
 const TYPES: &[(&str, &str)] = &[
     ("sequence", "use `vector<type>`, or a class with a record for each value"),
+    ("rect", "use an array of the corners' coordinates, such as `double r[4]`, or a `struct`"),
     ("numeric", "use `signed<8>` and count the smallest unit, or `double`"),
     ("decimal", "use `signed<8>` and count the smallest unit, or `double`"),
 ];
@@ -30,7 +31,11 @@ const EVENTS: &[(&str, &str)] = &[
     ("checkpoint", "use `new` and `update`, which are told at the commit"),
 ];
 
-const MEMBERS: &[(&str, &str)] = &[("history", "keep former states in a class of their own")];
+const MEMBERS: &[(&str, &str)] = &[
+    ("history", "keep former states in a class of their own"),
+    ("TTL_count", "give the class an `autoid` with a `tree`, and delete the first records in it"),
+    ("TTL_clock_time", "keep a `datetime` with a `tree`, and delete the first records in it"),
+];
 
 /// The place of a word.
 #[derive(Clone, Copy, Debug)]

@@ -15,12 +15,22 @@ use super::token::{Spanned, Token};
 /// How deep `vector<vector<..` may go. Also keeps hostile text from using up the stack.
 const MAX_TYPE_DEPTH: usize = 8;
 
-const TOP_WORDS: &[&str] =
-    &["declare", "enum", "struct", "class", "local", "persistent", "transient", "compact", "drop"];
+const TOP_WORDS: &[&str] = &[
+    "declare",
+    "enum",
+    "struct",
+    "class",
+    "local",
+    "persistent",
+    "transient",
+    "compact",
+    "drop",
+    "direct",
+];
 
 /// Words that may stand before the kind of an index.
 const INDEX_WORDS: &[&str] =
-    &["unique", "nonunique", "clustered", "voluntary", "inclusive", "userdef"];
+    &["unique", "nonunique", "clustered", "voluntary", "inclusive", "thick", "userdef"];
 
 /// The declaration could not be read; the error is reported already.
 struct Lost;
@@ -82,8 +92,12 @@ impl Parser<'_, '_> {
                 declarations.enums.push(declared);
                 Ok(())
             }
-            Some("struct") => {
-                self.advance();
+            Some(word @ ("struct" | "direct")) => {
+                // `direct` asks for the layout of a C struct, which no caller sees here.
+                if word == "direct" {
+                    self.advance();
+                }
+                self.word("struct")?;
                 let declared = self.structure()?;
                 declarations.structs.push(declared);
                 Ok(())
@@ -222,8 +236,10 @@ impl Parser<'_, '_> {
                 self.size_hint()?;
                 self.end_of_statement(&["`;`"])?;
             }
-            (word, Token::Sign(';' | '['))
-                if missing::instead_of(word, Place::Member).is_some() =>
+            // Before a name the word is a type, which a struct may be called.
+            (word, after)
+                if !matches!(after, Token::Word(_))
+                    && missing::instead_of(word, Place::Member).is_some() =>
             {
                 return self.missing(Place::Member);
             }
@@ -282,6 +298,10 @@ impl Parser<'_, '_> {
         }
         name.was = self.former_names()?;
         let default = if self.take_sign('=') { Some(self.literal()?) } else { None };
+        if *self.peek() == Token::Sign(',') {
+            let hint = "declare each field by itself, with its type and a `;`";
+            return self.expected(&["`;`"], Some(hint.to_owned()));
+        }
         match (&count, &default) {
             (_, Some(_)) => self.end_of_statement(&["`;`"])?,
             (Some(_), None) => self.end_of_statement(&["`=`", "`;`"])?,
@@ -335,7 +355,7 @@ impl Parser<'_, '_> {
         let (mut unique, mut clustered) = (false, None);
         while let Some(word) = self.peek_word().filter(|word| INDEX_WORDS.contains(word)) {
             // An index is there from the beginning and holds its keys, so `voluntary` and
-            // `inclusive` change nothing.
+            // `inclusive` change nothing. `thick` only tunes the layout for many equal keys.
             unique |= word == "unique";
             clustered = clustered.or((word == "clustered").then(|| self.span()));
             self.no_missing(Place::OfIndex)?;

@@ -233,6 +233,7 @@ impl Types<'_, '_, '_> {
                 Some(Type::Char(limit.min(MAX_VARIABLE_BYTES as u32)))
             }
             None if missing::report(name, Place::Type, &syntax.name.span, self.errors) => None,
+            None if missing::report(name, Place::Member, &syntax.name.span, self.errors) => None,
             None => {
                 if self.names.complete && !self.errors.are_enough() {
                     let list = || (!self.errors.have_hint(KNOWN_TYPES)).then(|| KNOWN_TYPES.into());

@@ -201,6 +201,15 @@ fn one_sentence_refuses_a_word_and_names_another_way() {
         ("event <delete_all> x;", "delete_all"),
         ("event <checkpoint> x;", "checkpoint"),
         ("history;", "history"),
+        ("history 5;", "history"),
+        ("TTL_count 10;", "TTL_count"),
+        ("TTL_count MANY;", "TTL_count"),
+        ("TTL_clock_time 5 sec;", "TTL_clock_time"),
+        ("TTL_clock_time 5000;", "TTL_clock_time"),
+        ("rect<double> r;", "rect"),
+        ("rect<signed<4>> r[2];", "rect"),
+        ("vector<rect<float>> r;", "rect"),
+        ("unique thick rtree<a> x;", "rtree"),
     ] {
         let found =
             refused(&format!("declare database d; class A {{ uint4 a; string s; {member} }};"));
@@ -211,6 +220,24 @@ fn one_sentence_refuses_a_word_and_names_another_way() {
         );
         assert!(!hint.is_empty());
     }
+}
+
+#[test]
+fn words_about_the_layout_change_nothing() {
+    let schema = |direct: &str, thick: &str| {
+        let text = format!(
+            "declare database d; {direct} struct rect {{ uint4 a; }};
+             class A {{ rect thick; {thick} tree<thick.a> x; }};"
+        );
+        Dictionary::parse(&text).unwrap()
+    };
+    assert_eq!(schema("direct", "thick"), schema("", ""));
+}
+
+#[test]
+fn a_list_of_fields_is_refused_with_the_way_to_write_it() {
+    let found = refused("declare database d; class A { uint4 a = 1, b = 2; };");
+    assert!(matches!(&found[..], [(_, _, hint)] if hint.contains("each field")), "{found:?}");
 }
 
 /// A large part of the language in one text.
