@@ -69,7 +69,9 @@ impl Id {
 
     fn is_matched_by(&self, proved: &Id) -> bool {
         if self.scheme != "ip" || proved.scheme != "ip" {
-            return self == proved;
+            // ZooKeeper's SASL user `super` stands for every other one.
+            let is_super = proved.scheme == "sasl" && proved.name == "super";
+            return self == proved || is_super && self.scheme == "sasl";
         }
         let Some(((net, free_bits), (address, _))) = network(&self.name).zip(network(&proved.name))
         else {

@@ -213,8 +213,7 @@ impl Beats {
         *count += 1;
         let leads = matches!(node.mode(), Mode::Leader | Mode::Standalone);
         let looked = node.read(connection, |tree| {
-            let interval = node.options.collect_interval;
-            let due = if leads { search.go_on(&tree, interval)? } else { Vec::new() };
+            let due = if leads { search.go_on(&tree, &node.options)? } else { Vec::new() };
             Ok::<_, Error>((tree.needs_ticks()?, due))
         });
         if let Err(Error::Database(error)) = &looked
@@ -234,7 +233,9 @@ impl Beats {
         } else if due.is_empty() && !(is_needed && has_turn) {
             return None;
         }
-        let args = expiry::arguments(node.options.heartbeat.as_millis() as u64, &heard, &due);
+        let heartbeat_ms = node.options.heartbeat.as_millis() as u64;
+        let args =
+            expiry::arguments(heartbeat_ms, &heard, &due, node.options.unused_container_ms());
         Some(Tick { call: Call::new(TICK, node.rules(), args), heard, began: Instant::now() })
     }
 
@@ -264,14 +265,14 @@ struct Search {
 }
 
 impl Search {
-    fn go_on(&mut self, tree: &Tree<'_>, interval: Duration) -> Result<Vec<String>, Error> {
-        if self.after.is_none() && self.began.elapsed() >= interval {
+    fn go_on(&mut self, tree: &Tree<'_>, options: &TreeOptions) -> Result<Vec<String>, Error> {
+        if self.after.is_none() && self.began.elapsed() >= options.collect_interval {
             *self = Self { began: Instant::now(), after: Some(String::new()) };
         }
         let Some(after) = self.after.take() else { return Ok(Vec::new()) };
         let (mut due, mut bytes, time_ms) = (Vec::new(), 0, unix_ms());
         for (count, path) in (1..).zip(tree.mortals(&after)?) {
-            if tree.is_due(&path, time_ms)? {
+            if tree.is_due(&path, time_ms, options.unused_container_ms())? {
                 bytes += path.len();
                 due.push(path.clone());
             }

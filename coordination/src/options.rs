@@ -23,6 +23,9 @@ pub struct TreeOptions {
     /// How often the leader looks for containers and TTL znodes that are due
     /// (`znode.container.checkIntervalMs`); default 60 s.
     pub collect_interval: Duration,
+    /// How long after its last change a container that never had a child is deleted
+    /// (`znode.container.maxNeverUsedIntervalMs`); default none, which keeps it.
+    pub unused_container_limit: Option<Duration>,
     /// How often the node tells the leader which sessions are alive; default 250 ms, from 10 ms to
     /// 1 s. A silent session ends two to four such intervals after its timeout.
     pub heartbeat: Duration,
@@ -41,6 +44,7 @@ impl Default for TreeOptions {
             allows_ttl: true,
             enforces_quotas: true,
             collect_interval: Duration::from_secs(60),
+            unused_container_limit: None,
             heartbeat: Duration::from_millis(250),
             journal_bytes: 4 << 20,
             max_ephemerals: 250_000,
@@ -54,6 +58,12 @@ fn expect(holds: bool, rule: &str) -> Result<(), Error> {
 }
 
 impl TreeOptions {
+    /// `unused_container_limit` as the tree takes it: 0 for none.
+    pub(crate) fn unused_container_ms(&self) -> i64 {
+        let limit = self.unused_container_limit;
+        limit.map_or(0, |limit| limit.as_millis().clamp(1, i64::MAX as u128) as i64)
+    }
+
     pub(crate) fn validate(&self) -> Result<(), Error> {
         let heartbeat_ms = self.heartbeat.as_millis();
         expect((10..=1000).contains(&heartbeat_ms), "heartbeat must be from 10 ms to 1 s")?;
@@ -107,6 +117,9 @@ pub struct ServerOptions {
     /// A client must prove an identity of one of these schemes before anything else
     /// (`enforce.auth.schemes`); default none, which demands nothing.
     pub required_schemes: Vec<String>,
+    /// Lets a client go on without the identity after a failed SASL login, unless SASL is demanded
+    /// (`allowSaslFailedClients`); default false.
+    pub allows_failed_sasl: bool,
     /// The users of SASL DIGEST-MD5; default none.
     pub sasl_users: SaslUsers,
     /// The four-letter words that are answered (`4lw.commands.whitelist`), or `*` for all; default
@@ -141,6 +154,7 @@ impl Default for ServerOptions {
             skips_acl: false,
             super_users: Vec::new(),
             required_schemes: Vec::new(),
+            allows_failed_sasl: false,
             sasl_users: SaslUsers::default(),
             words: ["ruok", "srvr", "isro", "envi"].map(String::from).to_vec(),
             shown_settings: Vec::new(),

@@ -77,7 +77,11 @@ impl Login {
         options: &ServerOptions,
     ) -> Result<String, ErrorCode> {
         let is_required = options.required_schemes.iter().any(|scheme| scheme == "sasl");
-        let failure = if is_required { ErrorCode::AuthRequired } else { ErrorCode::AuthFailed };
+        let failed = match (is_required, options.allows_failed_sasl) {
+            (true, _) => Err(ErrorCode::AuthRequired),
+            (false, false) => Err(ErrorCode::AuthFailed),
+            (false, true) => Ok(String::new()),
+        };
         match std::mem::replace(&mut self.sasl, Sasl::Over) {
             Sasl::NotBegun => {
                 self.sasl = Sasl::Challenged;
@@ -85,11 +89,12 @@ impl Login {
             }
             Sasl::Challenged => {
                 let nonce = format!("{:032x}", self.nonce);
-                let (user, proof) =
-                    sasl::verify(token, &nonce, &options.sasl_users).ok_or(failure)?;
+                let Some((user, proof)) = sasl::verify(token, &nonce, &options.sasl_users) else {
+                    return failed;
+                };
                 self.add(Id::new("sasl", &user), options).map(|()| proof)
             }
-            Sasl::Over => Err(failure),
+            Sasl::Over => failed,
         }
     }
 }

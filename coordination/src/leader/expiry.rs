@@ -93,11 +93,18 @@ impl Timers {
     }
 }
 
-/// The arguments of a tick: the node's interval, the living sessions, the znodes that seem due.
-pub(crate) fn arguments(heartbeat_ms: u64, heard: &[i64], due: &[String]) -> Vec<u8> {
+/// The arguments of a tick: the node's interval, the living sessions, the znodes that seem due,
+/// and the limit for unused containers.
+pub(crate) fn arguments(
+    heartbeat_ms: u64,
+    heard: &[i64],
+    due: &[String],
+    unused_ms: i64,
+) -> Vec<u8> {
     let mut args = Vec::new();
     args.long(heartbeat_ms as i64);
     args.list(heard, |out, id| out.long(*id)).list(due, |out, path| out.text(path));
+    args.long(unused_ms);
     args
 }
 
@@ -107,10 +114,12 @@ pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
     // The grace must cover the node that reports most rarely.
     timers.heartbeat_ms = timers.heartbeat_ms.max(args.long()?.clamp(0, 60_000) as u64);
     let (heard, due) = (args.list(Reader::long)?, args.list(Reader::text)?);
+    // Nodes of the first releases neither send nor read this.
+    let unused_ms = args.long().unwrap_or(0);
     timers.take_census(&tree)?;
     heard.into_iter().for_each(|session| timers.hear(session));
     TreeWriter::run(tree, rules, time_ms, |writer| {
-        due.iter().try_for_each(|path| writer.collect(path))?;
+        due.iter().try_for_each(|path| writer.collect(path, unused_ms))?;
         for id in timers.overdue() {
             // The timer outlives the session by one tick, in case this batch has to run again.
             if writer.session(id)?.is_none() {

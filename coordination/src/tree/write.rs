@@ -166,8 +166,8 @@ impl TreeWriter<'_> {
     }
 
     /// Deletes a container or TTL znode, if it is still due now that the leader looks at it.
-    pub(crate) fn collect(&mut self, path: &str) -> Result<(), Error> {
-        if !self.is_due(path, self.time_ms)? {
+    pub(crate) fn collect(&mut self, path: &str, unused_ms: i64) -> Result<(), Error> {
+        if !self.is_due(path, self.time_ms, unused_ms)? {
             return Ok(());
         }
         self.next_zxid();
@@ -262,12 +262,14 @@ impl TreeWriter<'_> {
 
 impl Tree<'_> {
     /// Whether `path` is a container that has lost its children, or a TTL znode past its time.
-    pub(crate) fn is_due(&self, path: &str, time_ms: i64) -> Result<bool, Error> {
+    /// A container that never had children is due after `unused_ms`, unless that is 0.
+    pub(crate) fn is_due(&self, path: &str, time_ms: i64, unused_ms: i64) -> Result<bool, Error> {
         let Some(node) = self.find(path)? else { return Ok(false) };
         let family = self.family(&node)?;
+        let age_ms = time_ms.saturating_sub(node.own.mtime);
         let is_over = match node.lifetime {
-            Lifetime::Container => family.created != 0,
-            Lifetime::Ttl(ttl_ms) => time_ms.saturating_sub(node.own.mtime) > ttl_ms,
+            Lifetime::Container => family.created != 0 || unused_ms > 0 && age_ms > unused_ms,
+            Lifetime::Ttl(ttl_ms) => age_ms > ttl_ms,
             _ => false,
         };
         Ok(is_over && family.children == 0)

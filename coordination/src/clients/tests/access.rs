@@ -163,3 +163,30 @@ fn a_failed_sasl_login_is_told_after_a_pause() {
     assert_eq!(rig.drain(client)[0].code, Some(AuthFailed));
     assert!(rig.is_closed(client));
 }
+
+#[test]
+fn a_failed_sasl_login_can_be_forgiven_unless_sasl_is_demanded() {
+    for is_demanded in [false, true] {
+        let mut rig = Rig::new(|options| {
+            options.allows_failed_sasl = true;
+            options.required_schemes = Vec::from_iter(is_demanded.then(|| "sasl".into()));
+        });
+        let client = rig.connect(0);
+        rig.must(client, &[Request::Sasl { token: b"" }]);
+        rig.send(client, &Request::Sasl { token: b"wrong" });
+        let mut replies = rig.drain(client);
+        rig.wait(HEARTBEAT_MS);
+        replies.extend(rig.drain(client));
+        assert_eq!(replies[0].code, is_demanded.then_some(AuthRequired));
+        assert_eq!(rig.is_closed(client), is_demanded);
+    }
+}
+
+#[test]
+fn the_sasl_user_super_passes_for_sasl_users_only() {
+    let passes = |user, owner| {
+        crate::acl::permits(&[Acl::new(Acl::READ, owner)], Acl::READ, &[Id::new("sasl", user)])
+    };
+    assert!(passes("super", Id::new("sasl", "ann")));
+    assert!(!passes("super", Id::digest(b"ann:pw")) && !passes("ann", Id::new("sasl", "super")));
+}

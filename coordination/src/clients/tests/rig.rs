@@ -141,9 +141,14 @@ impl Rig {
     }
 
     pub(super) fn tick(&mut self, due: &[String]) {
+        self.tick_with(due, 0);
+    }
+
+    pub(super) fn tick_with(&mut self, due: &[String], unused_ms: i64) {
         let heard: Vec<_> =
             self.servers.iter_mut().flat_map(|it| it.common.heard.drain(..)).collect();
-        self.lead(|leader| expiry::run(leader, &expiry::arguments(HEARTBEAT_MS, &heard, due)));
+        let args = expiry::arguments(HEARTBEAT_MS, &heard, due, unused_ms);
+        self.lead(|leader| expiry::run(leader, &args));
     }
 
     /// Lets time pass, with its heartbeats and sweeps.

@@ -51,6 +51,17 @@ fn containers_and_ttl_znodes_go_only_when_they_are_due() {
 }
 
 #[test]
+fn a_container_that_never_had_a_child_goes_after_its_limit() {
+    let (mut rig, client) = Rig::with_client();
+    let all = ["/unused", "/filled", "/young"].map(String::from);
+    rig.must(client, &["/unused", "/filled"].map(|path| create_as(path, CreateMode::CONTAINER)));
+    rig.now_ms += 1001;
+    rig.must(client, &[create("/filled/x"), create_as("/young", CreateMode::CONTAINER), WATCH_ALL]);
+    rig.tick_with(&all, 1000);
+    assert_eq!(rig.events(client), ["Deleted /unused"]);
+}
+
+#[test]
 fn a_quota_counts_its_subtree_and_refuses_growth_beyond_hard_limits() {
     let (mut rig, client) = Rig::with_client();
     let limits = "/zookeeper/quota/a/zookeeper_limits";
