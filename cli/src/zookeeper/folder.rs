@@ -17,6 +17,9 @@ const SEAT: &str = "ensemble.json";
 const ELSEWHERE: &str = "quorate.elsewhere";
 const GROWN: &str = "quorate.grown";
 
+/// ZooKeeper's file by which an operator allows one start without data, despite `db.autocreate`.
+const INITIALIZE: &str = "initialize";
+
 /// Log and checkpoints share a folder, and `dataLogDir` names the disk that syncs fastest. Data in
 /// `dataDir` stays in use when `dataLogDir` is added later.
 pub(super) fn choose(data_dir: &Path, log_dir: Option<&Path>) -> PathBuf {
@@ -38,6 +41,13 @@ pub(super) fn expect_no_data_left_behind(settings: &Settings) -> Result<(), Fail
         return Ok(());
     }
     expect_no_note(data_dir, ELSEWHERE)?;
+    if settings.needs_initialize && !data_dir.join(INITIALIZE).exists() {
+        return Err(Failure::Data(format!(
+            "the server finds no data, and db.autocreate is false; nothing was changed. To start \
+             without data, create the empty file {:?}",
+            data_dir.join(INITIALIZE)
+        )));
+    }
     if settings.ensemble.as_ref().is_none_or(|ensemble| ensemble.servers.0.len() == 1) {
         expect_no_note(data_dir, GROWN)?;
     }
@@ -69,6 +79,17 @@ fn expect_no_note(data_dir: &Path, name: &str) -> Result<(), Failure> {
          delete {file:?}",
         quorate::printable(read_text(&file)?.trim())
     )))
+}
+
+/// Deletes the file `initialize` once the folder has data, so that it does not cover a later loss.
+pub(super) fn use_up_initialize(settings: &Settings) -> Result<(), Failure> {
+    let is_due = settings.needs_initialize && settings.folder().is_some();
+    match settings.data_dir.as_ref().map(|dir| dir.join(INITIALIZE)) {
+        Some(file) if is_due && file.exists() => {
+            fs::remove_file(&file).map_err(Failure::io(format!("cannot delete {}", file.display())))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Remembers that the data is in `dataLogDir`, whose disk may be missing at the next start.

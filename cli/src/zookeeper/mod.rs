@@ -1,5 +1,6 @@
 //! `quorate zookeeper`: a server that takes the place of ZooKeeper's, with the same files.
 
+mod dialect;
 mod failure;
 mod folder;
 mod jaas;
@@ -19,7 +20,7 @@ mod steward;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -30,7 +31,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use tracing_subscriber::EnvFilter;
 
 use self::failure::Failure;
-use self::properties::Properties;
+use self::properties::{Properties, Source};
 use self::settings::Settings;
 use crate::{FAILURE, SUCCESS, output};
 
@@ -120,11 +121,22 @@ fn read_settings(options: &ZooKeeperOptions) -> Result<Settings, Failure> {
     };
     let flags = ["SERVER_JVMFLAGS", "JVMFLAGS"].map(|name| env::var(name).unwrap_or_default());
     let flags = flags.iter().flat_map(|flags| flags.split_whitespace());
-    let flags = flags.filter_map(|flag| flag.strip_prefix("-D"));
-    properties.define(flags.chain(options.properties.iter().map(String::as_str)));
+    let flags = flags.filter_map(|flag| Some((flag.strip_prefix("-D")?, Source::JvmFlags)));
+    let arguments = options.properties.iter().map(|flag| (flag.as_str(), Source::Arguments));
+    properties.define_from(flags.chain(arguments));
+    options.file.iter().for_each(|file| warn_of_scripts(file));
     match &options.standalone {
         Some(address) => Settings::standalone(address, properties),
         None => Settings::new(&properties),
+    }
+}
+
+/// ZooKeeper's start script runs two scripts beside the file, which often hold its protections.
+fn warn_of_scripts(file: &Path) {
+    for script in ["java.env", "zookeeper-env.sh"].map(|name| file.with_file_name(name)) {
+        if properties::read_text(&script).is_ok_and(|text| text.contains("-D")) {
+            tracing::warn!(?script, "this script is not run; pass its flags in SERVER_JVMFLAGS");
+        }
     }
 }
 

@@ -53,6 +53,7 @@ fn open(settings: &Settings, cluster: Option<ClusterParams>) -> Result<Database,
     let mut options = settings.database.clone();
     options.cluster = cluster;
     let database = migrate::open(settings, options)?;
+    folder::use_up_initialize(settings)?;
     folder::note_place(settings).map(|()| database)
 }
 

@@ -103,6 +103,8 @@ fn endpoint(
     listed: Option<&Endpoint>,
 ) -> Result<Option<Endpoint>, Failure> {
     let host = from.text(&format!("{name}Address"));
+    // The address in the server's line narrows a wildcard, as in ZooKeeper.
+    let host = host.filter(|host| listed.is_none() || !Endpoint::new(host, 0).is_wildcard());
     let host = host.or(listed.map(|listed| listed.host.as_str())).unwrap_or(WILDCARD);
     match (from.number(name, 0..=u16::MAX)?, listed.map(|listed| listed.port)) {
         (Some(port @ 1..), Some(other)) if port != other => {

@@ -8,15 +8,36 @@ use std::io::Read as _;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use super::dialect;
 use super::failure::{Failure, refuse};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-const PREFIX: &str = "zookeeper.";
+pub(super) const PREFIX: &str = "zookeeper.";
+
+/// The place of a setting.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    File,
+    /// The variables that ZooKeeper's scripts give to the JVM.
+    JvmFlags,
+    /// The command's own `-D`.
+    Arguments,
+}
+
+/// The ways in which one name was written.
+#[derive(Default)]
+pub(super) struct Spelling {
+    /// The spelling that counts here, described, if ZooKeeper does not read it.
+    pub(super) passed_over: Option<String>,
+    /// The values of the spellings that ZooKeeper reads.
+    pub(super) read: Vec<String>,
+}
 
 /// Has no `Debug`, because values can be passwords.
 #[derive(Default)]
 pub(super) struct Properties {
     values: BTreeMap<String, String>,
+    spellings: BTreeMap<String, Spelling>,
     asked: RefCell<BTreeSet<String>>,
 }
 
@@ -28,15 +49,16 @@ impl Properties {
     pub(super) fn parse(text: &str) -> Result<Self, Failure> {
         let mut properties = Self::default();
         let text = text.replace("\r\n", "\n");
-        let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim_start));
-        while let Some((number, line)) = lines.next() {
+        let mut lines = (1..).zip(text.split(['\n', '\r']));
+        while let Some((number, indented)) = lines.next() {
+            let line = indented.trim_start();
             if line.is_empty() || line.starts_with(['#', '!']) {
                 continue;
             }
             let (mut whole, mut last) = (line.to_owned(), line);
             while last.bytes().rev().take_while(|&byte| byte == b'\\').count() % 2 == 1 {
                 whole.pop();
-                last = lines.next().map_or("", |(_, next)| next);
+                last = lines.next().map_or("", |(_, next)| next.trim_start());
                 whole.push_str(last);
             }
             let (name, value) = split(&whole);
@@ -45,21 +67,62 @@ impl Properties {
                     "line {number}: \\u needs four hexadecimal digits; write a backslash as \\\\"
                 ));
             };
-            properties.set(&name, &value);
+            // To Java such a space is a part of the name or of the value.
+            let is_odd = |char: char| char.is_whitespace() && !char.is_ascii();
+            if indented.split(value.trim()).any(|around| around.contains(is_odd)) {
+                properties.add(&name, &value, Some(format!("{name} beside a special space")));
+            } else {
+                let is_read = dialect::is_read(&name, Source::File);
+                properties.add(&name, &value, (!is_read).then(|| format!("{name} in the file")));
+            }
         }
         Ok(properties)
     }
 
+    /// Adds `-D` flags as the command's own arguments.
+    pub(super) fn define<'a>(&mut self, flags: impl IntoIterator<Item = &'a str>) {
+        self.define_from(flags.into_iter().map(|flag| (flag, Source::Arguments)));
+    }
+
     /// Adds `-D` flags. As in ZooKeeper, the file overrides `zookeeper.NAME`; a bare `NAME`
     /// overrides the file.
-    pub(super) fn define<'a>(&mut self, flags: impl IntoIterator<Item = &'a str>) {
+    pub(super) fn define_from<'a>(&mut self, flags: impl IntoIterator<Item = (&'a str, Source)>) {
         let in_file: BTreeSet<String> = self.values.keys().cloned().collect();
-        for flag in flags {
+        for (flag, source) in flags {
             let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
-            if !name.strip_prefix(PREFIX).is_some_and(|name| in_file.contains(name)) {
-                self.set(name, value);
+            let is_read = dialect::is_read(name, source);
+            match name.strip_prefix(PREFIX).filter(|name| in_file.contains(*name)) {
+                None => self.add(name, value, (!is_read).then(|| format!("-D{name}"))),
+                Some(name) if is_read => {
+                    self.spellings.entry(name.into()).or_default().read.push(value.trim().into());
+                }
+                Some(_) => {}
             }
         }
+    }
+
+    fn add(&mut self, name: &str, value: &str, passed_over: Option<String>) {
+        self.set(name, value);
+        let name = name.strip_prefix(PREFIX).unwrap_or(name);
+        let spelling = self.spellings.entry(name.into()).or_default();
+        spelling.read.extend(passed_over.is_none().then(|| value.trim().into()));
+        spelling.passed_over = passed_over;
+    }
+
+    /// The settings in use that have another value for ZooKeeper, or none, for their spelling.
+    pub(super) fn passed_over(&self) -> Vec<(&str, &str, &Spelling)> {
+        let asked = self.asked.borrow();
+        let all = self.spellings.iter().map(|(name, it)| (&**name, &*self.values[name], it));
+        all.filter(|(name, value, Spelling { passed_over, read })| {
+            let agrees = read.first().map_or("", String::as_str) == *value;
+            passed_over.is_some() && !agrees && asked.contains(*name)
+        })
+        .collect()
+    }
+
+    /// Whether the name stands there without a value.
+    pub(super) fn is_empty(&self, name: &str) -> bool {
+        self.text(name).is_none() && self.values.contains_key(name)
     }
 
     pub(super) fn set(&mut self, name: &str, value: &str) {
@@ -76,14 +139,8 @@ impl Properties {
         items(self.text(name).unwrap_or_default()).map(String::from).collect()
     }
 
-    /// Java reads every other word as false, which would let a slip switch a protection off.
     pub(super) fn flag(&self, name: &str) -> Result<Option<bool>, Failure> {
-        let Some(value) = self.text(name) else { return Ok(None) };
-        match value.to_ascii_lowercase().as_str() {
-            "true" | "yes" => Ok(Some(true)),
-            "false" | "no" => Ok(Some(false)),
-            _ => wrong_value(name, value, "true or false"),
-        }
+        self.text(name).map(|value| dialect::switch(name, value)).transpose()
     }
 
     pub(super) fn is_on(&self, name: &str) -> Result<bool, Failure> {
@@ -97,6 +154,7 @@ impl Properties {
         range: RangeInclusive<T>,
     ) -> Result<Option<T>, Failure> {
         let Some(value) = self.text(name).filter(|value| *value != "-1") else { return Ok(None) };
+        dialect::expect_no_octal(name, value)?;
         let hex = value.strip_prefix("0x").or_else(|| value.strip_prefix("0X"));
         let number = hex.map_or_else(|| value.parse(), |hex| u64::from_str_radix(hex, 16));
         match number.ok().and_then(|number| T::try_from(number).ok()) {
@@ -105,6 +163,14 @@ impl Properties {
                 let expected = format!("a number from {} to {}", range.start(), range.end());
                 wrong_value(name, value, &expected)
             }
+        }
+    }
+
+    /// A limit, which ZooKeeper lifts for 0 and for negative numbers. Those give `Some(0)`.
+    pub(super) fn limit(&self, name: &str) -> Result<Option<usize>, Failure> {
+        match self.text(name).map(str::parse::<i32>) {
+            Some(Ok(..0)) => Ok(Some(0)),
+            _ => self.number(name, 0..=i32::MAX as usize),
         }
     }
 

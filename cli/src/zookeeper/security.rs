@@ -8,10 +8,12 @@ use quorate_coordination::{ClientTls, Id, KeyStore, ServerOptions, TlsOptions};
 
 use super::failure::{Failure, refuse};
 use super::jaas;
-use super::properties::{Properties, read_text};
+use super::properties::{Properties, read_text, wrong_value};
+use super::settings::is_on_by_default;
 
 /// Switches that must not be on.
-const UNSUPPORTED: [&str; 8] = [
+const UNSUPPORTED: [&str; 9] = [
+    "com.sun.net.ssl.checkRevocation",
     "ssl.crl",
     "ssl.ocsp",
     "ssl.quorum.crl",
@@ -23,11 +25,8 @@ const UNSUPPORTED: [&str; 8] = [
 ];
 
 /// Settings with only one supported value.
-const FIXED: [(&str, &str); 3] = [
-    ("DigestAuthenticationProvider.digestAlg", "SHA1"),
-    ("DigestAuthenticationProvider.enabled", "true"),
-    ("ssl.authProvider", "x509"),
-];
+const FIXED: [(&str, &str); 2] =
+    [("DigestAuthenticationProvider.digestAlg", "SHA1"), ("ssl.authProvider", "x509")];
 
 /// Settings of `ssl.` whose values make no difference here.
 const HARMLESS_SSL: [&str; 6] = [
@@ -50,16 +49,23 @@ pub(super) fn unsupported<T>(name: &str) -> Result<T, Failure> {
 pub(super) fn authentication(from: &Properties, to: &mut ServerOptions) -> Result<(), Failure> {
     expect_supported(from)?;
     to.skips_acl = from.is_on("skipACL")?;
-    for digest in from.list("DigestAuthenticationProvider.superDigest") {
-        if !digest.contains(':') {
-            return refuse("DigestAuthenticationProvider.superDigest must be USER:HASH");
+    to.allows_failed_sasl = from.is_on("allowSaslFailedClients")?;
+    if let Some(digest) = from.text("DigestAuthenticationProvider.superDigest") {
+        // ZooKeeper compares the whole value, so a list makes no client a super user there.
+        if digest.matches(':').count() != 1 || digest.ends_with(',') {
+            return refuse("DigestAuthenticationProvider.superDigest must be one USER:HASH");
         }
-        to.super_users.push(Id::new("digest", &digest));
+        to.super_users.push(Id::new("digest", digest));
     }
     let x509 = from.text("X509AuthenticationProvider.superUser");
     to.super_users.extend(x509.map(|name| Id::new("x509", name)));
-    to.super_users.extend(from.below("superUser").iter().map(|(_, name)| Id::new("sasl", name)));
+    let more = from.below("superUser.").into_iter().map(|(_, name)| name);
+    let names = from.text("superUser").into_iter().chain(more);
+    to.super_users.extend(names.map(|name| Id::new("sasl", name)));
     let users = sasl_users(from)?;
+    if users.iter().any(|(name, _)| name.contains(['/', '@'])) {
+        expect_whole_names(from)?;
+    }
     users.iter().for_each(|(name, password)| to.sasl_users.insert(name, password));
     let schemes = from.list("enforce.auth.schemes");
     if from.is_on("enforce.auth.enabled")? {
@@ -97,6 +103,12 @@ fn expect_supported(from: &Properties) -> Result<(), Failure> {
             return unsupported(name);
         }
     }
+    if !is_on_by_default(from, "DigestAuthenticationProvider.enabled")? {
+        return unsupported("DigestAuthenticationProvider.enabled");
+    }
+    if from.text("letAnySaslUserDoX").is_some() {
+        return unsupported("letAnySaslUserDoX");
+    }
     for (name, class) in from.below("authProvider.") {
         let kind = class.strip_prefix("org.apache.zookeeper.server.auth.");
         let kind = kind.and_then(|class| class.strip_suffix("AuthenticationProvider"));
@@ -105,6 +117,19 @@ fn expect_supported(from: &Properties) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Refuses the settings with which ZooKeeper shortens a name like `user/host@realm` for its ACLs.
+fn expect_whole_names(from: &Properties) -> Result<(), Failure> {
+    for name in ["kerberos.removeHostFromPrincipal", "kerberos.removeRealmFromPrincipal"] {
+        if from.text(name) == Some("true") {
+            return unsupported(name);
+        }
+    }
+    match from.text("security.auth_to_local") {
+        None | Some("DEFAULT") => Ok(()),
+        Some(_) => unsupported("security.auth_to_local"),
+    }
 }
 
 fn sasl_users(from: &Properties) -> Result<Vec<(String, String)>, Failure> {
@@ -126,10 +151,14 @@ pub(super) fn client_tls(from: &Properties) -> Result<ClientTls, Failure> {
     let wrong = |error: quorate_coordination::Error| Failure::Settings(error.to_string());
     let mut options = TlsOptions::new(keys);
     options.trust = key_store(from, "ssl.trustStore")?;
-    options.client_auth = from.text("ssl.clientAuth").unwrap_or("need").parse().map_err(wrong)?;
+    let auth = from.text("ssl.clientAuth").unwrap_or("need");
+    options.client_auth =
+        auth.parse().or_else(|_| wrong_value("ssl.clientAuth", auth, "need, want or none"))?;
     options.protocols = from.list("ssl.enabledProtocols");
-    if from.text("ssl.protocol") == Some("TLSv1.3") && options.protocols.is_empty() {
-        options.protocols.push("TLSv1.3".to_owned());
+    match from.text("ssl.protocol").filter(|_| options.protocols.is_empty()) {
+        None | Some("TLS") => {}
+        Some(only @ ("TLSv1.2" | "TLSv1.3")) => options.protocols.push(only.to_owned()),
+        Some(other) => return wrong_value("ssl.protocol", other, "TLSv1.2 or TLSv1.3"),
     }
     options.cipher_suites = from.list("ssl.ciphersuites");
     let handshakes = from.number("netty.server.outstandingHandshake.limit", 0..=1 << 20)?;

@@ -12,7 +12,7 @@ use super::monitor::StatusPort;
 use super::ports::Ports;
 use super::properties::{Properties, read_text, wrong_value};
 use super::servers::{Endpoint, Listed, ServerId, Servers};
-use super::{folder, security};
+use super::{dialect, folder, security};
 
 const DAY_MS: u64 = 86_400_000;
 const INT_MAX: usize = i32::MAX as usize;
@@ -24,6 +24,8 @@ const RELAXED_SYNC: Duration = Duration::from_secs(1);
 pub(super) struct Settings {
     pub(super) data_dir: Option<PathBuf>,
     pub(super) log_dir: Option<PathBuf>,
+    /// `db.autocreate=false`: without data the server needs the file `initialize`.
+    pub(super) needs_initialize: bool,
     /// Without the cluster, which depends on the server's seat.
     pub(super) database: Options,
     pub(super) tree: TreeOptions,
@@ -73,6 +75,7 @@ impl Settings {
                 return refuse(format!("there is no setting {name}; write it as {known}"));
             }
         }
+        dialect::check_spellings(from)?;
         settings.and_then(|settings| report_unused(from).map(|()| settings))
     }
 
@@ -92,7 +95,18 @@ impl Settings {
         let (tree, ports) = (tree(from, pace_ms)?, Ports::new(from, own.as_ref())?);
         let (data_dir, log_dir) = (data_dir.map(PathBuf::from), log_dir.map(PathBuf::from));
         let status_port = StatusPort::new(from)?;
-        Ok(Self { data_dir, log_dir, database, tree, server, ports, status_port, ensemble })
+        let needs_initialize = !is_on_by_default(from, "db.autocreate")? && ensemble.is_some();
+        Ok(Self {
+            data_dir,
+            log_dir,
+            needs_initialize,
+            database,
+            tree,
+            server,
+            ports,
+            status_port,
+            ensemble,
+        })
     }
 
     /// The folder of the database, unless it is in memory.
@@ -117,6 +131,12 @@ impl Ensemble {
             return Ok(None);
         }
         servers.check()?;
+        if from.text("oraclePath").is_some() {
+            return refuse(
+                "oraclePath is not supported, so one of two servers cannot go on alone; remove \
+                 it, and add a third server or use weight.N",
+            );
+        }
         let is_founder = |id| founders.is_empty() || founders.contains(&Some(id));
         if !servers.is_majority(is_founder) {
             return refuse("quorate.founders must name a majority of the participants");
@@ -145,7 +165,17 @@ fn servers(from: &Properties) -> Result<Servers, Failure> {
     if !listed.0.is_empty() {
         return refuse("server.N stands beside dynamicConfigFile; list the servers in one file");
     }
-    Servers::new(&Properties::read(Path::new(file))?)
+    let dynamic = Properties::read(Path::new(file))?;
+    let servers = Servers::new(&dynamic)?;
+    match dynamic.unused().iter().find(|it| **it != "version" && !it.starts_with("weight.")) {
+        Some(name) => refuse(format!("{name} has no effect in {file}; move it to zoo.cfg")),
+        None => Ok(servers),
+    }
+}
+
+/// A switch that ZooKeeper also turns off for an empty value.
+pub(super) fn is_on_by_default(from: &Properties, name: &str) -> Result<bool, Failure> {
+    Ok(from.flag(name)?.unwrap_or(!from.is_empty(name)))
 }
 
 fn ids(from: &Properties, name: &str, servers: &Servers) -> Result<Vec<Option<ServerId>>, Failure> {
@@ -188,9 +218,19 @@ fn database(
     let Some(data_dir) = data_dir else {
         return refuse("dataDir is missing; name a folder for the data, as in dataDir=/var/lib/zk");
     };
+    if !is_on_by_default(from, "datadir.autocreate")?
+        && let Some(dir) = [data_dir].into_iter().chain(log_dir).find(|dir| !dir.is_dir())
+    {
+        return refuse(format!(
+            "the folder {} is missing, and datadir.autocreate is false; mount or create it",
+            dir.display()
+        ));
+    }
     let folder = folder::choose(data_dir, log_dir);
     Ok(options.durable(match from.flag("forceSync")? {
-        Some(false) => Durability::every(folder, RELAXED_SYNC),
+        Some(false) if from.passed_over().iter().all(|(name, ..)| *name != "forceSync") => {
+            Durability::every(folder, RELAXED_SYNC)
+        }
         _ => Durability::sync(folder),
     }))
 }
@@ -202,6 +242,8 @@ fn tree(from: &Properties, tick_ms: u64) -> Result<TreeOptions, Failure> {
     to.heartbeat = Duration::from_millis((tick_ms / 4).clamp(25, 250));
     let interval = from.number("znode.container.checkIntervalMs", 1..=INT_MAX as u64)?;
     to.collect_interval = interval.map_or(to.collect_interval, Duration::from_millis);
+    let unused = from.number("znode.container.maxNeverUsedIntervalMs", 0..=i64::MAX as u64)?;
+    to.unused_container_limit = unused.filter(|ms| *ms > 0).map(Duration::from_millis);
     for (name, range, field) in [
         ("quorate.journalBytes", 64 << 10..=1 << 30, &mut to.journal_bytes),
         ("quorate.maxEphemerals", 1..=500_000, &mut to.max_ephemerals),
@@ -222,10 +264,12 @@ fn server(from: &Properties, tick_ms: i32) -> Result<ServerOptions, Failure> {
     }
     let handshake = from.number("quorate.handshakeTimeout", 1..=DAY_MS)?;
     to.handshake_limit_ms = handshake.unwrap_or(to.handshake_limit_ms);
-    to.max_connections_per_address = from.number("maxClientCnxns", 0..=INT_MAX)?.unwrap_or(60);
+    to.max_connections_per_address = from.limit("maxClientCnxns")?.unwrap_or(60);
+    if let Some(limit) = from.limit("maxCnxns")? {
+        to.max_connections = if limit == 0 { INT_MAX } else { limit };
+    }
     to.max_outstanding = 1000;
     for (name, field) in [
-        ("maxCnxns", &mut to.max_connections),
         ("jute.maxbuffer", &mut to.max_request_bytes),
         ("largeRequestMaxBytes", &mut to.max_large_request_bytes),
         ("globalOutstandingLimit", &mut to.max_outstanding),
@@ -244,7 +288,7 @@ fn server(from: &Properties, tick_ms: i32) -> Result<ServerOptions, Failure> {
     let upgrades = from.is_on("localSessionsUpgradingEnabled")?;
     to.refuses_ephemerals = from.is_on("localSessionsEnabled")? && !upgrades;
     let words = from.list("4lw.commands.whitelist");
-    if !words.is_empty() {
+    if !words.is_empty() || from.is_empty("4lw.commands.whitelist") {
         // ZooKeeper adds these two, for its own scripts and for read-only clients.
         to.words = words;
         to.words.push("srvr".to_owned());

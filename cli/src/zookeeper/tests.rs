@@ -1,5 +1,7 @@
 //! Tests of the files' syntax and of the settings. `tests/zookeeper` has those of whole ensembles.
 
+mod meanings;
+
 use std::fs;
 use std::time::Duration;
 
