@@ -9,6 +9,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable
+from functools import partial
 
 import quorate
 from conftest import SCHEMA
@@ -81,7 +82,7 @@ async def use_a_loop() -> None:
         await db.sql("SELECT * FROM Line")
 
 
-def child(uses: dict[str, Callable[[], object]]) -> None:
+def child(uses: dict[str, Callable[[], object]], address: str) -> None:
     signal.alarm(100)
     for name, use in uses.items():
         try:
@@ -89,6 +90,7 @@ def child(uses: dict[str, Callable[[], object]]) -> None:
         except quorate.ForkedError:
             pass
     # The child's own databases work, also under the names and with the threads of its parent's.
+    dbapi.connect(address).execute("SELECT * FROM Line")
     open_exdb().connect().startTransaction()
     asyncio.run(use_a_loop())
     print("done", flush=True)
@@ -100,9 +102,10 @@ def main(fork: Callable[[], int]) -> None:
     uses = uses_of_coordination(db) | uses_of_tables(db) | uses_of_exdb()
     guest = quorate.visit(address, timeout=60)
     uses |= {f"{name} in a guest": use for name, use in uses_of_tables(guest).items()}
+    uses["cursor of a guest"] = partial(dbapi.connect(address).execute, "SELECT * FROM Line")
     asyncio.run(use_a_loop())
     if (worker := fork()) == 0:
-        child(uses)
+        child(uses, address)
         os._exit(0)
     os.waitpid(worker, 0)
     print("count", db.shared("counter").count, flush=True)

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from .. import _database
+from .. import _database, _forks
 from .._database import Database
 from .._errors import ForkedError, OpenError
 
@@ -37,7 +37,7 @@ def _forget() -> None:
     _shared.clear()
 
 
-os.register_at_fork(after_in_child=_forget)
+_forks.on_fork(_forget)
 
 
 def empty(**options: Any) -> Database:
@@ -79,6 +79,7 @@ def _open_folder(path: Path, options: dict[str, Any]) -> Database:
 
 
 def _borrow(key: Hashable, opens: Callable[[], Database]) -> Loan:
+    _forks.notice()
     with _lock:
         while True:
             shared = _shared.get(key) or _shared.setdefault(key, _Shared(opens()))
@@ -88,6 +89,7 @@ def _borrow(key: Hashable, opens: Callable[[], Database]) -> Loan:
 
 
 def _give_back(key: Hashable, shared: _Shared) -> None:
+    _forks.notice()
     with _lock, suppress(ForkedError):
         shared.users -= 1
         if shared.users == 0 and _shared.get(key) is shared:
