@@ -136,3 +136,58 @@ fn the_doctor_reports_the_intact_part_and_saves_it() {
     assert_eq!(quorate(&["doctor", folder]).0, Some(0));
     assert_eq!(open(place.path()).statistics().classes[0].records, 6);
 }
+
+/// The path, the time of the last change and the length of everything in a folder.
+fn traces(folder: &Path) -> Vec<String> {
+    let about = fs::metadata(folder).expect("it is there");
+    let mut all =
+        vec![format!("{folder:?} {}.{} {}", about.ctime(), about.ctime_nsec(), about.len())];
+    for entry in fs::read_dir(folder).into_iter().flatten() {
+        all.extend(traces(&entry.expect("it can be read").path()));
+    }
+    all.sort();
+    all
+}
+
+#[test]
+fn commands_that_read_leave_no_trace_in_the_folder() {
+    let place = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();
+    let [database, full, more] = ["db", "full", "more"].map(path);
+    fill(database.as_ref(), 0..3);
+    let change = "CREATE TABLE t (a INT); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)";
+    assert_eq!(quorate(&["query", "--db", &database, change]).0, Some(0));
+    // A copy may lack the files without data.
+    fs::remove_file(place.path().join("db/checkpoint-0/lock")).expect("it is there");
+    let before = traces(database.as_ref());
+    for (command, expected) in [
+        (&["query", "--read-only", "--db", &database, "--csv", "SELECT sum(x) FROM A"][..], "3"),
+        (&["export", "--db", &database, "t"], "a\n1\n2\n"),
+        (&["backup", "save", &database, &full], "full backup"),
+        (&["backup", "save", &database, &more, "--since", "5"], "increment"),
+        (&["doctor", &database], "all is whole"),
+    ] {
+        let (code, said, error) = quorate(command);
+        assert!(code == Some(0) && said.contains(expected), "{command:?}: {said}{error}");
+        assert_eq!(traces(database.as_ref()), before, "{command:?}");
+    }
+}
+
+#[test]
+fn readers_share_a_folder_and_store_nothing() {
+    let place = tempfile::tempdir().expect("a folder");
+    let dictionary = || Dictionary::parse(DDL).expect("a good schema");
+    let read = || Database::open_read_only("kept", dictionary(), Default::default(), place.path());
+    assert!(read().is_err() && traces(place.path()).len() == 1, "there is no database yet");
+    fill(place.path(), 0..3);
+    let [one, _other] = [read(), read()].map(|opened| opened.expect("it opens"));
+    let insert = one.transact(Isolation::Snapshot, |transaction| {
+        transaction.insert_values("A", &[("x", Data::Unsigned(9))])
+    });
+    assert!(insert.expect_err("it is refused").to_string().contains("read-only"));
+    let newer = one.dictionary().including("class B { int4 y; };").expect("a good class");
+    assert!(one.change_schema(one.dictionary(), &newer).is_err());
+    assert_eq!(one.statistics().classes[0].records, 3);
+    let options = Options::default().durable(Durability::sync(place.path()));
+    assert!(Database::open("kept", dictionary(), options).is_err(), "a writer is kept out");
+}

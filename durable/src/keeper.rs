@@ -99,6 +99,12 @@ impl Keeper {
         let thread = thread.spawn(move || storing.run())?;
         Ok(Keeper { path, log, thread: Some(thread) })
     }
+
+    /// A keeper that stores nothing, and only reads its log for backups.
+    pub(crate) fn refusing(path: Arc<Path>, log: Log) -> Keeper {
+        path.fail("the database was opened read-only".to_owned());
+        Keeper { path, log: Arc::new(Mutex::new(log)), thread: None }
+    }
 }
 
 impl Keeper {

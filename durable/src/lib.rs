@@ -25,6 +25,7 @@ mod keeper;
 mod losers;
 mod pace;
 mod path;
+mod reading;
 mod recovery;
 mod refused;
 mod renewal;
@@ -44,7 +45,7 @@ pub use checkpoint::pieces_of;
 pub use keeper::Keeper;
 pub use pace::Pace;
 pub use path::Fate;
-pub use recovery::{Disks, LOG, is_of_database, open, open_on};
+pub use recovery::{Disks, LOG, is_of_database, open, open_on, open_read_only};
 pub use restore::{restore, restore_on};
 pub use trouble::Pauses;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use quorate_engine::{Applier, Database, DatabaseParams, EvolveError, Index, dictionary_digest};
-use quorate_log::{Disk, Folder, Log, LogError};
+use quorate_log::{Disk, Folder, Log, LogError, Recovered};
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
@@ -27,6 +27,9 @@ pub struct Disks {
 
 /// The name of the log's folder inside the database's folder.
 pub const LOG: &str = "log";
+
+/// The folders of the log and of the two checkpoints.
+pub(crate) const PARTS: [&str; 3] = [LOG, "checkpoint-0", "checkpoint-1"];
 
 /// How much of the log is applied at once: enough to prefetch the records of many entries in
 /// parallel, and little enough for them to stay in the processor's cache until they are used.
@@ -62,12 +65,35 @@ pub fn open(
     durability: &Durability,
 ) -> Result<(Database, Keeper), DurableError> {
     let opened = open_on(name, dictionary, params, durability, Disks::open(durability)?);
-    opened.map_err(|error| match error {
+    opened.map_err(|error| in_folder(error, durability))
+}
+
+/// Opens the existing database in the folder of `durability`, and changes nothing there. Commits
+/// and schema changes are refused. Other readers may have the folder open too, but no writer.
+///
+/// # Errors
+///
+/// As [`open`]; [`DurableError::Folder`] if there is no database.
+pub fn open_read_only(
+    name: &str,
+    dictionary: Dictionary,
+    params: DatabaseParams,
+    durability: &Durability,
+) -> Result<(Database, Keeper), DurableError> {
+    let folder = &durability.folder;
+    std::fs::metadata(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
+    let loaded = load(name, dictionary, params, durability, Disks::read(folder)?);
+    let Loaded { path, database, files, .. } = loaded.map_err(|why| in_folder(why, durability))?;
+    Ok((database, Keeper::refusing(path, files.log)))
+}
+
+fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
+    match error {
         DurableError::Log(error @ LogError::Damaged { .. }) => {
             DurableError::Damaged { folder: durability.folder.clone(), error }
         }
         error => error.in_folder(&durability.folder),
-    })
+    }
 }
 
 impl Disks {
@@ -84,8 +110,8 @@ impl Disks {
             let opened = opened.map(|disk| disk.planted(durability.log_bug()));
             Ok(Arc::new(opened.map_err(DurableError::of_folder(&durability.folder, part))?))
         };
-        let log = folder(LOG)?;
-        Ok(Disks { log, checkpoints: [folder("checkpoint-0")?, folder("checkpoint-1")?] })
+        let [log, a, b] = PARTS;
+        Ok(Disks { log: folder(log)?, checkpoints: [folder(a)?, folder(b)?] })
     }
 }
 
@@ -101,6 +127,50 @@ pub fn open_on(
     durability: &Durability,
     disks: Disks,
 ) -> Result<(Database, Keeper), DurableError> {
+    let disk = Arc::clone(&disks.log);
+    let Loaded { path, database, mut files, recovered, schema, now } =
+        load(name, dictionary, params, durability, disks)?;
+    let (applier, since) = (database.applier(), now.since);
+    let is_newer = schema.as_ref().is_some_and(|schema| schema.since < since);
+    #[cfg(feature = "planted-bugs")]
+    let is_newer = is_newer && durability.bug != Some(crate::Bug::SchemaEarly);
+    if is_newer {
+        write_checkpoint(&applier, &mut files)?;
+    }
+    now.keep(schema.as_ref(), &*disk, &mut files.log, &recovered.state)?;
+    if since > Index(0) && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none()) {
+        // The log is useless before the schema change, so both checkpoints must be newer.
+        files.grown_bytes = durability.checkpoint_bytes;
+    }
+    info!(name, index = applier.applied().0, cut = recovered.was_cut, "opened from disk");
+    let keeper =
+        Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), durability);
+    let keeper = keeper.map_err(|error| {
+        let source = io::Error::new(error.kind(), format!("there is no thread for it: {error}"));
+        DurableError::Folder { folder: durability.folder.clone(), source }
+    })?;
+    Ok((database, keeper))
+}
+
+/// A database with the data of its folder.
+struct Loaded {
+    path: Arc<Path>,
+    database: Database,
+    files: Files,
+    recovered: Recovered,
+    /// The schema that the folder has, and the one that it needs for new commits.
+    schema: Option<Schema>,
+    now: Schema,
+}
+
+/// Reads the data, and converts it in memory if the program's schema is newer.
+fn load(
+    name: &str,
+    dictionary: Dictionary,
+    params: DatabaseParams,
+    durability: &Durability,
+    disks: Disks,
+) -> Result<Loaded, DurableError> {
     let mut origin = [0; 16];
     getrandom::fill(&mut origin).map_err(|error| DurableError::Unfit { why: error.to_string() })?;
     let path = Arc::new(Path::new(u128::from_le_bytes(origin)));
@@ -133,29 +203,10 @@ pub fn open_on(
         let params = database.params().clone();
         database = Database::open_with(name, opened, params, Arc::clone(&path) as _)?;
     }
-    let applier = database.applier();
     let since = take_in(&database, &mut files, schema.as_ref())?;
-    let is_newer = schema.as_ref().is_some_and(|schema| schema.since < since);
-    #[cfg(feature = "planted-bugs")]
-    let is_newer = is_newer && durability.bug != Some(crate::Bug::SchemaEarly);
-    if is_newer {
-        write_checkpoint(&applier, &mut files)?;
-    }
     let now = Schema::new(database.dictionary(), since)
         .opened_by(&program, schema.as_ref().filter(|_| has_data));
-    now.keep(schema.as_ref(), &*disk, &mut files.log, &recovered.state)?;
-    if since > Index(0) && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none()) {
-        // The log is useless before the schema change, so both checkpoints must be newer.
-        files.grown_bytes = durability.checkpoint_bytes;
-    }
-    info!(name, index = applier.applied().0, cut = recovered.was_cut, "opened from disk");
-    let keeper =
-        Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), durability);
-    let keeper = keeper.map_err(|error| {
-        let source = io::Error::new(error.kind(), format!("there is no thread for it: {error}"));
-        DurableError::Folder { folder: durability.folder.clone(), source }
-    })?;
-    Ok((database, keeper))
+    Ok(Loaded { path, database, files, recovered, schema, now })
 }
 
 /// True if a log with this state belongs to a standalone database. Its state is a schema digest

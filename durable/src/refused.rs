@@ -14,6 +14,7 @@ use quorate_log::LogError;
 use thiserror::Error;
 
 use crate::DurableError;
+use crate::recovery::PARTS;
 
 /// Another process, or this one, has the folder open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -144,11 +145,33 @@ fn in_use(holder: Option<u32>) -> (String, &'static str) {
     }
 }
 
+/// Describes a file that this user may not use, in a folder of a database or in its parts. The
+/// system's error names no file, and programs rely on getting that error as it is.
+fn barred_file(folder: &Path) -> Option<String> {
+    let is_part = PARTS.iter().any(|part| folder.ends_with(part));
+    let parts = PARTS.iter().map(|part| folder.join(part)).chain(is_part.then(|| folder.into()));
+    let mut files = parts.flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path());
+    let file = files.find(|file| {
+        let opened = || fs::OpenOptions::new().read(true).write(true).open(file);
+        file.is_file() && opened().is_err_and(|why| why.kind() == io::ErrorKind::PermissionDenied)
+    })?;
+    let about = fs::metadata(&file).ok()?;
+    Some(format!(
+        "the user of this program may not read and write {}, which has the owner {} and the mode \
+         {:04o}",
+        file.display(),
+        about.uid(),
+        about.mode() & 0o777
+    ))
+}
+
 /// The cause and the remedy.
 fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
     if let Some(InUse { process }) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
         return in_use(*process);
     }
+    let barred = (error.kind() == io::ErrorKind::PermissionDenied).then(|| barred_file(folder));
+    let barred = barred.flatten();
     let (why, what_to_do) = match (error.kind(), number_of(error)) {
         _ if folder.as_os_str().as_bytes().contains(&0) => {
             ("its name has a null character", "take a name without one")
@@ -164,6 +187,11 @@ fn reason(folder: &Path, error: &io::Error) -> (String, &'static str) {
         (_, Some(Errno::ELOOP)) => ("links in its name lead in a circle", "mend them"),
         (io::ErrorKind::NotADirectory, _) => {
             ("it is no folder", "name another one, or move that file away")
+        }
+        (io::ErrorKind::PermissionDenied, _) if barred.is_some() => {
+            let what_to_do =
+                "give the file to this user (`chown`), or run the program as the file's owner";
+            return (barred.unwrap_or_default(), what_to_do);
         }
         (io::ErrorKind::PermissionDenied, _) => (
             "the user of this program may not read and write there",

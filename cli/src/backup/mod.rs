@@ -47,8 +47,7 @@ fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams
     let text = fs::read_to_string(&schema).map_err(|error| at(&schema, &error))?;
     let dictionary = Dictionary::parse(&text).map_err(|error| at(&schema, &error))?;
     let name = dictionary.name().to_owned();
-    let options = Options::from(params).durable(Durability::sync(folder));
-    let database = Database::open(&name, dictionary, options)?;
+    let database = Database::open_read_only(&name, dictionary, params, folder)?;
     let mut to = NewFile::create(file).map_err(|error| at(file, &error))?;
     let saved = match since {
         None => database.backup(&mut to),

@@ -164,7 +164,7 @@ fn backup(file: &Path) -> Result<Database, Failure> {
     Database::restore(&database, backup, params()).map_err(|e| Failure::new(format!("{name}: {e}")))
 }
 
-fn folder(path: &Path, given: Option<Dictionary>, may_create: bool) -> Result<Database, Failure> {
+fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Database, Failure> {
     let (name, kept) = (path.display(), path.join("log/schema"));
     let is_new = match fs::read_dir(path) {
         Ok(mut entries) => entries.all(|e| e.is_ok_and(|entry| entry.file_name() == "lost+found")),
@@ -172,7 +172,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_create: bool) -> Result<Da
         Err(error) => return Err(Failure::new(format!("{name}: {error}"))),
     };
     let dictionary = if is_new {
-        expect_creatable(path, may_create)?;
+        expect_creatable(path, may_write)?;
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         given.unwrap_or_else(|| empty(&transfer::names::identifier(&stem).unwrap_or_default()))
     } else if kept.exists() {
@@ -195,18 +195,22 @@ fn folder(path: &Path, given: Option<Dictionary>, may_create: bool) -> Result<Da
             "the folder {name} holds other files and no database; name a new or empty folder"
         )));
     };
-    let options = Options::from(params()).durable(Durability::sync(path));
     let database = dictionary.name().to_owned();
-    let database =
-        Database::open(&database, dictionary, options).map_err(|error| match &error {
-            OpenError::Durable(DurableError::OfNode) => Failure::new(backup::of_node(path)),
-            OpenError::Durable(DurableError::Folder { source, .. })
-                if source.kind() == ErrorKind::WouldBlock =>
-            {
-                Failure::new(format!("{error}\n{WHILE_OPEN}"))
-            }
-            _ => Failure::new(error),
-        })?;
+    let opened = if may_write {
+        let options = Options::from(params()).durable(Durability::sync(path));
+        Database::open(&database, dictionary, options)
+    } else {
+        Database::open_read_only(&database, dictionary, params(), path)
+    };
+    let database = opened.map_err(|error| match &error {
+        OpenError::Durable(DurableError::OfNode) => Failure::new(backup::of_node(path)),
+        OpenError::Durable(DurableError::Folder { source, .. })
+            if source.kind() == ErrorKind::WouldBlock =>
+        {
+            Failure::new(format!("{error}\n{WHILE_OPEN}"))
+        }
+        _ => Failure::new(error),
+    })?;
     if is_new {
         output::note(&format!("note: created a database in the folder {name}"));
     }

@@ -2,20 +2,26 @@
 //! which alone knows the format.
 
 use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::sync::Arc;
 
-use quorate_durable::{Backup, BackupError, BackupInfo, RestoreError};
-use quorate_engine::Index;
+use quorate_durable::{Backup, BackupError, BackupInfo, Durability, RestoreError};
+use quorate_engine::{DatabaseParams, Index};
+use quorate_schema::Dictionary;
 
+use super::route::Route;
 use super::{Database, OpenError, Options};
+use crate::procedure::Alone;
 
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call
     /// begins, without `local` classes. It works for a database in memory, a database on disk, and
     /// any node of a cluster.
     ///
-    /// Blocks until the backup is written and flushed. A file is not synced: write to a
-    /// [`NewFile`](crate::NewFile) to store it safely. Transactions go on meanwhile. The versions
-    /// that they replace stay in memory until the backup is written, so use a fast destination.
+    /// Blocks until the backup is written and flushed. For a file, write to a
+    /// [`NewFile`](crate::NewFile), which gets its name only when it is whole and synced.
+    /// Transactions go on meanwhile. The versions that they replace stay in memory until the backup
+    /// is written, so use a fast destination.
     ///
     /// ```
     /// use quorate_cluster::{Backup, Database, Options};
@@ -56,6 +62,31 @@ impl Database {
     pub fn backup_since(&self, since: Index, to: impl Write) -> Result<BackupInfo, BackupError> {
         let keeper = self.keeper().ok_or(BackupError::NoLog)?;
         quorate_durable::backup_since(self, keeper, since, to)
+    }
+
+    /// Opens the folder of a closed database alone for reading, as for a backup or an export.
+    /// Nothing in the folder is changed, so it may be on a read-only disk. Other readers can open
+    /// it at the same time, and a writer cannot. Blocks until all data is read.
+    ///
+    /// Commits fail with [`CommitError::NotStored`](quorate_engine::CommitError::NotStored), and
+    /// [`Database::health`] reports that the storage takes no writes.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::open`]; [`OpenError::Durable`] if there is no database in the folder.
+    pub fn open_read_only(
+        name: &str,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+        folder: &Path,
+    ) -> Result<Database, OpenError> {
+        let durability = Durability::sync(folder);
+        let (engine, keeper) =
+            quorate_durable::open_read_only(name, dictionary, params, &durability)?;
+        let procedures = Arc::default();
+        let route =
+            Route::Alone(Arc::new(Alone::new(engine.clone(), Arc::clone(&procedures), true)));
+        Ok(Database { engine, node: None, keeper: Some(Arc::new(keeper)), procedures, route })
     }
 
     /// Opens a database with the data and the schema of a backup: in memory, or with

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use quorate_durable::{Disks, Durability, DurableError, LOG};
 use quorate_engine::DatabaseParams;
+use quorate_log::{Folder, Untouched};
 use quorate_schema::Dictionary;
 
 use super::{Database, OpenError};
@@ -31,8 +33,7 @@ pub struct StoppedNode {
 }
 
 impl StoppedNode {
-    /// Reads a node's folder, and blocks meanwhile. The node can start from the folder afterwards
-    /// as if it had not been read.
+    /// Reads a node's folder, and blocks meanwhile. No data in the folder is changed.
     ///
     /// # Errors
     ///
@@ -48,7 +49,11 @@ impl StoppedNode {
             return Err(DurableError::of_folder(folder, LOG)(io::ErrorKind::NotFound.into()).into());
         }
         let durability = Durability::sync(folder);
-        let opened = Storage::open(Disks::open(&durability)?, disk::storage_params(&durability));
+        let checkpoints = Disks::read(folder)?.checkpoints;
+        // Only this kind of disk tells a node's own log from a copy.
+        let log = Folder::open(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
+        let disks = Disks { log: Arc::new(Untouched(Arc::new(log))), checkpoints };
+        let opened = Storage::open(disks, disk::storage_params(&durability));
         let mut storage = opened.map_err(|error| error.in_folder(folder))?;
         let name = dictionary.name().to_owned();
         let database = Database::open(&name, dictionary, params)?;

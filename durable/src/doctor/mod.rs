@@ -28,7 +28,7 @@ use quorate_log::{Disk, Home, Log, LogError, Params, Untouched};
 use thiserror::Error;
 
 use crate::checkpoint::Checkpoint;
-use crate::recovery::{Disks, LOG, is_of_database};
+use crate::recovery::{Disks, PARTS, is_of_database};
 use crate::restore::UNFINISHED;
 use crate::schema::Schema;
 use crate::{Durability, DurableError};
@@ -114,7 +114,8 @@ pub enum DoctorError {
 ///
 /// [`DoctorError`], if there is no database or a process has it open.
 pub fn examine(folder: &Path) -> Result<Examination, DoctorError> {
-    examine_on(&closed(folder)?.1)
+    existing(folder)?;
+    examine_on(&Disks::read(folder).map_err(DoctorError::Folder)?)
 }
 
 /// [`examine`] on any disks.
@@ -128,12 +129,15 @@ pub fn examine_on(disks: &Disks) -> Result<Examination, DoctorError> {
 
 /// Opens the folder and the disks of a database that exists and is not open elsewhere.
 fn closed(folder: &Path) -> Result<(Home, Disks), DoctorError> {
-    let parts = [LOG, "checkpoint-0", "checkpoint-1"];
-    let home = Home::existing(folder).ok();
-    let home = home.filter(|home| parts.iter().any(|part| home.has_folder(part)));
-    let home = home.ok_or_else(|| DoctorError::NoDatabase(folder.to_owned()))?;
+    let home = existing(folder)?;
     let disks = Disks::open(&Durability::sync(folder)).map_err(DoctorError::Folder)?;
     Ok((home, disks))
+}
+
+fn existing(folder: &Path) -> Result<Home, DoctorError> {
+    let home = Home::existing(folder).ok();
+    let home = home.filter(|home| PARTS.iter().any(|part| home.has_folder(part)));
+    home.ok_or_else(|| DoctorError::NoDatabase(folder.to_owned()))
 }
 
 /// The readable parts of a folder.

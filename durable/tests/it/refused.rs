@@ -104,3 +104,24 @@ fn a_schema_that_only_a_newer_release_can_read_is_not_called_damaged() {
     let refused = open("d", other, params, &Durability::sync(place.path())).err().unwrap();
     assert!(matches!(refused, DurableError::Newer), "{refused}");
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_that_this_user_may_not_use_is_named() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let place = tempfile::tempdir().unwrap();
+    let set_mode = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode));
+    set_mode(place.path(), 0o777).unwrap();
+    let folder = place.path().join("db");
+    let file = folder.join("log/schema");
+    let as_ordinary_user = || {
+        // Root may use any file. For other users this changes nothing.
+        nix::unistd::setfsuid(65_534.into());
+        drop(opened(&folder).unwrap());
+        set_mode(&file, 0).unwrap();
+        refused(&folder).to_string()
+    };
+    let error = std::thread::scope(|scope| scope.spawn(as_ordinary_user).join().unwrap());
+    assert!(error.contains(file.to_str().unwrap()) && error.contains("mode 0000"), "{error}");
+}
