@@ -5,12 +5,14 @@
 //! certificate; this module only writes them.
 
 use std::error::Error;
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs::{self, DirBuilder};
 use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use nix::sys::stat::{Mode, fchmod};
+use quorate::NewFile;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
@@ -153,10 +155,11 @@ fn pair(folder: &Path, file: &str) -> [PathBuf; 2] {
 fn write(folder: &Path, file: &str, key: &KeyPair, pem: &str) -> Result<(), Box<dyn Error>> {
     let [secret, open] = pair(folder, file);
     for (path, mode, text) in [(secret, 0o600, &*key.serialize_pem()), (open, 0o644, pem)] {
-        let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
-        let written = file.and_then(|mut file| {
+        let written = NewFile::create(&path).and_then(|mut file| {
+            // A file system without modes refuses this, and the file is good all the same.
+            let _ = fchmod(&file, Mode::from_bits_truncate(mode));
             file.write_all(text.as_bytes())?;
-            file.sync_all()
+            file.keep()
         });
         written.map_err(|error| at(&path, &error))?;
     }

@@ -1,21 +1,19 @@
-//! A file that gets its name only when it is complete, and that only its owner can read.
+//! The command's output files: a [`NewFile`] with messages for users, which Ctrl-C interrupts.
 //!
 //! A backup or export that fails, or whose process is killed, must leave nothing under the name.
 
-use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use quorate::NewFile;
 
 use crate::failure::Failure;
 use crate::shell::interrupt;
 
 /// A file being written. It is removed again unless [`WholeFile::keep`] is called.
 pub(crate) struct WholeFile {
-    partial: BufWriter<NamedTempFile>,
+    partial: BufWriter<NewFile>,
     path: PathBuf,
-    replaces: bool,
 }
 
 impl WholeFile {
@@ -32,30 +30,18 @@ impl WholeFile {
             }
             _ => {}
         }
-        let partial = tempfile::Builder::new()
-            .prefix(".quorate-")
-            .suffix(".partial")
-            .tempfile_in(folder(path))
-            .map_err(|error| {
-                failed(path, &format!("its folder takes no file ({})", error.kind()))
-            })?;
-        Ok(WholeFile { partial: BufWriter::new(partial), path: path.to_owned(), replaces })
+        let partial = if replaces { NewFile::replacing(path) } else { NewFile::create(path) };
+        let partial = partial.map_err(|error| {
+            failed(path, &format!("its folder takes no file ({})", error.kind()))
+        })?;
+        Ok(WholeFile { partial: BufWriter::new(partial), path: path.to_owned() })
     }
 
     /// Gives the file its name. Blocks until the file would survive a power cut.
     pub(crate) fn keep(self) -> Result<(), Failure> {
-        let WholeFile { partial, path, replaces } = self;
-        let keep = || -> io::Result<()> {
-            let partial = partial.into_inner()?;
-            partial.as_file().sync_all()?;
-            if replaces {
-                partial.persist(&path)?
-            } else {
-                partial.persist_noclobber(&path)?
-            };
-            File::open(folder(&path))?.sync_all()
-        };
-        keep().map_err(|error| failed(&path, &error.to_string()))
+        let WholeFile { partial, path } = self;
+        let kept = partial.into_inner().map_err(io::Error::from).and_then(NewFile::keep);
+        kept.map_err(|error| failed(&path, &error.to_string()))
     }
 }
 
@@ -68,10 +54,6 @@ impl Write for WholeFile {
     fn flush(&mut self) -> io::Result<()> {
         self.partial.flush()
     }
-}
-
-fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn failed(path: &Path, why: &str) -> Failure {

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
+use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::PathBuf;
 
 use pyo3::prelude::*;
@@ -31,8 +32,19 @@ pub(crate) fn save(
     patiently(py, write)??.or_raise(py)
 }
 
-/// As [`save`], to a file descriptor that another process opened. That process closes the file, and
-/// removes it on an error.
+/// Lets `fill` write to the descriptor of a new file, which gets its name once `fill` has returned.
+#[pyfunction]
+pub(crate) fn fill_new_file<'py>(
+    path: PathBuf,
+    fill: &Bound<'py, PyAny>,
+) -> PyResult<Bound<'py, PyAny>> {
+    let file = NewFile::create(&path).map_err(|error| at(&path, &error))?;
+    let result = fill.call1((file.as_fd().as_raw_fd(),))?;
+    patiently(fill.py(), move || file.keep())?.map_err(|error| at(&path, &error))?;
+    Ok(result)
+}
+
+/// As [`save`], to a file descriptor that another process got from [`fill_new_file`].
 #[pyfunction]
 #[pyo3(signature = (database, descriptor, since=None))]
 pub(crate) fn backup_into(

@@ -45,7 +45,7 @@ mod _native {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
     #[pymodule_export]
-    use super::backups::{backup_head, backup_into};
+    use super::backups::{backup_head, backup_into, fill_new_file};
     #[pymodule_export]
     use super::bells::Bell;
     #[pymodule_export]

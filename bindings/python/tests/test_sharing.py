@@ -417,6 +417,22 @@ def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Pa
             assert [item.name for item in guest.cursor("Item")] == ["restored"]
 
 
+def test_the_backup_of_a_guest_gets_its_name_last(
+    db: exdb.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shared, path = _sharing.Shared(db.name), tmp_path / "backup"
+    write, seen = _native.backup_into, list[bool]()
+
+    def watched(database: _native.Database, file: int, since: int | None) -> int:
+        seen.append(path.exists())
+        return write(database, file, since)
+
+    monkeypatch.setattr(_native, "backup_into", watched)
+    shared.backup(path)
+    shared.close()
+    assert seen == [False] and list(tmp_path.iterdir()) == [path]
+
+
 def test_a_guest_hands_the_file_of_its_backup_over(db: exdb.Database, tmp_path: Path) -> None:
     shared, path = _sharing.Shared(db.name), tmp_path / "backup"
     with pytest.raises(UsageError, match="wants a file"):

@@ -9,8 +9,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use quorate::{
-    Backup, ClusterError, Database, DatabaseParams, Durability, DurableError, NewFile, OpenError,
-    Options, RestoreError, StoppedNode, WaitingFor,
+    Backup, ClusterError, Database, DatabaseParams, DurableError, NewFile, OpenError, Options,
+    RestoreError, StoppedNode, WaitingFor,
 };
 use quorate_coordination::migration::{self, ImportOptions, Report};
 use tracing::info;
@@ -132,12 +132,9 @@ impl Import {
 /// A server must never find half a file, so the file gets its name last.
 fn save(database: &Database, into: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(into)?;
-    let draft = into.join(format!("import.partial-{}", std::process::id()));
-    let mut file = NewFile::create(&draft)?;
+    let mut file = NewFile::replacing(into.join(IMPORT_FILE))?;
     database.backup(&mut file).map_err(io::Error::other)?;
-    file.keep()?;
-    fs::rename(&draft, into.join(IMPORT_FILE)).inspect_err(|_| _ = fs::remove_file(&draft))?;
-    File::open(into)?.sync_all()
+    file.keep()
 }
 
 impl Export {
@@ -197,8 +194,7 @@ fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure>
             let text = fs::read_to_string(&schema).map_err(Failure::io(format!("{schema:?}")))?;
             let dictionary = quorate::Dictionary::parse(&text)
                 .map_err(|error| Failure::Data(format!("{schema:?}: {error}")))?;
-            let options = Options::from(params).durable(Durability::sync(folder));
-            Ok(Source::Alone(Database::open(DATABASE, dictionary, options)?))
+            Ok(Source::Alone(Database::open_read_only(DATABASE, dictionary, params, folder)?))
         }
         node => Ok(Source::Node(node?)),
     }

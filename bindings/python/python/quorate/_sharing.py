@@ -89,16 +89,7 @@ class Shared:
         raise UsageError("the process that opened the database listens for it")
 
     def backup(self, path: str | os.PathLike[str], since: int | None = None) -> int:
-        file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-        try:
-            index: int = self._call(0, "backup", (since,), {}, file)
-            sync_names(os.path.dirname(path) or ".")
-        except BaseException:
-            os.unlink(path)  # it is incomplete, and would block the next backup
-            raise
-        finally:
-            os.close(file)
-        return index
+        return _native.fill_new_file(path, lambda file: self._call(0, "backup", (since,), {}, file))
 
     def close(self) -> None:
         with self._lock:  # another thread may still wait for an event
