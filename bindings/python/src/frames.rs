@@ -4,7 +4,14 @@
 //! Each Arrow type goes into any field that can hold it, so a column need not be as wide as its
 //! field. The engine decides whether a value fits, as it does for Python values.
 //!
+//! Arrow allows anything in places that no valid row refers to: under a null, outside of a slice,
+//! and in the unused words of a dictionary. So every reader gets the positions that it is to read,
+//! and must look at no others.
+//!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
+
+use std::collections::HashSet;
+use std::ops::Range;
 
 use arrow_array::cast::AsArray;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
@@ -14,7 +21,7 @@ use arrow_array::types::{
     TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType,
     TimestampSecondType, UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
-use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, RecordBatch, RecordBatchReader as _};
+use arrow_array::{Array, ArrowPrimitiveType, RecordBatch, RecordBatchReader as _};
 use arrow_schema::{DataType, TimeUnit};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
@@ -45,7 +52,8 @@ impl Frame {
         let batches = unsafe { RecordBatchStreamReader::from_raw(stream.as_ptr().cast()) };
         let batches = batches.map_err(|wrong| error(source.py(), "UsageError", wrong))?;
         let schema = batches.schema();
-        let names = schema.fields().iter().map(|field| field.name().clone()).collect();
+        let names: Vec<String> = schema.fields().iter().map(|field| field.name().clone()).collect();
+        expect_distinct(source.py(), &names)?;
         Ok(Frame { batches, names })
     }
 
@@ -68,6 +76,20 @@ impl Frame {
     }
 }
 
+/// Refuses a frame with two columns of one name, of which only one could be stored.
+pub(crate) fn expect_distinct(py: Python<'_>, names: &[String]) -> PyResult<()> {
+    let Some(name) = repeated(names.iter().map(String::as_str)) else { return Ok(()) };
+    let message = format!(
+        "the frame has two columns named {name:?}; nothing was inserted, rename or drop one of them"
+    );
+    Err(error(py, "UsageError", message))
+}
+
+fn repeated<'n>(names: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
+    let mut seen = HashSet::new();
+    names.into_iter().find(|name| !seen.insert(*name))
+}
+
 /// The records of a batch, as the values of its columns one record after the other.
 pub(crate) fn values(
     py: Python<'_>,
@@ -76,9 +98,10 @@ pub(crate) fn values(
     batch: &RecordBatch,
 ) -> PyResult<Vec<Value>> {
     let mut columns = Vec::with_capacity(batch.num_columns());
+    let rows: Vec<usize> = (0..batch.num_rows()).collect();
     for (column, of) in batch.columns().iter().zip(batch.schema().fields()) {
         let values = match class.field(of.name()) {
-            Some((_, field)) => read(schema, &field.ty, column).map_err(|wrong| {
+            Some((_, field)) => read(schema, &field.ty, &**column, &rows).map_err(|wrong| {
                 let message = format!("{}.{}: {wrong}", class.name, of.name());
                 error(py, "FieldError", message)
             })?,
@@ -93,13 +116,40 @@ pub(crate) fn values(
     Ok(values)
 }
 
-/// The values of a column, for a field of this type.
-fn read(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Value>, String> {
-    let each = |value: &dyn Fn(usize) -> Result<Value, String>| each(column, value);
+/// The values in these rows of a column, for a field of this type.
+fn read(
+    schema: &Dictionary,
+    ty: &Type,
+    column: &dyn Array,
+    rows: &[usize],
+) -> Result<Vec<Value>, String> {
+    if rows.is_empty() || *column.data_type() == DataType::Null {
+        return Ok(vec![Value::Null; rows.len()]);
+    } else if rows.iter().any(|row| *row >= column.len()) {
+        return Err("the column is damaged: a row refers to a value that it lacks".to_owned());
+    }
+    let Some(nulls) = column.nulls().filter(|nulls| nulls.null_count() > 0) else {
+        return read_valid(schema, ty, column, rows);
+    };
+    let valid: Vec<usize> = rows.iter().copied().filter(|row| nulls.is_valid(*row)).collect();
+    let values =
+        if valid.is_empty() { Vec::new() } else { read_valid(schema, ty, column, &valid)? };
+    let mut values = values.into_iter();
+    let one = |row: &usize| if nulls.is_valid(*row) { values.next() } else { None };
+    Ok(rows.iter().map(one).map(|value| value.unwrap_or(Value::Null)).collect())
+}
+
+/// As [`read`], for rows that are not null.
+fn read_valid(
+    schema: &Dictionary,
+    ty: &Type,
+    column: &dyn Array,
+    rows: &[usize],
+) -> Result<Vec<Value>, String> {
+    let each = |value: &dyn Fn(usize) -> Result<Value, String>| each(rows, value);
     let bytes = |bytes: &[u8]| Ok(Value::Bytes(bytes.to_vec()));
     let text = |text: &str| text_of(schema, ty, text);
     match column.data_type() {
-        DataType::Null => Ok(vec![Value::Null; column.len()]),
         DataType::Boolean => each(&|row| Ok(Value::Boolean(column.as_boolean().value(row)))),
         DataType::Int8 => each(&|row| number(ty, at::<Int8Type>(column, row).into())),
         DataType::Int16 => each(&|row| number(ty, at::<Int16Type>(column, row).into())),
@@ -124,23 +174,22 @@ fn read(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Value>,
         | DataType::Date64
         | DataType::Time32(_)
         | DataType::Time64(_)
-        | DataType::Timestamp(..) => read_moments(ty, column),
-        _ => read_nested(schema, ty, column),
+        | DataType::Timestamp(..) => read_moments(ty, column, rows),
+        _ => read_nested(schema, ty, column, rows),
     }
 }
 
-/// Converts each row with `value`, except for null rows.
+/// Converts each row with `value`.
 fn each(
-    column: &ArrayRef,
+    rows: &[usize],
     value: &dyn Fn(usize) -> Result<Value, String>,
 ) -> Result<Vec<Value>, String> {
-    let one = |row| if column.is_null(row) { Ok(Value::Null) } else { value(row) };
-    (0..column.len()).map(one).collect()
+    rows.iter().map(|row| value(*row)).collect()
 }
 
 /// Dates and times.
-fn read_moments(ty: &Type, column: &ArrayRef) -> Result<Vec<Value>, String> {
-    let each = |value: &dyn Fn(usize) -> Result<Value, String>| each(column, value);
+fn read_moments(ty: &Type, column: &dyn Array, rows: &[usize]) -> Result<Vec<Value>, String> {
+    let each = |value: &dyn Fn(usize) -> Result<Value, String>| each(rows, value);
     match column.data_type() {
         DataType::Date32 => each(&|row| Ok(Value::Date(at::<Date32Type>(column, row)))),
         DataType::Date64 => each(&|row| day(i128::from(at::<Date64Type>(column, row)) * 1_000_000)),
@@ -179,39 +228,45 @@ fn read_moments(ty: &Type, column: &ArrayRef) -> Result<Vec<Value>, String> {
 }
 
 /// The values of columns that have other columns inside.
-fn read_nested(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Value>, String> {
+fn read_nested(
+    schema: &Dictionary,
+    ty: &Type,
+    column: &dyn Array,
+    rows: &[usize],
+) -> Result<Vec<Value>, String> {
     match column.data_type() {
         DataType::Dictionary(..) => {
             let dictionary = column.as_any_dictionary();
-            let (keys, words) = (dictionary.normalized_keys(), dictionary.values());
-            if words.len() > column.len() {
-                let one = |row: usize| Ok(read(schema, ty, &words.slice(keys[row], 1))?.remove(0));
-                return each(column, &one);
-            }
-            let words = read(schema, ty, words)?;
-            each(column, &|row| Ok(words[keys[row]].clone()))
+            let keys = read_valid(schema, &Type::Unsigned(8), dictionary.keys(), rows)?;
+            let position =
+                |key| if let Value::Unsigned(key) = key { key as usize } else { usize::MAX };
+            let positions: Vec<usize> = keys.into_iter().map(position).collect();
+            read(schema, ty, &**dictionary.values(), &positions)
         }
         DataType::List(_) => {
             let lists = column.as_list::<i32>();
-            let ends: Vec<usize> = lists.value_offsets().iter().map(|end| *end as usize).collect();
-            list(schema, ty, column, lists.values(), &ends)
+            let ends = lists.value_offsets();
+            let spans = rows.iter().map(|row| ends[*row] as usize..ends[row + 1] as usize);
+            list(schema, ty, &**lists.values(), spans)
         }
         DataType::LargeList(_) => {
             let lists = column.as_list::<i64>();
-            let ends: Vec<usize> = lists.value_offsets().iter().map(|end| *end as usize).collect();
-            list(schema, ty, column, lists.values(), &ends)
+            let ends = lists.value_offsets();
+            let spans = rows.iter().map(|row| ends[*row] as usize..ends[row + 1] as usize);
+            list(schema, ty, &**lists.values(), spans)
         }
         DataType::FixedSizeList(_, count) => {
-            let ends: Vec<usize> = (0..=column.len()).map(|row| row * *count as usize).collect();
-            list(schema, ty, column, column.as_fixed_size_list().values(), &ends)
+            let count = *count as usize;
+            let spans = rows.iter().map(|row| row * count..(row + 1) * count);
+            list(schema, ty, &**column.as_fixed_size_list().values(), spans)
         }
-        DataType::Struct(_) => structs(schema, ty, column),
+        DataType::Struct(_) => structs(schema, ty, column, rows),
         other => Err(format!("no field takes columns of Arrow's type {other}")),
     }
 }
 
 /// The number in a row that is not null.
-fn at<T: ArrowPrimitiveType>(column: &ArrayRef, row: usize) -> T::Native {
+fn at<T: ArrowPrimitiveType>(column: &dyn Array, row: usize) -> T::Native {
     column.as_primitive::<T>().value(row)
 }
 
@@ -262,33 +317,38 @@ fn moment(ns: i128) -> Result<Value, String> {
     ns.map_err(|_| "a moment is beyond the range of the field".to_owned())
 }
 
-/// Reads a column of lists. Each list ends in `items` where the next one begins.
+/// Reads lists, each of which is a span of `items`.
 fn list(
     schema: &Dictionary,
     ty: &Type,
-    column: &ArrayRef,
-    items: &ArrayRef,
-    ends: &[usize],
+    items: &dyn Array,
+    spans: impl Iterator<Item = Range<usize>> + Clone,
 ) -> Result<Vec<Value>, String> {
     let (Type::Vector(item) | Type::Array(item, _)) = ty else {
         return Err(format!("a field of type {} holds no lists", ty.display(schema)));
     };
-    let (first, last) = (ends[0], ends[ends.len() - 1]);
-    let mut items = read(schema, item, &items.slice(first, last - first))?.into_iter();
-    let one = |(row, ends): (usize, &[usize])| {
-        let items: Vec<Value> = items.by_ref().take(ends[1] - ends[0]).collect();
-        if column.is_null(row) { Value::Null } else { Value::List(items) }
-    };
-    Ok(ends.windows(2).enumerate().map(one).collect())
+    if spans.clone().any(|span| span.start > span.end || span.end > items.len()) {
+        return Err("the column is damaged: a list refers to items that it lacks".to_owned());
+    }
+    let positions: Vec<usize> = spans.clone().flatten().collect();
+    let mut items = read(schema, item, items, &positions)?.into_iter();
+    Ok(spans.map(|span| Value::List(items.by_ref().take(span.len()).collect())).collect())
 }
 
-fn structs(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Value>, String> {
+fn structs(
+    schema: &Dictionary,
+    ty: &Type,
+    column: &dyn Array,
+    rows: &[usize],
+) -> Result<Vec<Value>, String> {
     let given = column.as_struct();
+    if let Some(name) = repeated(given.column_names()) {
+        return Err(format!("the struct has two fields named {name:?}"));
+    }
     let part = |name: &str, ty: &Type| {
-        let found = given.column_by_name(name).map(|part| read(schema, ty, part));
+        let found = given.column_by_name(name).map(|part| read(schema, ty, &**part, rows));
         found.transpose()
     };
-    let rows = 0..column.len();
     match ty {
         Type::Ref(_) => {
             let number = Type::Unsigned(8);
@@ -302,11 +362,7 @@ fn structs(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Valu
                 }
                 _ => Value::Null,
             };
-            let all = ids.into_iter().zip(creations).map(reference);
-            Ok(all
-                .zip(rows)
-                .map(|(v, row)| if column.is_null(row) { Value::Null } else { v })
-                .collect())
+            Ok(ids.into_iter().zip(creations).map(reference).collect())
         }
         Type::Struct(id) => {
             let declared = schema.structure(*id).expect("the dictionary is complete");
@@ -317,15 +373,12 @@ fn structs(schema: &Dictionary, ty: &Type, column: &ArrayRef) -> Result<Vec<Valu
             let parts = declared.fields.iter().map(|field| {
                 let given =
                     part(&field.name, &field.ty).map_err(|e| format!("{}: {e}", field.name))?;
-                let initial = || vec![schema.initial_value(field); column.len()];
+                let initial = || vec![schema.initial_value(field); rows.len()];
                 Ok(given.unwrap_or_else(initial).into_iter())
             });
             let mut parts = parts.collect::<Result<Vec<_>, String>>()?;
-            let one = |row| {
-                let values = parts.iter_mut().filter_map(Iterator::next).collect();
-                if column.is_null(row) { Value::Null } else { Value::Struct(values) }
-            };
-            Ok(rows.map(one).collect())
+            let one = |_| Value::Struct(parts.iter_mut().filter_map(Iterator::next).collect());
+            Ok(rows.iter().map(one).collect())
         }
         _ => Err(format!("a field of type {} holds no struct", ty.display(schema))),
     }

@@ -200,7 +200,9 @@ impl Table {
             // Arrow would export a pandas frame's index as one more column.
             None if fields.hasattr(intern!(py, "itertuples"))? => {
                 let rows = fields.call_method1("itertuples", (false, py.None()))?;
-                (names(fields)?, rows)
+                let names = names(fields)?;
+                frames::expect_distinct(py, &names)?;
+                (names, rows)
             }
             None if fields.hasattr(intern!(py, "__arrow_c_stream__"))? => {
                 return self.insert_frame(py, Frame::read(fields)?);

@@ -8,6 +8,7 @@ from datetime import date, datetime, time, timezone
 from pathlib import Path
 
 import polars
+import pyarrow
 import pytest
 import quorate
 from conftest import FULL, local_zone
@@ -152,3 +153,50 @@ def test_airports_are_loaded_watched_and_counted() -> None:
     command = [sys.executable, str(sample), str(data), "AT"]
     told = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
     assert "28298 airports" in told and "update: Airport(icao='LOSM'" in told and "12579" in told
+
+
+NESTED = """declare database nested; enum Colour { Red, Green }; struct Part { Colour colour; };
+class A { nullable string text; nullable Colour colour; nullable Part part; nullable datetime at;
+    nullable vector<Colour> many; nullable Colour two[2]; list; };"""
+
+
+def stored(column: str, values: object) -> list[object]:
+    with quorate.open("nested", NESTED) as db, db.transaction() as tx:
+        tx.A.insert_many(pyarrow.table({column: values}))
+        return polars.DataFrame(tx.A)[column].to_list()
+
+
+def test_only_the_values_of_valid_rows_are_judged() -> None:
+    words = pyarrow.array(["Red", "Pink", "Green", "Pink"])
+    coded, second = words.dictionary_encode(), pyarrow.array([False, True])
+    assert stored("text", pyarrow.nulls(2, "string").dictionary_encode()) == [None, None]
+    assert stored("at", pyarrow.nulls(1, pyarrow.timestamp("s"))) == [None]
+    assert stored("colour", coded.take([0, 2, 0, None])) == ["Red", "Green", "Red", None]
+    for items in (words, coded):
+        assert stored("colour", items[2:3]) == ["Green"]
+        parts = pyarrow.StructArray.from_arrays([items[:2]], ["colour"], mask=second)
+        assert stored("part", parts) == [{"colour": "Red"}, None]
+        parts = pyarrow.StructArray.from_arrays([items], ["colour"])
+        assert stored("part", parts[2:3]) == [{"colour": "Green"}]
+        lists = pyarrow.ListArray.from_arrays([0, 1, 4], items, mask=second)
+        assert stored("many", lists) == [["Red"], None]
+        assert stored("many", pyarrow.ListArray.from_arrays(range(5), items)[2:3]) == [["Green"]]
+        pairs = pyarrow.FixedSizeListArray.from_arrays(items.take([1, 1, 0, 2, 1, 3]), 2)
+        assert stored("two", pairs[1:2]) == [["Red", "Green"]]
+        pairs = pyarrow.FixedSizeListArray.from_arrays(items.take([0, 2, 1, 3]), 2, mask=second)
+        assert stored("two", pairs) == [["Red", "Green"], None]
+        with pytest.raises(quorate.FieldError, match="Pink"):
+            stored("colour", items)
+    with pytest.raises(quorate.FieldError, match="damaged"):
+        stored("colour", pyarrow.DictionaryArray.from_arrays([0, 9], words, safe=False))
+
+
+def test_two_columns_of_one_name_are_refused(db: quorate.Database) -> None:
+    table = pyarrow.table([["a"], ["b"]], names=["text", "text"])
+    for frame in (table, table.to_pandas()):
+        with db.transaction() as tx:
+            with pytest.raises(quorate.UsageError, match='two columns named "text"'):
+                tx.Line.insert_many(frame)
+            assert not len(tx.Line)
+    with pytest.raises(quorate.FieldError, match="two fields"):
+        stored("part", pyarrow.StructArray.from_arrays([["Red"], ["Green"]], ["colour"] * 2))
