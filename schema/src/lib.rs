@@ -42,7 +42,7 @@ mod value;
 mod words;
 
 pub use bytes::Malformed;
-pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors};
+pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
 pub use dictionary::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
     IndexDef, IndexId, IndexKind, IndexPart, StructDef, StructId, Type,

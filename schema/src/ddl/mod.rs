@@ -31,6 +31,7 @@ mod types;
 pub(crate) use check::MAX_EVENTS;
 pub use error::{SchemaError, SchemaErrors};
 pub(crate) use print::{GONE, event_text, quoted};
+pub use token::is_name_char;
 
 use crate::Dictionary;
 use error::Errors;

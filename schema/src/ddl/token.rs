@@ -129,12 +129,24 @@ fn token(input: &mut Input<'_>) -> Result<Token, EmptyError> {
 }
 
 fn word(input: &mut Input<'_>) -> Result<Token, EmptyError> {
-    let letter = |char: char| char.is_ascii_alphabetic() || char == '_';
-    let more = |char: char| char.is_ascii_alphanumeric() || char == '_';
-    (one_of(letter), take_while(0.., more))
+    let letter = |char: char| char.is_alphabetic() || char == '_';
+    (one_of(letter), take_while(0.., is_name_char))
         .take()
         .map(|word: &str| Token::Word(word.to_owned()))
         .parse_next(input)
+}
+
+/// Whether a name may have this character behind its first, which is a letter or `_`.
+pub fn is_name_char(char: char) -> bool {
+    // Accents, viramas and tone marks are parts of words, although Unicode calls them no letters.
+    let is_mark = match u32::from(char) {
+        0x300..=0x36f | 0xdca | 0xe47..=0xe4e | 0xec8..=0xecc | 0x3099 | 0x309a => true,
+        0x1037 | 0x1039 | 0x103a | 0x17c9..=0x17d3 => true,
+        // The nine Indian scripts have their nukta and virama at the same places.
+        code @ 0x900..=0xd7f => matches!(code & 0x7f, 0x3c | 0x4d),
+        _ => false,
+    };
+    char.is_alphabetic() || char.is_ascii_digit() || char == '_' || is_mark
 }
 
 fn number(input: &mut Input<'_>) -> Result<Token, EmptyError> {
@@ -197,7 +209,7 @@ fn instead_of(char: char) -> &'static str {
         ':' => "a field is declared as in `string name;`, with the type first",
         '?' | '|' => "`nullable` before its type lets a field be null",
         '*' | '&' => "`ref<class>` refers to a record of the class",
-        _ => "names are made of A-Z, a-z, 0-9 and _",
+        _ => "names are made of letters, 0-9 and _",
     }
 }
 

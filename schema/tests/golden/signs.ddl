@@ -1,7 +1,7 @@
 declare database signs;
 #define uint4 unsigned<4>
 class Tab {
-	string	näme;
+	string	n¬me;
 	string a = "open;
 	string b = 'bad \q escape';
 	uint4 c = 99999999999999999999999;
