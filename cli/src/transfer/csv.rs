@@ -6,13 +6,16 @@
 use super::datum::{Datum, NULL_CELL, cited};
 use super::options::ImportOptions;
 use super::text::{Input, Text};
-use super::{CELLS_MAX, ROW_BYTES_MAX, Row, dates, names, numbers};
+use super::{CELLS_MAX, ROW_BYTES_MAX, Row, dates, names, numbers, values};
 
 /// The separator of a file with one column: a character that Unicode never assigns.
 pub(super) const NO_SEPARATOR: char = '\u{ffff}';
 
 /// Separator and header are found in so many rows.
 const SAMPLE_ROWS: usize = 100;
+
+/// The sample keeps about so many bytes of each cell, which is more than any name has.
+const SAMPLE_CELL_BYTES: usize = 4096;
 
 /// How a CSV file is arranged.
 pub(super) struct Layout {
@@ -53,10 +56,7 @@ impl Layout {
                 row.line
             ));
         }
-        let is_padded = |cell: &Datum| match cell {
-            Datum::Cell { text, is_quoted: false } => text.trim() != text,
-            _ => false,
-        };
+        let is_padded = !options.no_header && is_padded(row);
         let name = |cell: &Datum| if options.no_header { "".into() } else { cell.text().into() };
         let is_single = row.cells.len() == 1 && separators.len() > 1;
         Ok(Layout {
@@ -64,7 +64,7 @@ impl Layout {
             header: row.cells.iter().map(name).map(|name: String| name.trim().into()).collect(),
             line: row.line,
             has_header: !options.no_header,
-            is_padded: !options.no_header && row.cells.iter().any(is_padded),
+            is_padded,
         })
     }
 
@@ -79,12 +79,31 @@ impl Layout {
     }
 }
 
+/// Whether a space follows every separator. One stray space says nothing about other cells.
+fn is_padded(row: &Row) -> bool {
+    let plain = row.cells.iter().skip(1).filter_map(|cell| match cell {
+        Datum::Cell { text, is_quoted: false } if !text.is_empty() => Some(text),
+        _ => None,
+    });
+    plain.clone().next().is_some() && plain.clone().all(|text| text.starts_with([' ', '\t']))
+}
+
+fn filled(row: &Row) -> usize {
+    row.cells.iter().filter(|cell| !cell.text().trim().is_empty()).count()
+}
+
+fn is_data(cell: &Datum) -> bool {
+    let text = cell.text();
+    numbers::is_number(text.trim()) || dates::is_date(text.trim())
+}
+
 /// The separator that Excel's `sep=;` declares, and the first line behind that.
 fn preamble(input: &Input) -> Result<(Option<char>, u64), String> {
     let line = input.text().take_line(64)?;
     let line = line.trim_matches('"');
     let declared = line.get(..4).filter(|start| start.eq_ignore_ascii_case("sep="));
     let separator = declared.and_then(|_| line[4..].chars().next());
+    let separator = separator.filter(|char| !char.is_alphanumeric());
     Ok((separator, if separator.is_some() { 2 } else { 1 }))
 }
 
@@ -104,6 +123,7 @@ struct Sample {
 impl Sample {
     fn take(input: &Input, line: u64, separator: char, fields: &[&str]) -> Result<Sample, String> {
         let mut reader = Reader::at(input, line, separator)?;
+        reader.cell_bytes = SAMPLE_CELL_BYTES;
         let (mut rows, mut error) = (Vec::new(), None);
         while rows.len() < SAMPLE_ROWS && (rows.len() < 2 || reader.text.offset < 1 << 20) {
             match reader.next() {
@@ -132,18 +152,16 @@ impl Sample {
     fn header(&self) -> Result<Option<&Row>, String> {
         let (known, position) = self.named;
         if known > 0 && (position == 0 || 2 * known > self.width) {
-            return Ok(self.rows.get(position));
+            return self.below_titles(position, true).map(Some);
         }
         let width = if 2 * self.agreeing >= self.rows.len() { self.width } else { 1 };
-        let filled = |row: &Row| row.cells.iter().filter(|c| !c.text().trim().is_empty()).count();
-        let is_header = |row: &&Row| {
+        let is_header = |row: &Row| {
             let is_full = row.cells.len() == width && filled(row) + 1 >= width && width < 3;
             let is_comment = row.cells.len() != width && row.cells[0].text().starts_with('#');
             (is_full || 2 * filled(row) > width) && !is_comment
         };
-        let Some(row) = self.rows.iter().find(is_header).or(self.rows.first()) else {
-            return Ok(None);
-        };
+        let position = self.rows.iter().position(is_header).unwrap_or(0);
+        let Some(row) = self.rows.get(position) else { return Ok(None) };
         let line = row.line;
         if width == 2 && line == self.rows[0].line + 1 && self.rows[0].cells.len() == 1 {
             return Err(format!(
@@ -152,9 +170,8 @@ impl Sample {
                 line - 1
             ));
         }
-        let is_data = |text: &str| numbers::is_number(text) || dates::is_date(text);
-        match row.cells.iter().position(|cell| is_data(cell.text().trim())) {
-            None => Ok(Some(row)),
+        match row.cells.iter().position(is_data) {
+            None => self.below_titles(position, false).map(Some),
             Some(column) => Err(format!(
                 "line {line}, column {}: {} looks like data, not like the name of a column; give \
                  --no-header, or --header LINE with the line of the names",
@@ -162,6 +179,42 @@ impl Sample {
                 cited(&row.cells[column].text())
             )),
         }
+    }
+
+    /// The row at `position` as the header, if the file shows that the rows above it are no data.
+    fn below_titles(&self, position: usize, names_fields: bool) -> Result<&Row, String> {
+        let (above, header) = (&self.rows[..position], &self.rows[position]);
+        let is_comment = |row: &Row| row.cells[0].text().starts_with('#');
+        let Some(last) = above.last().filter(|_| !above.iter().all(is_comment)) else {
+            return Ok(header);
+        };
+        let is_set_off = last.line + 1 < header.line;
+        let is_narrower = above.iter().all(|row| is_comment(row) || filled(row) < filled(header));
+        // A word above a column of numbers or dates is a name.
+        let heads_data = |at: usize| {
+            let cells = self.rows[position + 1..].iter().filter_map(|row| row.cells.get(at));
+            let mut cells = cells.filter(|cell| {
+                let text = cell.text();
+                !text.trim().is_empty() && !values::means_null(text.trim())
+            });
+            cells.next().is_some_and(is_data) && cells.all(is_data)
+        };
+        let is_clear = if names_fields {
+            is_narrower || is_set_off
+        } else if is_padded(header) && above.iter().all(|row| row.cells.len() == 1) {
+            false // `Smith, John` among the values of a single column
+        } else {
+            (is_narrower && (0..header.cells.len()).any(heads_data))
+                || (is_set_off && above.len() < self.rows.len() - position)
+        };
+        if is_clear {
+            return Ok(header);
+        }
+        let (first, line) = (above[0].line, header.line);
+        Err(format!(
+            "line {first} or line {line} may be the header; give --header {first} to keep all \
+             rows, or --header {line} to leave out the lines above it"
+        ))
     }
 }
 
@@ -187,6 +240,10 @@ pub(super) struct Reader<'a> {
     separator: char,
     is_padded: bool,
     row_bytes: usize,
+    /// A cell is cut once it has so many bytes.
+    cell_bytes: usize,
+    /// The first line that was passed over although it may be a row of nulls.
+    pub(super) empty_line: Option<u64>,
 }
 
 impl<'a> Reader<'a> {
@@ -195,10 +252,18 @@ impl<'a> Reader<'a> {
         while text.line < line && text.peek()?.is_some() {
             text.take_line(0)?;
         }
-        Ok(Reader { text, separator, is_padded: false, row_bytes: 0 })
+        Ok(Reader {
+            text,
+            separator,
+            is_padded: false,
+            row_bytes: 0,
+            cell_bytes: usize::MAX,
+            empty_line: None,
+        })
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Row>, String> {
+        let mut empty_line = None;
         while self.text.peek()?.is_some() {
             let mut row = Row { line: self.text.line, cells: Vec::new() };
             self.row_bytes = 0;
@@ -217,22 +282,26 @@ impl<'a> Reader<'a> {
                 _ => false,
             };
             if !row.cells.iter().all(is_blank) {
+                self.empty_line = self.empty_line.or(empty_line);
                 return Ok(Some(row));
+            } else if row.cells.len() > 1 || self.separator == NO_SEPARATOR {
+                empty_line = empty_line.or(Some(row.line));
             }
         }
         Ok(None)
     }
 
     fn cell(&mut self) -> Result<Datum, String> {
-        let mut text = String::new();
+        let (mut text, mut is_blank) = (String::new(), true);
         while let Some(char) = self.text.peek()? {
             if char == self.separator || char == '\n' || char == '\r' {
                 break;
-            } else if char == '"' && text.bytes().all(|byte| byte == b' ') {
+            } else if char == '"' && is_blank {
                 return self.quoted();
             }
             self.text.take()?;
-            self.push(&mut text, char)?;
+            is_blank &= char == ' ';
+            self.push(&mut text, char, (!is_blank).then_some(self.separator))?;
         }
         if text == NULL_CELL {
             return Ok(Datum::Null);
@@ -251,7 +320,9 @@ impl<'a> Reader<'a> {
             match self.text.take()? {
                 None => return Err(opened("this quote is never closed")),
                 Some('"') if !self.text.skip('"')? => break,
-                Some(char) => self.push(&mut text, char).map_err(|_| opened(TOO_LONG))?,
+                Some(char) => {
+                    self.push(&mut text, char, Some('"')).map_err(|_| opened(TOO_LONG))?;
+                }
             }
         }
         loop {
@@ -270,13 +341,15 @@ impl<'a> Reader<'a> {
         Ok(Datum::Cell { text, is_quoted: true })
     }
 
-    fn push(&mut self, text: &mut String, char: char) -> Result<(), String> {
-        self.row_bytes += char.len_utf8();
-        if self.row_bytes > ROW_BYTES_MAX {
-            return Err(self.text.here(TOO_LONG));
+    /// Adds a character to a cell, and with a `stop` also the plain characters behind it.
+    fn push(&mut self, text: &mut String, char: char, stop: Option<char>) -> Result<(), String> {
+        let run = stop.map_or("", |stop| self.text.take_run([stop; 2]));
+        self.row_bytes += char.len_utf8() + run.len();
+        if text.len() < self.cell_bytes {
+            text.push(char);
+            text.push_str(run);
         }
-        text.push(char);
-        Ok(())
+        if self.row_bytes > ROW_BYTES_MAX { Err(self.text.here(TOO_LONG)) } else { Ok(()) }
     }
 }
 

@@ -46,6 +46,21 @@ pub(super) fn is_date(text: &str) -> bool {
     read(Order::Dmy).or_else(|| read(Order::Mdy)).is_some()
 }
 
+/// Whether a text that reads as a date is rather a version, a list or a code: `2024.1.2`,
+/// `1,2,2024`, `4711-1-2`.
+pub(super) fn is_code(text: &str) -> bool {
+    let parts: Vec<&str> = text.split(['-', '/', '.', ' ', ',']).collect();
+    let is_digits = |part: &&str| part.bytes().all(|byte| byte.is_ascii_digit());
+    if text.starts_with(['+', '-']) || !parts.iter().all(is_digits) {
+        return false;
+    }
+    let is_short = parts.iter().any(|part| part.len() == 1);
+    let is_far = |part: &&str| part.len() == 4 && !("1000".."2200").contains(part);
+    !text.contains(['-', '/', '.'])
+        || (is_short && text.contains('.') && !text.contains(' ') && parts[0].len() == 4)
+        || (is_short && parts.iter().any(is_far) && !text.contains('/'))
+}
+
 /// Reads a date with or without a time.
 pub(super) fn moment(text: &str, reading: Reading) -> Option<Moment> {
     let Some(colon) = text.find(':') else {

@@ -8,7 +8,7 @@ use quorate::{Access, Database, Isolation, Transaction};
 
 use super::datum::{Datum, csv_row, json_object};
 use super::options::{ExportOptions, Format};
-use super::{fields, names, progress, rows, values};
+use super::{fields, formulas, names, progress, rows, values};
 use crate::failure::Failure;
 use crate::output;
 use crate::shell::interrupt;
@@ -21,18 +21,30 @@ pub(crate) struct Writer {
     names: Vec<String>,
     /// CSV for a terminal has its control characters escaped.
     is_shown: bool,
+    /// CSV for a spreadsheet has no text that runs as a formula.
+    is_guarded: bool,
     count: u64,
 }
 
 impl Writer {
     pub(crate) fn begin(
         out: &mut dyn Write,
-        (format, separator): (Format, char),
+        shape: (Format, char),
         names: &[String],
         is_shown: bool,
     ) -> io::Result<Writer> {
+        Writer::begin_guarded(out, shape, names, is_shown, false)
+    }
+
+    fn begin_guarded(
+        out: &mut dyn Write,
+        (format, separator): (Format, char),
+        names: &[String],
+        is_shown: bool,
+        is_guarded: bool,
+    ) -> io::Result<Writer> {
         let keys = names::distinct(names.iter().cloned());
-        let writer = Writer { format, separator, names: keys, is_shown, count: 0 };
+        let writer = Writer { format, separator, names: keys, is_shown, is_guarded, count: 0 };
         if format == Format::Csv {
             writer.csv(out, &names.iter().cloned().map(Datum::Text).collect::<Vec<_>>())?;
         }
@@ -59,7 +71,12 @@ impl Writer {
     }
 
     fn csv(&self, out: &mut dyn Write, row: &[Datum]) -> io::Result<()> {
-        let line = csv_row(row, self.separator);
+        let guard = |datum: &Datum| match datum {
+            Datum::Text(text) => Datum::Text(formulas::guarded(text).unwrap_or(text.clone())),
+            other => other.clone(),
+        };
+        let guarded: Option<Vec<_>> = self.is_guarded.then(|| row.iter().map(guard).collect());
+        let line = csv_row(guarded.as_deref().unwrap_or(row), self.separator);
         writeln!(out, "{}", if self.is_shown { output::shown(&line) } else { line })
     }
 }
@@ -108,7 +125,8 @@ fn write(
         write!(out, "\u{feff}")?;
     }
     let names: Vec<String> = fields(class).map(|(_, field)| field.name.clone()).collect();
-    let mut writer = Writer::begin(out, shape, &names, is_shown)?;
+    let is_guarded = options.guard || (options.bom && !options.no_guard);
+    let mut writer = Writer::begin_guarded(out, shape, &names, is_shown, is_guarded)?;
     let is_piped = options.file.as_deref().is_none_or(|path| path == Path::new("-"));
     let bar = progress("writing", records, options.quiet || is_piped);
     for (_, record) in scan {

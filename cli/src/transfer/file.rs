@@ -7,7 +7,8 @@ use indicatif::ProgressBar;
 use super::datum::{Datum, cited};
 use super::options::{Format, ImportOptions};
 use super::text::Input;
-use super::{CELLS_MAX, Row, csv, json, names, progress};
+use super::{CELLS_MAX, Row, csv, formulas, json, names, progress};
+use crate::output;
 use crate::shell::interrupt;
 
 /// A file whose columns are known.
@@ -43,7 +44,8 @@ impl<'o> File<'o> {
         }
         let member = match &options.rows {
             Some(member) => Some(member.clone()),
-            None => wrapper(&input, fields, notes)?,
+            None if options.format == Some(Format::Jsonl) => None,
+            None => wrapper(&input, options, fields, notes)?,
         };
         let (mut header, mut columns) = (Vec::new(), HashMap::new());
         let mut reader = json::Reader::new(input.text(), member.as_deref());
@@ -70,6 +72,11 @@ impl<'o> File<'o> {
             Kind::Csv(layout) => [',', csv::NO_SEPARATOR].contains(&layout.separator),
             Kind::Json { .. } => true,
         }
+    }
+
+    /// Whether the programs that write such files use the decimal comma.
+    pub(super) fn implies_comma(&self) -> bool {
+        matches!(&self.kind, Kind::Csv(layout) if layout.separator == ';')
     }
 
     /// The place of a cell, for a message.
@@ -148,6 +155,7 @@ fn is_json(input: &Input, options: &ImportOptions) -> Result<bool, String> {
 /// The key with the rows, if the file is one object such as `{"count": 2, "data": [{..}, {..}]}`.
 fn wrapper(
     input: &Input,
+    options: &ImportOptions,
     fields: &[&str],
     notes: &mut Vec<String>,
 ) -> Result<Option<String>, String> {
@@ -163,7 +171,19 @@ fn wrapper(
     match members.iter().filter(holds_rows).map(|(key, _)| key).collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [key] => {
-            notes.push(format!("the rows are the items of the key {}", cited(key)));
+            let others = members.iter().map(|(other, _)| other.as_str()).filter(|it| *it != key);
+            if !is_envelope(key, others.clone(), options, fields) {
+                return Err(format!(
+                    "line {line}: the object may be one row, or hold the rows in {0}; give \
+                     --format jsonl for one row, or --rows {0} to leave out the other keys",
+                    cited(key)
+                ));
+            }
+            let mut note = format!("the rows are the items of the key {}", cited(key));
+            if members.len() > 1 {
+                note += &format!("; left out: {}", output::shown(&super::listed(others)));
+            }
+            notes.push(note);
             Ok(Some(key.clone()))
         }
         [first, second, ..] => Err(format!(
@@ -172,6 +192,25 @@ fn wrapper(
             cited(second)
         )),
     }
+}
+
+/// Whether an object with a list under `key` only describes that list. An order with its items is
+/// a row itself, and the values of its `others` keys would be lost.
+fn is_envelope<'k>(
+    key: &str,
+    others: impl Iterator<Item = &'k str> + Clone,
+    options: &ImportOptions,
+    fields: &[&str],
+) -> bool {
+    const LISTS: &str = "data rows records results result features value values entries";
+    const ABOUT: &str = "count total totalcount size length next previous prev page pages perpage \
+        pagesize limit offset cursor nextcursor hasmore links meta metadata pagination paging ok \
+        success status schema version";
+    let is_among = |words: &str, key: &str| words.split(' ').any(|word| word == names::key(key));
+    let is_table = options.table.as_ref().is_some_and(|name| names::key(name) == names::key(key));
+    let is_field = |key: &str| names::key(key) == "id" || names::find(fields, key).is_some();
+    others.clone().all(|other| is_among(ABOUT, other))
+        || ((is_table || is_among(LISTS, key)) && !others.clone().any(is_field))
 }
 
 /// One reading of a file.
@@ -200,11 +239,20 @@ impl Rows<'_> {
             for cell in &mut row.cells {
                 if options.null.iter().any(|null| *null == cell.text().trim()) {
                     *cell = Datum::Null;
+                } else if let (true, Datum::Cell { text, .. }) = (options.unguard, cell)
+                    && let Some(plain) = formulas::unguarded(text)
+                {
+                    *text = plain.to_owned();
                 }
             }
             return Ok(Some(row));
         }
         Ok(None)
+    }
+
+    /// The first line so far that was passed over although it may be a row of nulls.
+    pub(super) fn empty_line(&self) -> Option<u64> {
+        if let Reader::Csv(reader) = &self.reader { reader.empty_line } else { None }
     }
 
     fn read(&mut self) -> Result<Option<Row>, String> {

@@ -11,9 +11,9 @@ use super::datum::cited;
 use super::file::File;
 use super::load::{Load, Target};
 use super::options::ImportOptions;
-use super::survey::{self, Column};
+use super::survey::{self, Column, Size};
 use super::values::Style;
-use super::{class_named, fields, listed, names, rows};
+use super::{class_named, fields, listed, names, numbered, rows};
 use crate::failure::Failure;
 
 /// The columns to import, each with its type in a new table.
@@ -38,14 +38,14 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let fields: Vec<&str> = class.into_iter().flat_map(fields).map(|f| &*f.1.name).collect();
     let mut notes = Vec::new();
     let file = File::open(options, &fields, &mut notes).map_err(refused)?;
-    let (planned, count) = plan(&file, class, options, &mut notes).map_err(refused)?;
+    let (planned, size) = plan(&file, class, options, &mut notes).map_err(refused)?;
     let mut summary = String::new();
     if class.is_none() {
         summary = create(database, &table, &planned).map_err(refused)?;
     }
     let targets = planned.into_iter().map(|(target, _)| target).collect();
     let load = Load { database, file: &file, table: &table, targets, options };
-    let (written, skipped) = load.run(count, class.is_some()).map_err(|mut failure| {
+    let (written, skipped) = load.run(size, class.is_some()).map_err(|mut failure| {
         let created =
             if class.is_none() { format!(" The table {table} was created.") } else { "".into() };
         failure.message = format!("{name}: {}{created}", failure.message);
@@ -71,13 +71,13 @@ fn table_name(dictionary: &Dictionary, options: &ImportOptions) -> Result<String
     }
 }
 
-/// The columns to import, and the number of rows.
+/// The columns to import, and the size of the rows.
 fn plan(
     file: &File<'_>,
     class: Option<&ClassDef>,
     options: &ImportOptions,
     notes: &mut Vec<String>,
-) -> Result<(Planned, u64), String> {
+) -> Result<(Planned, Size), String> {
     let mut wanted: Vec<Option<String>> = file.header.iter().cloned().map(Some).collect();
     if let Some(class) = class.filter(|_| options.no_header) {
         let has_all = wanted.len() >= fields(class).count();
@@ -91,8 +91,7 @@ fn plan(
     for column in &options.ignore {
         wanted[file.column(column)?] = None;
     }
-    let mut columns: Vec<_> =
-        wanted.iter().map(|name| name.as_ref().map(|_| Column::default())).collect();
+    let mut columns: Vec<_> = wanted.iter().map(|name| name.as_deref().map(Column::new)).collect();
     if let Some(class) = class {
         match_fields(class, &mut wanted, &mut columns, notes)?;
     } else {
@@ -100,7 +99,7 @@ fn plan(
             columns[file.column(name)?].iter_mut().for_each(|c| c.known = Some(Type::String));
         }
     }
-    let count = survey::read(file, &mut columns, options)?;
+    let size = survey::read(file, &mut columns, options, notes)?;
     for (at, (name, slot)) in wanted.iter().zip(&mut columns).enumerate() {
         let Some(column) = slot.as_ref().filter(|_| name.as_deref() == Some("")) else { continue };
         match (column.first(), class) {
@@ -117,10 +116,10 @@ fn plan(
     }
     let found = survey::conclude(file, &columns, options, notes)?;
     let planned = targets(wanted, found, class.is_none(), notes);
-    if planned.is_empty() && (count > 0 || class.is_none()) {
+    if planned.is_empty() && (size.rows > 0 || class.is_none()) {
         return Err("the file has no column to import".to_owned());
     }
-    Ok((planned, count))
+    Ok((planned, size))
 }
 
 /// Replaces each header by the name of its field, and gives its column the field's type.
@@ -161,7 +160,8 @@ fn match_fields(
         }
     }
     let absent = declared.iter().zip(&sources).filter(|(_, source)| source.is_none());
-    let absent = absent.filter(|(field, _)| field.ty != Type::Autoid);
+    let key = numbered(class).map(|(_, key)| &key.name);
+    let absent = absent.filter(|(field, _)| field.ty != Type::Autoid && Some(&field.name) != key);
     if absent.clone().next().is_some() && !wanted.is_empty() {
         let absent = listed(absent.map(|(field, _)| field.name.as_str()));
         notes.push(format!("these fields have no column and got their defaults: {absent}"));
@@ -182,7 +182,7 @@ fn targets(
     let mut kept: Vec<_> = kept.collect();
     if is_new {
         let names = names::distinct(kept.iter().map(|(target, _)| {
-            names::identifier(&target.field).unwrap_or(format!("column_{}", target.column + 1))
+            names::field(&target.field).unwrap_or(format!("column_{}", target.column + 1))
         }));
         for ((target, _), name) in kept.iter_mut().zip(names) {
             if !target.field.is_empty() && names::key(&target.field) != names::key(&name) {

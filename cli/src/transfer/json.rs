@@ -151,7 +151,10 @@ impl<'a> Reader<'a> {
                 }
                 Some(char) => raw.push(char),
             }
-            self.count(1)?;
+            let run = self.text.take_run(['"', '\\']);
+            raw.push_str(run);
+            let bytes = 1 + run.len();
+            self.count(bytes)?;
         }
         if !has_escapes {
             return Ok(raw);

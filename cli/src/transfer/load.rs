@@ -4,7 +4,7 @@
 //! and a failure after that must say which rows stay and where to go on.
 
 use indicatif::ProgressBar;
-use quorate::schema::FieldDef;
+use quorate::schema::{FieldDef, Type};
 use quorate::{
     Access, CommitError, Connection, Database, Error, Handle, Isolation, Transaction, Value,
 };
@@ -12,8 +12,9 @@ use quorate::{
 use super::datum::Datum;
 use super::file::{File, Rows};
 use super::options::ImportOptions;
+use super::survey::Size;
 use super::values::{self, Style};
-use super::{Row, rows};
+use super::{Row, numbered, rows};
 use crate::failure::Failure;
 use crate::output;
 
@@ -59,10 +60,11 @@ struct State {
 type Fields<'a> = Vec<(&'a Target, &'a FieldDef)>;
 
 impl Load<'_> {
-    /// Writes the `count` rows of the file. Gives how many were written and how many left out.
-    pub(super) fn run(&self, count: u64, needs_check: bool) -> Result<(u64, u64), Failure> {
+    /// Writes the rows of the file. Gives how many were written and how many left out.
+    pub(super) fn run(&self, size: Size, needs_check: bool) -> Result<(u64, u64), Failure> {
         let mut state = State::default();
-        let needs_check = needs_check && count > BATCH_ROWS && !self.options.skip_bad_rows;
+        let is_large = size.rows > BATCH_ROWS || size.bytes >= BATCH_BYTES;
+        let needs_check = needs_check && is_large && !self.options.skip_bad_rows;
         let done =
             self.database.connect().map_err(|error| error.to_string()).and_then(|mut own| {
                 if needs_check {
@@ -102,10 +104,15 @@ impl Load<'_> {
         transaction: &Transaction<'_>,
         fields: &Fields<'f>,
         row: &Row,
+        key: Option<&Key<'_>>,
     ) -> Result<Vec<(&'f str, Value)>, String> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
         let value = |&(target, field): &(&'f Target, &'f FieldDef)| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
+            if key.is_some_and(|key| key.field.name == field.name) && values::is_empty(field, datum)
+            {
+                return Ok((field.name.as_str(), Value::Null));
+            }
             match values::field_value(transaction, field, datum, target.style) {
                 Ok(value) => Ok((field.name.as_str(), value)),
                 Err(why) => Err(format!("{}: {why}", self.file.place(row.line, target.column))),
@@ -118,9 +125,10 @@ impl Load<'_> {
         let begun = connection.begin(Access::ReadOnly, Isolation::Snapshot);
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, _] = self.fields(&transaction)?;
+        let key = Key::of(&transaction, self.table)?;
         let mut rows = self.file.rows("checking")?;
         while let Some(row) = rows.next()? {
-            self.values(&transaction, &plain, &row)?;
+            self.values(&transaction, &plain, &row, key.as_ref())?;
         }
         Ok(())
     }
@@ -135,6 +143,7 @@ impl Load<'_> {
         let begun = own.begin(Access::ReadWrite, Isolation::Snapshot);
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, linking] = self.fields(&transaction)?;
+        let mut key = Key::of(&transaction, self.table)?;
         let (mut count, mut bytes, linked_before) = (0, 0, state.links.len());
         // One row more than a batch is asked for, so that a file of exactly that size ends here.
         while !state.is_read && count <= BATCH_ROWS && bytes < BATCH_BYTES {
@@ -142,20 +151,7 @@ impl Load<'_> {
                 state.is_read = true;
                 break;
             };
-            let values =
-                self.file.check_width(&row).and_then(|()| self.values(&transaction, &plain, &row));
-            let inserted = match values.map(|values| transaction.insert_values(self.table, &values))
-            {
-                Ok(Err(Error::UniqueViolation { index, key, .. })) => Err(format!(
-                    "line {}: another row has the key {key} of the unique index {index}",
-                    row.line
-                )),
-                Ok(Err(error @ Error::Value(_))) => Err(format!("line {}: {error}", row.line)),
-                Ok(Err(error)) => return Err(format!("line {}: {error}", row.line)),
-                Ok(Ok(handle)) => Ok(handle),
-                Err(why) => Err(why),
-            };
-            let handle = match inserted {
+            let handle = match self.insert(&transaction, &plain, &row, key.as_mut())? {
                 Ok(handle) => handle,
                 Err(why) => {
                     self.skip(why, &rows.bar, state)?;
@@ -163,7 +159,7 @@ impl Load<'_> {
                 }
             };
             count += 1;
-            bytes += row.cells.iter().map(|cell| 8 + cell.text().len()).sum::<usize>();
+            bytes += row.bytes();
             state.shares_lines |= state.open_lines.is_some_and(|lines| lines.1 == row.line);
             state.open_lines = Some((state.open_lines.map_or(row.line, |lines| lines.0), row.line));
             if !linking.is_empty() {
@@ -173,7 +169,7 @@ impl Load<'_> {
         let linked = if state.is_read { BATCH_ROWS as usize } else { 0 };
         let unlinked = state.links.len().saturating_sub(linked);
         for (handle, row) in &state.links[unlinked..] {
-            let values = self.values(&transaction, &linking, row)?;
+            let values = self.values(&transaction, &linking, row, None)?;
             let updated = transaction.update_fields(*handle, &values);
             updated.map_err(|error| format!("line {}: {error}", row.line))?;
         }
@@ -190,6 +186,38 @@ impl Load<'_> {
         Ok(())
     }
 
+    /// Inserts a row. The inner error is the row's own, so other rows may still fit.
+    fn insert<'t>(
+        &self,
+        transaction: &Transaction<'_>,
+        plain: &Fields<'t>,
+        row: &Row,
+        key: Option<&mut Key<'t>>,
+    ) -> Result<Result<Handle, String>, String> {
+        let values = self.file.check_width(row);
+        let mut values =
+            match values.and_then(|()| self.values(transaction, plain, row, key.as_deref())) {
+                Ok(values) => values,
+                Err(why) => return Ok(Err(why)),
+            };
+        let at_line = |why: &dyn std::fmt::Display| format!("line {}: {why}", row.line);
+        let number = key.as_ref().map(|key| key.fill(&mut values)).transpose();
+        let number = number.map_err(|why| at_line(&why))?;
+        match transaction.insert_values(self.table, &values) {
+            Ok(handle) => {
+                if let Some(key) = key {
+                    key.greatest = key.greatest.max(number);
+                }
+                Ok(Ok(handle))
+            }
+            Err(Error::UniqueViolation { index, key, .. }) => Ok(Err(at_line(&format!(
+                "another row has the key {key} of the unique index {index}"
+            )))),
+            Err(error @ Error::Value(_)) => Ok(Err(at_line(&error))),
+            Err(error) => Err(at_line(&error)),
+        }
+    }
+
     fn skip(&self, why: String, bar: &ProgressBar, state: &mut State) -> Result<(), String> {
         if !self.options.skip_bad_rows {
             return Err(why);
@@ -200,6 +228,50 @@ impl Load<'_> {
             bar.suspend(|| output::note(&format!("left out {why}")));
         }
         Ok(())
+    }
+}
+
+/// An `INTEGER PRIMARY KEY`. A row without one gets the greatest plus one, as in `INSERT`.
+struct Key<'t> {
+    field: &'t FieldDef,
+    greatest: Option<i128>,
+}
+
+impl<'t> Key<'t> {
+    fn of(transaction: &Transaction<'t>, table: &str) -> Result<Option<Key<'t>>, String> {
+        let class = transaction.dictionary().class_by_name(table);
+        let Some((index, field)) = class.and_then(numbered) else { return Ok(None) };
+        let mut cursor = transaction.cursor(table, &index.name).map_err(|why| why.to_string())?;
+        let part = &index.parts[0];
+        let last = if part.descending { cursor.first() } else { cursor.last() };
+        let greatest = last.and_then(|(_, record)| integer(&record.view().value(part.path[0])));
+        Ok(Some(Key { field, greatest }))
+    }
+
+    /// Adds the key to the values of a row if they lack it, and returns it.
+    fn fill(&self, values: &mut Vec<(&'t str, Value)>) -> Result<i128, String> {
+        let name = self.field.name.as_str();
+        let given = values.iter().find(|(field, _)| *field == name);
+        if let Some(given) = given.and_then(|(_, value)| integer(value)) {
+            return Ok(given);
+        }
+        let next = self.greatest.unwrap_or(0) + 1;
+        let value = match self.field.ty {
+            Type::Signed(_) => next.try_into().map(Value::Signed),
+            _ => next.try_into().map(Value::Unsigned),
+        };
+        let value = value.map_err(|_| format!("{name} has no number left above its greatest"))?;
+        values.retain(|(field, _)| *field != name);
+        values.push((name, value));
+        Ok(next)
+    }
+}
+
+fn integer(value: &Value) -> Option<i128> {
+    match value {
+        Value::Signed(number) => Some((*number).into()),
+        Value::Unsigned(number) => Some((*number).into()),
+        _ => None,
     }
 }
 

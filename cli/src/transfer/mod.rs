@@ -10,12 +10,14 @@ mod dates;
 pub(crate) mod datum;
 pub(crate) mod export;
 mod file;
+mod formulas;
 pub(crate) mod import;
 pub(crate) mod json;
 mod load;
 pub(crate) mod names;
 mod numbers;
 pub(crate) mod options;
+mod spelling;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -25,7 +27,7 @@ pub(crate) mod values;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate::schema::{ClassDef, FieldDef, FieldId};
+use quorate::schema::{ClassDef, FieldDef, FieldId, IndexDef, IndexKind, Type};
 use quorate::{Database, Dictionary};
 
 use datum::Datum;
@@ -43,6 +45,13 @@ struct Row {
     cells: Vec<Datum>,
 }
 
+impl Row {
+    /// About the bytes that it adds to a transaction.
+    fn bytes(&self) -> usize {
+        self.cells.iter().map(|cell| 8 + cell.text().len()).sum()
+    }
+}
+
 /// The class that a user means: SQL ignores the case of names.
 pub(crate) fn class_named<'d>(dictionary: &'d Dictionary, name: &str) -> Option<&'d ClassDef> {
     let classes = || dictionary.classes().iter().filter(|class| !class.is_placeholder());
@@ -53,6 +62,14 @@ pub(crate) fn class_named<'d>(dictionary: &'d Dictionary, name: &str) -> Option<
 /// The fields of a class, without the placeholders of dropped ones.
 pub(crate) fn fields(class: &ClassDef) -> impl Iterator<Item = (FieldId, &FieldDef)> + Clone {
     (0..).map(FieldId).zip(&class.fields).filter(|(_, field)| !field.is_placeholder())
+}
+
+/// The index and the field of SQL's `INTEGER PRIMARY KEY`, which numbers rows that have no key.
+fn numbered(class: &ClassDef) -> Option<(&IndexDef, &FieldDef)> {
+    let index = class.index("primary_key").filter(|it| it.unique && it.kind == IndexKind::Tree)?;
+    let [part] = &index.parts[..] else { return None };
+    let field = &class.fields[part.path[0].0 as usize];
+    matches!(field.ty, Type::Signed(_) | Type::Unsigned(_)).then_some((index, field))
 }
 
 /// Adds the declarations of a schema text to the database.

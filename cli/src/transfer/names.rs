@@ -1,5 +1,7 @@
 //! Headers as people write them, and the names of fields that they stand for.
 
+use quorate::schema::is_name_char;
+
 /// The form in which two names are compared: `Unit Price`, `unit_price` and `unitPrice` agree.
 pub(super) fn key(name: &str) -> String {
     unaccented(name).chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
@@ -14,7 +16,7 @@ pub(crate) fn find(names: &[&str], header: &str) -> Option<usize> {
     })
 }
 
-/// A name that the schema language accepts, or None if the header has no Latin letter or digit.
+/// A name of ASCII characters, or None if the header has no Latin letter or digit.
 pub(crate) fn identifier(header: &str) -> Option<String> {
     let plain = unaccented(header);
     let words = plain.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -24,6 +26,25 @@ pub(crate) fn identifier(header: &str) -> Option<String> {
         name.insert(0, '_');
     }
     (!name.is_empty()).then_some(name)
+}
+
+/// The name of a new field. Accents and single symbols such as the Greek letter for micro give way
+/// to [`identifier`], which is easier to type; words of other scripts are kept.
+pub(super) fn field(header: &str) -> Option<String> {
+    let plain = unaccented(header);
+    let foreign = plain.chars().filter(|char| !char.is_ascii() && char.is_alphabetic()).count();
+    if foreign == 0 || (foreign == 1 && plain.contains(|char: char| char.is_ascii_alphabetic())) {
+        return identifier(header);
+    }
+    let words = header.split(|char| !is_name_char(char)).filter(|word| !word.is_empty());
+    let mut name = words.collect::<Vec<_>>().join("_");
+    while name.len() > 200 {
+        name.pop();
+    }
+    if !name.starts_with(|char: char| char.is_alphabetic() || char == '_') {
+        name.insert(0, '_');
+    }
+    Some(name)
 }
 
 /// Names that differ in more than case, as SQL and JSON objects need them.

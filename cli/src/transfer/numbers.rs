@@ -46,6 +46,22 @@ pub(super) fn is_code(text: &str) -> bool {
         || (text.matches('.').count() == 3 && !text.contains(','))
 }
 
+/// Whether a double keeps all digits of a plain number.
+pub(super) fn fits_double(plain: &str) -> bool {
+    let digits = |number: &str| {
+        let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.trim_matches(['-', '0', '.']).replace('.', "")
+    };
+    if plain.len() <= 15 && !plain.contains(['e', 'E']) {
+        return true;
+    }
+    let (given, real) = (digits(plain), plain.parse::<f64>().unwrap_or(f64::NAN));
+    // Programs print either the shortest digits of a double, or a fixed number of them.
+    given.is_empty()
+        || digits(&format!("{real:e}")) == given
+        || (given.len() <= 19 && digits(&format!("{real:.*e}", given.len() - 1)) == given)
+}
+
 /// The integer that a plain number is exactly: `12`, `12.0` and `1.2e1` are, `12.5` is not.
 pub(super) fn whole(plain: &str) -> Option<i128> {
     let (body, exponent) = plain.split_once(['e', 'E']).unwrap_or((plain, "0"));

@@ -79,6 +79,10 @@ pub(crate) struct ImportOptions {
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub(crate) null: Vec<String>,
 
+    /// Remove the ' that an export for spreadsheets has put before formulas
+    #[arg(long)]
+    pub(crate) unguard: bool,
+
     /// Accept rows with too few cells, and take the missing cells as empty
     #[arg(long)]
     pub(crate) fill: bool,
@@ -117,9 +121,17 @@ pub(crate) struct ExportOptions {
     #[arg(long, value_name = "CHAR", value_parser = separator, alias = "delimiter")]
     pub(crate) separator: Option<char>,
 
-    /// Begin with a byte order mark, by which Excel knows UTF-8
+    /// Write for Excel: begin with a byte order mark, by which it knows UTF-8, and --guard CSV
     #[arg(long)]
     pub(crate) bom: bool,
+
+    /// In CSV, put ' before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    pub(crate) guard: bool,
+
+    /// Write all text as it is, even with --bom
+    #[arg(long, conflicts_with = "guard")]
+    pub(crate) no_guard: bool,
 
     /// Replace the file if it exists
     #[arg(long)]

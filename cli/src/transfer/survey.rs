@@ -4,22 +4,26 @@
 //! `1,234` or `1/2/2024` has two. If no cell of its column decides, the other columns do; if they
 //! do not either, the user must.
 
-use quorate::schema::Type;
+use quorate::schema::{MAX_VARIABLE_BYTES, Type};
 
-use super::Row;
 use super::dates::{self, Order, Reading};
 use super::datum::{Datum, cited};
 use super::file::File;
 use super::numbers::{self, Decimal};
 use super::options::ImportOptions;
+use super::spelling::Spellings;
 use super::values::{Style, means_null};
+use super::{Row, formulas, names};
 
 /// A cell that a message cites: its line, and its text in quotes.
-type Witness = Option<(u64, String)>;
+pub(super) type Witness = Option<(u64, String)>;
 
-fn witness(witness: &mut Witness, line: u64, text: &str) {
+pub(super) fn witness(witness: &mut Witness, line: u64, text: &str) {
     witness.get_or_insert_with(|| (line, cited(text)));
 }
+
+/// No number or date is longer, so a longer cell is text without a closer look.
+const SPELLING_BYTES_MAX: usize = 2000;
 
 /// The evidence for one of two readings.
 #[derive(Default)]
@@ -47,6 +51,11 @@ impl Choice {
             [false, true] => Some(1),
             _ => None,
         }
+    }
+
+    /// The first cell with two readings, if no cell of the column decides.
+    fn borrowed(&self) -> Option<&(u64, String)> {
+        self.open.as_ref().filter(|_| self.only == [None, None])
     }
 
     /// The reading of the column, or the line and the words for the reason why there is none.
@@ -83,9 +92,14 @@ const KINDS: [Kind; 5] = [Kind::Boolean, Kind::Number, Kind::Date, Kind::Time, K
 pub(super) struct Column {
     /// The type of its field, if the table exists or the user chose text.
     pub(super) known: Option<Type>,
+    /// Its header, as [`names::key`] spells it.
+    header: String,
     /// For each kind: how many cells have it, and the first of them.
     kinds: [(u64, Witness); 5],
     null_word: Witness,
+    /// The first text with an apostrophe before a formula.
+    guarded: Witness,
+    spellings: Spellings,
     decimal: Choice,
     order: Choice,
     /// Under each decimal sign: whether a number is no integer.
@@ -102,6 +116,10 @@ pub(super) struct Column {
 }
 
 impl Column {
+    pub(super) fn new(header: &str) -> Column {
+        Column { header: names::key(header), ..Column::default() }
+    }
+
     /// The first cell with content.
     pub(super) fn first(&self) -> Option<&(u64, String)> {
         self.kinds.iter().filter_map(|(_, first)| first.as_ref()).chain(&self.null_word).min()
@@ -111,8 +129,12 @@ impl Column {
         let text = datum.text();
         let text = text.trim();
         let is_new = self.known.is_none();
+        if matches!(datum, Datum::Cell { .. }) && formulas::unguarded(text).is_some() {
+            witness(&mut self.guarded, line, text);
+        }
         let kind = match (datum, &self.known) {
             _ if text.is_empty() => return,
+            _ if text.len() > SPELLING_BYTES_MAX => Kind::Text,
             (_, Some(Type::String | Type::Char(_) | Type::Enum(_) | Type::Ref(_))) => Kind::Text,
             _ if means_null(text) => return witness(&mut self.null_word, line, text),
             (Datum::Number(_), _) => self.see_number(text, line, Some(Decimal::Point), false),
@@ -138,20 +160,21 @@ impl Column {
         let readings = [Decimal::Point, Decimal::Comma]
             .map(|either| numbers::plain(text, sign.unwrap_or(either)));
         let Some(plain) = readings.iter().flatten().next() else { return Kind::Text };
-        let mantissa = plain.split(['e', 'E']).next().unwrap_or_default();
-        let digits = mantissa.trim_matches(['-', '0', '.']).replace('.', "").len();
         let is_integer =
             |plain: &str| plain.trim_start_matches('-').bytes().all(|b| b.is_ascii_digit());
         let fits = match is_integer(plain) {
             true => plain.parse::<i64>().is_ok(),
-            false => digits <= 19 && (digits == 0 || !plain.parse().is_ok_and(f64::is_infinite)),
+            false => numbers::fits_double(plain),
         };
         let is_word = !text.contains(|char: char| char.is_ascii_digit());
         if self.known.is_none() && ((!fits && !is_word) || (is_new && numbers::is_code(text))) {
             return Kind::Text;
         }
-        if is_integer(plain) && digits > 15 {
+        if is_integer(plain) && !numbers::fits_double(plain) {
             witness(&mut self.long, line, text);
+        }
+        if is_new && sign.is_none() && !is_word {
+            self.spellings.see(text, line);
         }
         for (has_fraction, plain) in self.has_fraction.iter_mut().zip(&readings) {
             *has_fraction |= plain.as_ref().is_some_and(|plain| !is_integer(plain));
@@ -165,6 +188,9 @@ impl Column {
     fn see_date(&mut self, text: &str, line: u64, options: &ImportOptions) -> Kind {
         let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
         if !text.contains(|char: char| char.is_ascii_digit()) || is_digits {
+            return Kind::Text;
+        }
+        if self.known.is_none() && options.dates.is_none() && dates::is_code(text) {
             return Kind::Text;
         }
         let readings = [Order::Dmy, Order::Mdy].map(|either| {
@@ -186,6 +212,17 @@ impl Column {
         Kind::Date
     }
 
+    /// The bytes that a cell takes at least among the texts and bytes of a record.
+    fn bytes(&self, datum: &Datum) -> usize {
+        match self.known {
+            None | Some(Type::String) => datum.text().len(),
+            Some(Type::Blob | Type::Binary(None)) => {
+                datum.text().trim().len().saturating_sub(2) / 2
+            }
+            Some(_) => 0,
+        }
+    }
+
     /// The kind of the column, and for a text column the cell that keeps it from another kind.
     fn kind(&self) -> (Kind, Witness) {
         match &self.known {
@@ -204,25 +241,37 @@ impl Column {
         match others.filter_map(|kind| self.kinds[*kind as usize].1.clone()).min() {
             Some(first) => (Kind::Text, Some(first)),
             None if most == Kind::Number && !self.has_digits => (Kind::Text, None),
-            None if self.long.is_some() && self.has_fraction == [true; 2] => {
+            None if self.long.is_some() && self.has_fraction.contains(&true) => {
                 (Kind::Text, self.long.clone())
             }
             None if self.far.is_some() && self.has_time => (Kind::Text, self.far.clone()),
-            None => (most, None),
+            None => match self.spellings.meaningful(&self.header) {
+                None => (most, None),
+                cell => (Kind::Text, cell),
+            },
         }
     }
 }
 
-/// Reads all rows into the findings about the columns, and gives their number.
+/// The size of a file's rows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Size {
+    pub(super) rows: u64,
+    /// As [`Row::bytes`] counts them.
+    pub(super) bytes: usize,
+}
+
+/// Reads all rows into the findings about the columns.
 pub(super) fn read(
     file: &File<'_>,
     columns: &mut [Option<Column>],
     options: &ImportOptions,
-) -> Result<u64, String> {
-    let (mut rows, mut count, mut last) = (file.rows("reading")?, 0, None);
+    notes: &mut Vec<String>,
+) -> Result<Size, String> {
+    let (mut rows, mut size, mut last) = (file.rows("reading")?, Size::default(), None);
     while let Some(row) = rows.next()? {
-        count += 1;
-        match file.check_width(&row) {
+        size = Size { rows: size.rows + 1, bytes: size.bytes + row.bytes() };
+        match file.check_width(&row).and_then(|()| check_size(file, columns, &row)) {
             Err(_) if options.skip_bad_rows => continue,
             checked => checked?,
         }
@@ -231,10 +280,31 @@ pub(super) fn read(
         }
         last = Some(row);
     }
-    match last.filter(|_| count > 1 && options.to_line.is_none()).as_ref().and_then(total) {
+    notes.extend(rows.empty_line().map(|line| {
+        format!(
+            "empty rows, as in line {line}, were passed over; a row of nulls needs \\N in a cell"
+        )
+    }));
+    match last.filter(|_| size.rows > 1 && options.to_line.is_none()).as_ref().and_then(total) {
         Some(message) => Err(message),
-        None => Ok(count),
+        None => Ok(size),
     }
+}
+
+fn check_size(file: &File<'_>, columns: &[Option<Column>], row: &Row) -> Result<(), String> {
+    let sizes = columns.iter().zip(&row.cells);
+    let sizes = sizes.map(|(column, datum)| column.as_ref().map_or(0, |it| it.bytes(datum)));
+    let bytes: usize = sizes.clone().sum();
+    if bytes <= MAX_VARIABLE_BYTES {
+        return Ok(());
+    }
+    let largest = sizes.enumerate().max_by_key(|(_, bytes)| *bytes).map_or(0, |(at, _)| at);
+    Err(format!(
+        "{}: the row has {bytes} bytes, and a record holds {MAX_VARIABLE_BYTES} at most; leave \
+         out the column with --ignore {}, or the row with --skip-bad-rows",
+        file.place(row.line, largest),
+        largest + 1
+    ))
 }
 
 /// A message if the last row of a sheet is the sum of the others.
@@ -266,23 +336,35 @@ pub(super) fn conclude(
         let (kind, obstacle) = column.kind();
         let or_text = if column.known.is_none() { ", or keep the column with --text" } else { "" };
         let stop = |(line, why), ask| format!("{}: {why}; {ask}{or_text}", file.place(line, at));
-        let (mut sign, mut order, mut assumed) = (0, 0, None);
+        let (mut sign, mut order, mut assumed, mut borrowed) = (0, 0, None, None);
         if kind == Kind::Number {
             let implied = (file.implies_point() && !column.has_open_comma).then_some(0);
             let is_open = common_sign.is_none() && column.decimal.only == [None, None];
             assumed = column.decimal.open.as_ref().filter(|_| is_open);
             let ask = "give --decimal point (1,234.5) or --decimal comma (1.234,5)";
             sign = column.decimal.decide(common_sign.or(implied)).map_err(|why| stop(why, ask))?;
+            let is_as_written = sign == 0 && !column.has_open_comma;
+            borrowed = column.decimal.borrowed().filter(|_| !is_as_written);
+            // Sheets have semicolons between their cells because their numbers have commas.
+            let is_usual = file.implies_comma() && common_sign == Some(1);
+            if let Some((line, text)) = column.spellings.unclear().filter(|_| !is_usual) {
+                let why = format!("{text} may be a number, a list or a code");
+                return Err(stop((*line, why), ask));
+            }
         } else if kind == Kind::Date {
             let ask = "give --dates dmy (day first) or --dates mdy (month first)";
             order = column.order.decide(common_order).map_err(|why| stop(why, ask))?;
+            borrowed = column.order.borrowed();
         }
+        let guarded = column.guarded.as_ref().filter(|_| !options.unguard);
         let is_local = kind == Kind::Date && column.known != Some(Type::Date);
         let local = column.local.as_ref().filter(|_| is_local && options.utc_offset.is_none());
         for (cell, what) in [
             (obstacle.as_ref(), "makes this a column of text"),
             (column.null_word.as_ref().filter(|_| kind != Kind::Text), "was read as no value"),
             (assumed, "was read with a decimal point; --decimal comma reads it as thousands"),
+            (borrowed, "has two readings, and got that of the other columns"),
+            (guarded, "keeps its apostrophe; --unguard removes the guards before formulas"),
             (local, "has no offset and was read as UTC; --utc-offset gives another"),
         ] {
             notes.extend(

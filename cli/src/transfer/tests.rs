@@ -214,3 +214,165 @@ fn every_type_survives_export_and_import() {
         }
     }
 }
+
+/// The type and the exported cells of the column `v` of a new table.
+fn column(cells: &[&str], flags: &str) -> Result<String, String> {
+    let (database, rows) = (database(""), cells.iter().map(|cell| format!("a,\"{cell}\"\n")));
+    let told =
+        imported(&database, format!("k,v\n{}", rows.collect::<String>()), &format!("T {flags}"))?;
+    let ty = told.split_once(", v ").and_then(|(_, rest)| rest.split_once(')')).expect(&told).0;
+    let file = exported(&database, "T", "a.csv").replace('"', "");
+    let cells: Vec<_> = file.lines().skip(1).map(|line| &line[2..]).collect();
+    Ok(format!("{ty} {}", cells.join(" ")))
+}
+
+#[test]
+fn a_spelling_that_a_type_would_lose_stays_text() {
+    for cells in [
+        &["1.10", "1.1"][..],
+        &["3.9", "3.10", "3.11", "4"],
+        &["250.00", "250.0", "250.01"],
+        &["12e3", "4711"],
+        &["1.", "2."],
+        &["9007199254740993", "0.5"],
+        &["1234567890123456.78"],
+        &["0.1234567890123456789"],
+        &["1e-400", "0.5"],
+        &["2024.1.2", "2024.3.1"],
+        &["1,2,2024"],
+        &["4711-1-2"],
+    ] {
+        assert_eq!(column(cells, ""), Ok(format!("string {}", cells.join(" "))));
+    }
+    let database = database("");
+    imported(&database, "Version\n1.10\n2.20\n", "T").expect("it is clear");
+    assert_eq!(exported(&database, "T", "a.csv"), "Version\n1.10\n2.20\n");
+}
+
+#[test]
+fn amounts_and_dates_keep_their_types() {
+    for (cells, flags, expected) in [
+        (&["1.10", "2.25", "3"][..], "", "double 1.1 2.25 3.0"),
+        (&["1.50", "2.5", "3.05"], "", "double 1.5 2.5 3.05"),
+        (&["1.10", "1.1"], "--decimal point", "double 1.1 1.1"),
+        (&["1e3", "0.5"], "", "double 1000.0 0.5"),
+        (&["0.10000000000000001", "1.000000000000000056e-01"], "", "double 0.1 0.1"),
+        (&["1,2", "3,05"], "", "double 1.2 3.05"),
+        (&["1,234,567", "100,200"], "", "int8 1234567 100200"),
+        (&["2024.01.02", "1.2.2024", "2024-1-2"], "", "date 2024-01-02 2024-02-01 2024-01-02"),
+    ] {
+        assert_eq!(column(cells, flags).as_deref(), Ok(expected));
+    }
+}
+
+#[test]
+fn a_cell_that_may_be_a_list_or_a_code_stops_the_import() {
+    for (cell, sign, number) in [
+        ("1,2", "comma", "double 1.2"),
+        ("100,200,300", "point", "int8 100200300"),
+        ("10.100.200", "comma", "int8 10100200"),
+        ("555 123", "point", "int8 555123"),
+        ("2-", "point", "int8 -2"),
+        ("(0.25)", "point", "double -0.25"),
+    ] {
+        let error = column(&[cell], "").expect_err(cell);
+        assert!(error.contains("--text") && error.ends_with("Nothing was written."), "{error}");
+        assert_eq!(column(&[cell], "--text v"), Ok(format!("string {cell}")));
+        assert_eq!(column(&[cell], &format!("--decimal {sign}")).as_deref(), Ok(number));
+    }
+    column(&["1,2", "5,100", "7"], "").expect_err("all of them may be lists");
+}
+
+#[test]
+fn lines_above_a_header_are_left_out_only_if_they_cannot_be_rows() {
+    for (file, rows) in [
+        ("name\nAnna\nBob\nSmith, John\nLee, Tom\nIto, Ken\n", 5),
+        ("place\nMain St, Graz, AT\nHigh St, Bath, GB\n", 2),
+        ("tags\nred\nred,green,blue\nred,blue,grey\nblue,red,tan\n", 4),
+        ("name,,,\nAnna,a,b,c\nBob,d,e,f\n", 2),
+    ] {
+        let database = database("");
+        let error = imported(&database, file, "T").expect_err(file);
+        assert!(error.contains("--header 1 to keep all rows"), "{error}");
+        let told = imported(&database, file, "T --header 1").expect(file);
+        assert!(told.contains(&format!("imported {rows} rows")), "{told}");
+    }
+    for file in ["Sales\na,b,c\nx,y,1\n", "Sales\n\na,b,c\nx,y,z\n", "# sales\na,b,c\nx,y,z\n"] {
+        let told = imported(&database(""), file, "T").expect(file);
+        assert!(told.contains("(a string, b string, c ") && told.contains("1 row"), "{told}");
+    }
+}
+
+#[test]
+fn no_value_is_dropped_or_bent_to_fit() {
+    let database = database("enum G { A, in_work }; struct P { int4 x; }; class E { G g; P p; };");
+    let order = r#"{"id": 7, "customer": "Anna", "items": [{"n": 1}, {"n": 2}]}"#;
+    for (file, flags, expected) in [
+        ("g\nA+\n", "E", "\"A+\" is not one of"),
+        (r#"{"g": "A", "p": {"x": 1, "X": 2}}"#, "E", "two keys"),
+        (order, "T", "--format jsonl"),
+    ] {
+        let error = imported(&database, file, flags).expect_err(file);
+        assert!(error.contains(expected), "{error}");
+    }
+    imported(&database, "g\nIn Work\n", "E").expect("only the spelling differs");
+    assert!(imported(&database, order, "T --format jsonl").expect("a row").contains("customer"));
+    let told = imported(&database, "n\n1\n\n3\n\n", "Gaps").expect("it is clear");
+    assert!(told.contains("empty rows, as in line 3"), "{told}");
+    imported(&database, "a ,b\n x, y \n", "Spaces").expect("a stray space");
+    assert_eq!(exported(&database, "Spaces", "a.csv"), "a,b\n\" x\",\" y \"\n");
+}
+
+#[test]
+fn headers_of_any_script_name_their_fields() {
+    let database = database("");
+    let file = "Имя,Цена (USD),名前,ชื่อ,क्रम,2024年,Größe\na,b,c,d,e,f,g\n";
+    for _ in 0..2 {
+        imported(&database, file, "T").expect("into a new table, then into the same");
+    }
+    let names = "Имя,Цена_USD,名前,ชื่อ,क्रम,_2024年,Grosse";
+    assert_eq!(exported(&database, "T", "a.csv").lines().next(), Some(names));
+}
+
+#[test]
+fn rows_without_an_integer_primary_key_are_numbered() {
+    let database = database("class N { int8 id; string s; unique tree<id> primary_key; };");
+    imported(&database, "s\na\nb\nc\nd\ne\nf\ng\n", "N").expect("several transactions");
+    imported(&database, "id,s\n20,h\n,i\n10,j\n,k\n,l\n", "N").expect("some keys are given");
+    let rows = "id,s 1,a 2,b 3,c 4,d 5,e 6,f 7,g 20,h 21,i 10,j 22,k 23,l ";
+    assert_eq!(exported(&database, "N", "a.csv").replace('\n', " "), rows);
+    let error = imported(&database, format!("id,s\n{},m\n,n\n", i64::MAX), "N").expect_err("full");
+    assert!(error.contains("line 3: id has no number left"), "{error}");
+}
+
+#[test]
+fn a_row_that_no_record_holds_is_refused_before_the_table_is_made() {
+    let database = database("");
+    let cell = "7".repeat(quorate::schema::MAX_VARIABLE_BYTES);
+    let error = imported(&database, format!("a,b\nx,y\nx,\"{cell}\"\n"), "T --separator ,")
+        .expect_err("large");
+    assert!(error.contains("line 3, column 2") && error.ends_with("Nothing was written."));
+    assert!(database.dictionary().classes().is_empty());
+}
+
+#[test]
+fn a_file_for_spreadsheets_has_no_formulas_and_can_be_read_back() {
+    let classes = "class F { string s; int4 n; };";
+    let (original, copy) = (database(classes), database(classes));
+    let plain = "s,n\n=1+1,-1\n+49,2\n-x,3\n@a,4\n\"\t=a\",5\n\" =a\",6\n'=a,7\n'a,8\na=b,9\n";
+    imported(&original, plain, "F").expect("it is clear");
+    let folder = tempfile::tempdir().expect("a folder");
+    let written = |flags: &[&str]| {
+        let file = folder.path().join("a.csv");
+        let words = [&["F", file.to_str().expect("it is text"), "--force"], flags].concat();
+        export(&original, &options(&words)).expect("it works");
+        fs::read_to_string(file).expect("it is there")
+    };
+    let guarded = "s,n\n'=1+1,-1\n'+49,2\n'-x,3\n'@a,4\n\"'\t=a\",5\n' =a,6\n''=a,7\n'a,8\na=b,9\n";
+    assert_eq!((written(&[]), written(&["--guard"])), (plain.into(), guarded.into()));
+    assert_eq!(written(&["--bom"]), format!("\u{feff}{guarded}"));
+    assert_eq!(written(&["--bom", "--no-guard"]), format!("\u{feff}{plain}"));
+    imported(&copy, written(&["--bom"]), "F --unguard").expect("it is clear");
+    assert_eq!(exported(&copy, "F", "a.csv"), plain);
+    assert!(imported(&copy, guarded, "F").expect("it is clear").contains("--unguard"));
+}

@@ -185,6 +185,19 @@ impl<'a> Text<'a> {
         Ok(Some(char))
     }
 
+    /// Takes characters up to a line end, one of the `stops`, or the end of the buffer.
+    pub(super) fn take_run(&mut self, stops: [char; 2]) -> &str {
+        // The first byte of a character is found only where a character begins.
+        let [a, b] = stops.map(|stop| stop.encode_utf8(&mut [0; 4]).as_bytes()[0]);
+        let rest = &self.buffer[self.at..];
+        let is_stop = |byte| byte == a || byte == b || byte == b'\n' || byte == b'\r';
+        let run = &rest[..rest.bytes().position(is_stop).unwrap_or(rest.len())];
+        self.at += run.len();
+        self.column += run.chars().count() as u64;
+        self.after_return &= run.is_empty();
+        run
+    }
+
     /// Takes the next character if it is this one.
     pub(super) fn skip(&mut self, char: char) -> Result<bool, String> {
         Ok(self.peek()? == Some(char) && self.take()?.is_some())
@@ -199,6 +212,8 @@ impl<'a> Text<'a> {
                 break;
             } else if line.len() < limit {
                 line.push(char);
+            } else {
+                self.take_run(['\n'; 2]);
             }
         }
         Ok(line)

@@ -25,6 +25,19 @@ pub(super) fn means_null(text: &str) -> bool {
     ["na", "n/a", "#n/a", "null", "none", "nat", "-"].iter().any(|w| text.eq_ignore_ascii_case(w))
 }
 
+/// Whether a datum holds no value for a field.
+pub(super) fn is_empty(field: &FieldDef, datum: &Datum) -> bool {
+    match (datum, &field.ty) {
+        (Datum::Missing | Datum::Null, _) => true,
+        (Datum::Cell { text, is_quoted: false }, _) if text.is_empty() => true,
+        (_, Type::String | Type::Char(_) | Type::Ref(_)) => false,
+        (Datum::Cell { text, .. } | Datum::Text(text), ty) => {
+            text.trim().is_empty() || (!matches!(ty, Type::Enum(_)) && means_null(text.trim()))
+        }
+        _ => false,
+    }
+}
+
 /// The value of a field. An error says why the datum does not fit.
 pub(super) fn field_value(
     transaction: &Transaction<'_>,
@@ -33,18 +46,8 @@ pub(super) fn field_value(
     style: Style,
 ) -> Result<Value, String> {
     let is_text = matches!(field.ty, Type::String | Type::Char(_));
-    let is_word = is_text || matches!(field.ty, Type::Enum(_) | Type::Ref(_));
-    let is_empty = match datum {
-        Datum::Missing | Datum::Null => true,
-        Datum::Cell { text, is_quoted: false } if text.is_empty() => true,
-        Datum::Cell { text, .. } | Datum::Text(text) if !is_text => {
-            let is_key = matches!(field.ty, Type::Ref(_));
-            !is_key && (text.trim().is_empty() || (!is_word && means_null(text.trim())))
-        }
-        _ => false,
-    };
     match (datum, &field.default) {
-        _ if !is_empty => value(transaction, &field.ty, datum, style),
+        _ if !is_empty(field, datum) => value(transaction, &field.ty, datum, style),
         (Datum::Missing, Some(default)) => Ok(default.clone()),
         _ if field.accepts_null() => Ok(Value::Null),
         (Datum::Cell { .. }, _) if is_text => Ok(Value::Text(String::new())),
@@ -93,7 +96,12 @@ fn value(
             let members = &transaction.dictionary().enums()[id.0 as usize].members;
             let names: Vec<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
             let numbered = || members.iter().position(|(_, number)| text.parse() == Ok(*number));
-            let found = names::find(&names, text).or_else(numbered);
+            // `In Progress` means `in_progress`, but `A+` and `A-` do not mean `A`.
+            let is_words = text
+                .split([' ', '_', '-'])
+                .all(|word| !word.is_empty() && word.chars().all(quorate::schema::is_name_char));
+            let found = names::find(&names, text).filter(|at| is_words || names[*at] == text);
+            let found = found.or_else(numbered);
             let all = || no(&format!("one of {}", listed(names.iter().copied())));
             found.map(|at| Value::Enum(members[at].1)).ok_or_else(all)
         }
@@ -140,7 +148,10 @@ fn nested(
             let mut given = vec![&Datum::Missing; fields.len()];
             for (key, member) in members {
                 let unknown = || format!("the struct has no field {}", cited(key));
-                given[names::find(&names, key).ok_or_else(unknown)?] = member;
+                let at = names::find(&names, key).ok_or_else(unknown)?;
+                if *std::mem::replace(&mut given[at], member) != Datum::Missing {
+                    return Err(format!("two keys name the struct's field {}", names[at]));
+                }
             }
             let values = fields.iter().zip(given);
             let values = values.map(|(field, datum)| field_value(transaction, field, datum, style));
