@@ -293,6 +293,9 @@ fn real(ty: &Type, value: f64) -> Result<Value, String> {
 }
 
 fn text_of(schema: &Dictionary, ty: &Type, text: &str) -> Result<Value, String> {
+    // No step between a file and here checks Arrow's text, and the engine trusts a `str`.
+    let text = std::str::from_utf8(text.as_bytes())
+        .map_err(|_| "a text is not UTF-8; decode it first, or store it as bytes".to_owned())?;
     let Type::Enum(id) = ty else { return Ok(Value::Text(text.to_owned())) };
     let declared = schema.enumeration(*id).expect("the dictionary is complete");
     let number = declared.number(text).map(Value::Enum);

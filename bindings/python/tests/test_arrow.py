@@ -189,6 +189,10 @@ def test_only_the_values_of_valid_rows_are_judged() -> None:
             stored("colour", items)
     with pytest.raises(quorate.FieldError, match="damaged"):
         stored("colour", pyarrow.DictionaryArray.from_arrays([0, 9], words, safe=False))
+    texts = pyarrow.array([b"a", b"\xff"]).view(pyarrow.string())
+    assert stored("text", texts[:1]) == ["a"]
+    with pytest.raises(quorate.FieldError, match="not UTF-8"):
+        stored("text", texts)
 
 
 def test_two_columns_of_one_name_are_refused(db: quorate.Database) -> None:
