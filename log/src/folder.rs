@@ -38,7 +38,9 @@ impl Folder {
     ///
     /// File system errors; `WouldBlock` if the folder is already open, in this or another process.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<Folder> {
-        Folder::of(Handle::make(&path.into())?)
+        let path = path.into();
+        let (is_new, handle) = (!path.exists(), Handle::make(&path)?);
+        Folder::of(if is_new { handle.adopted()? } else { handle })
     }
 
     pub(crate) fn of(handle: Handle) -> io::Result<Folder> {
@@ -85,6 +87,9 @@ fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
         file => file?,
     });
     let file = &opened.file;
+    if !folder.adopt(file)? {
+        folder.share(file, LOCK)?;
+    }
     file.write_all_at(start, 0)?;
     // Write the zeros, rather than only setting the length: otherwise each later sync would also
     // have to write the file's block map.
@@ -226,6 +231,42 @@ mod tests {
             assert_eq!(mode(place.path().join("file")), before);
             assert_eq!(mode(place.path().join("lock")), after, "{before:o}");
         }
+    }
+
+    /// Only root can give the folder away; for other users the owner is the same anyway.
+    #[test]
+    fn new_files_and_folders_get_the_owner_of_the_database() {
+        let place = tempfile::tempdir().unwrap();
+        let _ = std::os::unix::fs::chown(place.path(), Some(65_534), Some(65_533));
+        let owner = |path: &Path| fs::metadata(path).map(|it| (it.uid(), it.gid())).unwrap();
+        let home = crate::Home::open(place.path()).unwrap();
+        let folders = [("a", Folder::open(place.path().join("a"))), ("b", home.folder("b"))];
+        for (name, folder) in folders {
+            folder.unwrap().create("file", b"text", 4096).unwrap();
+            for file in ["", "file", LOCK] {
+                assert_eq!(owner(&place.path().join(name).join(file)), owner(place.path()));
+            }
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_owner_of_a_shared_folder_can_use_the_files_of_other_users() {
+        let place = tempfile::tempdir().unwrap();
+        fs::set_permissions(place.path(), Permissions::from_mode(0o777)).unwrap();
+        let log = place.path().join("log");
+        let as_user = |user: u32, work: &(dyn Fn(Folder) + Sync)| {
+            let run = || {
+                nix::unistd::setfsuid(user.into()); // for this thread, and only if it is root's
+                work(Folder::open(&log).unwrap());
+            };
+            std::thread::scope(|scope| scope.spawn(run).join().unwrap());
+        };
+        as_user(65_534, &drop);
+        fs::set_permissions(&log, Permissions::from_mode(0o777)).unwrap();
+        fs::set_permissions(log.join(LOCK), Permissions::from_mode(0o666)).unwrap();
+        as_user(65_533, &|folder| drop(folder.create("file", b"text", 4096).unwrap()));
+        as_user(65_534, &|folder| drop(folder.open("file").unwrap()));
     }
 
     #[test]

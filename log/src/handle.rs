@@ -10,7 +10,7 @@
 use std::ffi::{CStr, OsStr, OsString};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 use std::{fs, io};
 
@@ -129,7 +129,10 @@ impl Handle {
     /// even on an existing file: they could otherwise lock out everyone else.
     pub(crate) fn lock_file(&self, name: impl AsRef<OsStr>) -> io::Result<fs::File> {
         let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_CLOEXEC;
-        let file = open_at(&self.file, name.as_ref(), flags, OWN_FILE)?;
+        let file = match open_at(&self.file, name.as_ref(), flags | OFlag::O_EXCL, OWN_FILE) {
+            Ok(new) => self.adopt(&new).map(|_| new)?,
+            Err(_) => open_at(&self.file, name.as_ref(), flags, OWN_FILE)?,
+        };
         let mode = mode_of(&file)?;
         let mut wanted = mode | OWN_FILE;
         for (read, write) in [(Mode::S_IRGRP, Mode::S_IWGRP), (Mode::S_IROTH, Mode::S_IWOTH)] {
@@ -140,6 +143,34 @@ impl Handle {
             let _ = stat::fchmod(&file, wanted);
         }
         Ok(file)
+    }
+
+    /// Gives a new file the owner of this folder, so that a visit by root does not lock the owner
+    /// out. False if this user may not do that. Root needs no files of its own.
+    pub(crate) fn adopt(&self, new: &fs::File) -> io::Result<bool> {
+        let folder = self.file.metadata()?;
+        Ok([0, new.metadata()?.uid()].contains(&folder.uid())
+            || fchown(new, Some(folder.uid()), Some(folder.gid())).is_ok())
+    }
+
+    /// Gives this new folder the owner of the folder that it is in, if this user may do that.
+    pub(crate) fn adopted(self) -> io::Result<Handle> {
+        self.folder("..")?.adopt(&self.file)?;
+        Ok(self)
+    }
+
+    /// Gives a new file the group and the mode of the file `like`, if that is the folder owner's.
+    /// Ordinary users share a folder by these, and cannot give files away.
+    pub(crate) fn share(&self, new: &fs::File, like: &str) -> io::Result<()> {
+        let Ok(like) = stat::fstatat(&self.file, like, AtFlags::empty()) else { return Ok(()) };
+        if like.st_uid != self.file.metadata()?.uid() {
+            return Ok(());
+        }
+        let mut mode = Mode::from_bits_truncate(like.st_mode & 0o666) | OWN_FILE;
+        if fchown(new, None, Some(like.st_gid)).is_err() && !mode.contains(Mode::S_IWOTH) {
+            mode = OWN_FILE; // the group's rights must not go to another group
+        }
+        Ok(stat::fchmod(new, mode)?)
     }
 
     /// True if there is a folder with this name.

@@ -49,7 +49,8 @@ impl Home {
     ///
     /// As [`Folder::open`].
     pub fn folder(&self, name: &str) -> io::Result<Folder> {
-        Folder::of(self.handle.make_folder(name)?)
+        let (is_new, handle) = (!self.handle.has(name)?, self.handle.make_folder(name)?);
+        Folder::of(if is_new { handle.adopted()? } else { handle })
     }
 
     /// Removes a folder with all its contents, if it exists.
@@ -150,7 +151,7 @@ impl Inside {
         let folder = home.handle.folder(name)?;
         let aside = free_name(&folder, "damaged")?;
         let path = home.path.join(name).join(&aside);
-        Ok(Inside { aside: folder.make_folder(aside)?, folder, path })
+        Ok(Inside { aside: folder.make_folder(aside)?.adopted()?, folder, path })
     }
 
     /// Moves all files except `but` and the lock, which a process may hold.
