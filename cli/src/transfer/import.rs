@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use quorate::schema::{ClassDef, Type};
-use quorate::{Database, Dictionary};
+use quorate::schema::{ClassDef, IndexDef, Type};
+use quorate::{Access, Database, Dictionary, Isolation};
 
 use super::datum::cited;
 use super::file::File;
@@ -38,7 +38,9 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let fields: Vec<&str> = class.into_iter().flat_map(fields).map(|f| &*f.1.name).collect();
     let mut notes = Vec::new();
     let file = File::open(options, &fields, &mut notes).map_err(refused)?;
-    let (planned, size) = plan(&file, class, options, &mut notes).map_err(refused)?;
+    let keeps_autoids = class.is_some_and(|class| keeps_autoids(database, class, options));
+    let (planned, size) =
+        plan(&file, class, keeps_autoids, options, &mut notes).map_err(refused)?;
     let mut summary = String::new();
     if class.is_none() {
         summary = create(database, &table, &planned).map_err(refused)?;
@@ -71,10 +73,26 @@ fn table_name(dictionary: &Dictionary, options: &ImportOptions) -> Result<String
     }
 }
 
+/// True if the rows keep the autoids of the file, which other tables may name. Rows that are added
+/// to others get new ones; an import that goes on at a line continues its own rows.
+fn keeps_autoids(database: &Database, class: &ClassDef, options: &ImportOptions) -> bool {
+    let is_on_autoid = |index: &IndexDef| {
+        index.unique && matches!(&index.parts[..], [part] if Some(part.path[0]) == class.autoid)
+    };
+    let is_empty = || {
+        let mut connection = database.connect_internal().ok()?;
+        let transaction = connection.begin(Access::ReadOnly, Isolation::Snapshot).ok()?;
+        Some(transaction.scan(&class.name).ok()?.next().is_none())
+    };
+    class.indexes.iter().any(is_on_autoid)
+        && (options.from_line.is_some() || is_empty() == Some(true))
+}
+
 /// The columns to import, and the size of the rows.
 fn plan(
     file: &File<'_>,
     class: Option<&ClassDef>,
+    keeps_autoids: bool,
     options: &ImportOptions,
     notes: &mut Vec<String>,
 ) -> Result<(Planned, Size), String> {
@@ -93,7 +111,7 @@ fn plan(
     }
     let mut columns: Vec<_> = wanted.iter().map(|name| name.as_deref().map(Column::new)).collect();
     if let Some(class) = class {
-        match_fields(class, &mut wanted, &mut columns, notes)?;
+        match_fields(class, keeps_autoids, &mut wanted, &mut columns, notes)?;
     } else {
         for name in &options.text {
             columns[file.column(name)?].iter_mut().for_each(|c| c.known = Some(Type::String));
@@ -125,6 +143,7 @@ fn plan(
 /// Replaces each header by the name of its field, and gives its column the field's type.
 fn match_fields(
     class: &ClassDef,
+    keeps_autoids: bool,
     wanted: &mut [Option<String>],
     columns: &mut [Option<Column>],
     notes: &mut Vec<String>,
@@ -152,7 +171,7 @@ fn match_fields(
         }
         name.clone_from(&field.name);
         column.iter_mut().for_each(|column| column.known = Some(field.ty.clone()));
-        if field.ty == Type::Autoid {
+        if field.ty == Type::Autoid && !keeps_autoids {
             notes.push(format!(
                 "{name} is an autoid: the rows got new numbers, not those of the file"
             ));

@@ -109,8 +109,8 @@ impl Load<'_> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
         let value = |&(target, field): &(&'f Target, &'f FieldDef)| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
-            if key.is_some_and(|key| key.field.name == field.name) && values::is_empty(field, datum)
-            {
+            let is_key = key.is_some_and(|key| key.field.name == field.name);
+            if (is_key || field.ty == Type::Autoid) && values::is_empty(field, datum) {
                 return Ok((field.name.as_str(), Value::Null));
             }
             match values::field_value(transaction, field, datum, target.style) {
@@ -201,9 +201,17 @@ impl Load<'_> {
                 Err(why) => return Ok(Err(why)),
             };
         let at_line = |why: &dyn std::fmt::Display| format!("line {}: {why}", row.line);
+        let autoid = plain.iter().position(|(_, field)| field.ty == Type::Autoid);
+        let autoid = autoid.map(|at| values.remove(at).1);
         let number = key.as_ref().map(|key| key.fill(&mut values)).transpose();
         let number = number.map_err(|why| at_line(&why))?;
-        match transaction.insert_values(self.table, &values) {
+        let inserted = match autoid {
+            Some(Value::Unsigned(autoid)) => {
+                transaction.insert_with_autoid(self.table, autoid, &values)
+            }
+            _ => transaction.insert_values(self.table, &values),
+        };
+        match inserted {
             Ok(handle) => {
                 if let Some(key) = key {
                     key.greatest = key.greatest.max(number);
@@ -213,7 +221,9 @@ impl Load<'_> {
             Err(Error::UniqueViolation { index, key, .. }) => Ok(Err(at_line(&format!(
                 "another row has the key {key} of the unique index {index}"
             )))),
-            Err(error @ Error::Value(_)) => Ok(Err(at_line(&error))),
+            Err(error @ (Error::Value(_) | Error::AutoidRefused { .. })) => {
+                Ok(Err(at_line(&error)))
+            }
             Err(error) => Err(at_line(&error)),
         }
     }

@@ -193,6 +193,12 @@ fn a_dump_keeps_autoids_with_and_without_an_index() {
     place.good(&steps.iter().map(String::as_str).collect::<Vec<_>>());
     let loaded = place.good(&["query", ".read d.sql", ".export p", ".export Bare"]);
     assert_eq!(loaded, "id,name\n2,Anna\n3,Bob\n".repeat(2));
+
+    place.write("p.csv", "id,name\n7,Eve\n4,Dan\n,Fay\n");
+    let table = "CREATE TABLE p (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)";
+    let ids = "SELECT group_concat(id || name, ' ' ORDER BY id) AS all_rows FROM p";
+    let twice = place.good(&["query", "--csv", table, ".import p.csv", ".import p.csv", ids]);
+    assert_eq!(twice, "all_rows\n4Dan 7Eve 8Fay 9Eve 10Dan 11Fay\n");
 }
 
 #[test]
