@@ -229,6 +229,11 @@ impl Applier {
         self.database.shared.writer.lock().root().used_bytes
     }
 
+    /// The limit of [`Applier::used_bytes`] here. Applying does not check it.
+    pub fn allowed_bytes(&self) -> u64 {
+        self.database.shared.writer.lock().allowed_bytes()
+    }
+
     /// The outcome of a transaction in the working state.
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         self.database.shared.writer.lock().exactly_once().outcome(id)
@@ -305,6 +310,11 @@ impl Applier {
 
 /// A logged write set must be applied even if it exceeds the budget, but it still needs memory.
 fn make_room(writer: &mut Writer, write_set: &WriteSet<'_>) -> Result<(), Malformed> {
-    let what = "more than the memory holds beside the versions that are still read here";
+    if writer.make_room(write_set).is_ok() {
+        return Ok(());
+    }
+    writer.end_all_readers();
+    let what = "more data than this process gets memory for (segment_size_bytes, or a limit of \
+                the system)";
     writer.make_room(write_set).map_err(|_| Malformed { what, offset: 0 })
 }

@@ -36,7 +36,8 @@ impl Connection {
         &self.database
     }
 
-    /// Begins a transaction on the newest visible state. Never blocks.
+    /// Begins a transaction on the newest visible state. Never blocks, except briefly before
+    /// [`BeginError::OldSnapshots`].
     #[inline]
     pub fn begin(
         &mut self,
@@ -45,6 +46,9 @@ impl Connection {
     ) -> Result<Transaction<'_>, BeginError> {
         if !self.is_counted && self.database.shared.is_closed() {
             return Err(BeginError::Closed);
+        }
+        if self.is_counted {
+            self.database.admit_snapshot()?;
         }
         if let Some(path) = &self.database.shared.commit_path {
             path.admit(access)?;

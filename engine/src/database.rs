@@ -1,7 +1,8 @@
 //! The database: the state that all connections share, opening and closing.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_schema::Dictionary;
@@ -20,8 +21,8 @@ use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
 use crate::transact;
 use crate::writer::Writer;
 use crate::{
-    Applier, CloseError, CommitPath, ConnectError, Connection, Damage, DatabaseParams, Error,
-    Index, Isolation, OpenError, Outcome, Statistics, Transaction, TransactionId, alone,
+    Applier, BeginError, CloseError, CommitPath, ConnectError, Connection, Damage, DatabaseParams,
+    Error, Index, Isolation, OpenError, Outcome, Statistics, Transaction, TransactionId, alone,
 };
 
 /// An open database. Cheap to clone; all clones are the same database, which lives as long as one
@@ -77,6 +78,8 @@ pub(crate) struct Shared {
     /// The log index of the newest published version.
     pub(crate) visible: AtomicU64,
     pub(crate) writer: Mutex<Writer>,
+    /// Changed under the writer's lock.
+    is_crowded: Crowded,
     /// The large records that are missing from the digest in the newest version's root. Locked
     /// after the writer, and held while a version that changes the list is published.
     unhashed: Mutex<Vec<RecordId>>,
@@ -98,6 +101,12 @@ pub(crate) struct Shared {
     /// How many connections are open, or [`CLOSED`].
     connections: AtomicU32,
 }
+
+/// True while no transaction may begin: see `writer::readers`. It has its own cache lines, since
+/// every transaction reads it, and commits write its neighbours.
+#[derive(Default)]
+#[repr(align(128))]
+struct Crowded(AtomicBool);
 
 /// In place of the number of connections: the database was closed.
 const CLOSED: u32 = u32::MAX;
@@ -135,9 +144,9 @@ impl Database {
         let dictionary = Arc::new(dictionary);
         let room = Room::new(&params);
         let reserved_bytes = room.reserved_bytes();
-        let writer = Writer::new(&dictionary, params.clone(), room);
-        let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
         let is_alone = commit_path.as_ref().is_none_or(|path| path.is_alone());
+        let writer = Writer::new(&dictionary, params.clone(), room, is_alone);
+        let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
         let key_points = if is_alone { KeyPoints::Apart } else { KeyPoints::Frozen };
         let shared = Shared {
             name: name.to_owned(),
@@ -145,6 +154,7 @@ impl Database {
             delivery: Arc::clone(writer.feed.delivery()),
             visible: AtomicU64::new(0),
             writer: Mutex::new(writer),
+            is_crowded: Crowded::default(),
             unhashed: Mutex::default(),
             dictionaries: Dictionaries::new(dictionary),
             chosen: Chosen::default(),
@@ -200,6 +210,17 @@ impl Database {
             return Err(ConnectError::Closed);
         }
         Ok(Connection::new(self.clone(), false))
+    }
+
+    /// Refuses a new snapshot while transactions that were asked to end keep too much memory; waits
+    /// a tenth of a second for them first. [`Connection::begin`] calls this, except on an internal
+    /// connection: a library calls it before a transaction that its caller may leave open.
+    #[inline]
+    pub fn admit_snapshot(&self) -> Result<(), BeginError> {
+        if self.shared.is_crowded.0.load(Ordering::Relaxed) {
+            return self.shared.await_old_readers();
+        }
+        Ok(())
     }
 
     pub(crate) fn disconnect(&self) {
@@ -304,10 +325,35 @@ impl Shared {
             None => writer.publish(),
         };
         self.dictionaries.show(writer.root().dictionary);
+        self.limit_readers(writer);
         debug_assert!(index.0 >= self.visible.load(Ordering::Relaxed), "back to log index {index}");
         self.visible.store(index.0, Ordering::Release);
         // Events go out last: a subscriber that then begins a transaction must see the change.
         writer.tell(index);
+    }
+
+    /// Ends the oldest readers if they keep too much memory. True if the database stays crowded.
+    #[inline]
+    fn limit_readers(&self, writer: &mut Writer) -> bool {
+        let is_crowded = writer.limit_readers();
+        if self.is_crowded.0.load(Ordering::Relaxed) != is_crowded {
+            self.is_crowded.0.store(is_crowded, Ordering::Relaxed);
+        }
+        is_crowded
+    }
+
+    /// A reader that is at work finds its error within moments, and ends.
+    #[cold]
+    fn await_old_readers(&self) -> Result<(), BeginError> {
+        const LOOKS: u32 = 10;
+        const PAUSE: Duration = Duration::from_millis(10);
+        for _ in 0..LOOKS {
+            if !self.limit_readers(&mut self.writer.lock()) {
+                return Ok(());
+            }
+            std::thread::park_timeout(PAUSE);
+        }
+        Err(BeginError::OldSnapshots)
     }
 
     /// Counts a read-write transaction that is about to pin its snapshot.

@@ -86,6 +86,14 @@ pub enum BeginError {
          write on another node or after opening this one again"
     )]
     Stopped,
+    /// Transactions that were ended with [`CommitError::SnapshotEnded`] are still open, and keep
+    /// too much memory. The database goes on applying commits.
+    #[error(
+        "old transactions are still open here, and the old versions that they read take too much \
+         memory; nothing was begun, end those transactions, or open the database with a greater \
+         segment_size_bytes"
+    )]
+    OldSnapshots,
 }
 
 /// Why a transaction did not commit.
@@ -116,7 +124,8 @@ pub enum CommitError {
     SegmentFull {
         /// The bytes that records and indexes use now.
         used_bytes: u64,
-        /// The bytes that the transaction would add.
+        /// The bytes that the transaction would add; 0 if old versions are in its way, which
+        /// `used_bytes` then includes.
         needed_bytes: u64,
         /// The bytes that may be used.
         allowed_bytes: u64,
@@ -130,6 +139,14 @@ pub enum CommitError {
         /// `transaction_limit_ms`.
         limit_ms: u64,
     },
+    /// The transaction was among the oldest when old versions took too much memory. Its reads fail
+    /// with this error too; everything that it read before is of its snapshot.
+    #[error(
+        "the transaction was ended: it was among the oldest, and the old versions that they read \
+         took too much memory; nothing was written, roll it back and begin another one, and end \
+         transactions sooner or open the database with a greater segment_size_bytes"
+    )]
+    SnapshotEnded,
     /// The transaction is larger than one write set may be.
     #[error(
         "the transaction takes {bytes} bytes, more than {limit_bytes}; nothing was written, split \
@@ -395,6 +412,13 @@ impl Error {
 
 /// The message for a transaction without memory. If the segment has room, the system refused.
 fn no_memory(used: u64, needed: u64, allowed: u64) -> String {
+    if used > allowed && needed > 0 {
+        return format!(
+            "the segment is full: the records take {used} bytes, more than the {allowed} that this \
+             database may have; nothing was written, delete records, close other databases of \
+             this process if they share the default size, or open with a greater segment_size_bytes"
+        );
+    }
     if used > allowed {
         return format!(
             "the segment is full: with old versions that transactions still read {used} bytes are \
@@ -439,7 +463,8 @@ mod tests {
         };
         let full = text(87_241_000, 1000, 87_241_505);
         assert!(full.ends_with("open with a greater segment_size_bytes"), "{full}");
-        assert!(text(1000, 10, 500).contains("old versions"));
+        assert!(text(1000, 0, 500).contains("old versions"));
+        assert!(text(1000, 10, 500).contains("the records take 1000 bytes"));
         assert!(text(10, 10, 500).contains("the system gives no more memory"));
         let _ = text(u64::MAX, u64::MAX, u64::MAX); // another node may say anything
     }

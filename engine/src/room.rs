@@ -9,7 +9,7 @@
 //!
 //! There are two limits. A formula that is equal on all nodes bounds the records. The memory that
 //! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
-//! log is applied beyond both.
+//! log is applied beyond both; the oldest readers end instead (`writer::readers`).
 
 use crate::DatabaseParams;
 
@@ -103,6 +103,13 @@ impl Room {
         left.map_or(segment_bytes, |left| left.min(segment_bytes)).saturating_add(TABLES_BYTES)
     }
 
+    /// How far old versions may take a database beyond `memory_bytes`: to twice as much, but twice
+    /// the half of a machine would leave nothing of it.
+    pub(crate) fn ceiling_bytes(&self, memory_bytes: u64) -> u64 {
+        let Some(shared_bytes) = self.shared_bytes else { return memory_bytes.saturating_mul(2) };
+        memory_bytes + memory_bytes.min(shared_bytes / 4)
+    }
+
     /// The address space reserved for replicated classes. Reserving is free, so it is much more
     /// than the segment may hold by the logical formula. It must also hold versions that are still
     /// read, and in a cluster only the leader can refuse a write for lack of room. And a write set
@@ -189,6 +196,13 @@ mod tests {
         assert_eq!(room.memory_bytes(0, 9 * GIB), LEAST_BYTES + TABLES_BYTES);
         let given = Room::new(&DatabaseParams::default().with_segment_size_bytes(GIB));
         assert_eq!(given.memory_bytes(0, 9 * GIB), GIB + TABLES_BYTES);
+    }
+
+    #[test]
+    fn old_versions_leave_a_third_of_the_machine() {
+        let room = share(4 * GIB);
+        assert!(room.ceiling_bytes(room.memory_bytes(0, 0)) < 8 * GIB / 3 * 2);
+        assert_eq!(room.ceiling_bytes(LEAST_BYTES), 2 * LEAST_BYTES);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use self_cell::{MutBorrow, self_cell};
 
 use crate::interrupt::Interrupt;
 use crate::rowid::Rowids;
+use crate::transaction::engine;
 use crate::write::Writing;
 use crate::{Error, ErrorKind};
 
@@ -92,8 +93,23 @@ impl Context {
     #[inline]
     pub(crate) fn use_open(&self) -> Result<Rc<Open>, Error> {
         self.is_used.set(true);
+        self.with_idle(|transaction| transaction.resume()).transpose().map_err(engine)?;
         let none = || Error::new(ErrorKind::Internal, "a table was used outside of a transaction");
         self.open.borrow().clone().ok_or_else(none)
+    }
+
+    /// Lets the database take the snapshot away until a statement uses it again.
+    #[inline]
+    pub(crate) fn pause(&self) {
+        self.with_idle(|transaction| transaction.pause());
+    }
+
+    /// Runs `work` on the open transaction, unless a statement is using it.
+    #[inline]
+    pub(crate) fn with_idle<R>(&self, work: impl FnOnce(&mut Transaction<'_>) -> R) -> Option<R> {
+        let mut open = self.open.try_borrow_mut().ok()?;
+        let open = Rc::get_mut(open.as_mut()?)?;
+        open.with_dependent_mut(|_, transaction| transaction.as_mut().map(work))
     }
 }
 

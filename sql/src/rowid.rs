@@ -65,6 +65,7 @@ impl Context {
     /// The autoid of a new record of the open transaction, which takes one now if it must. None if
     /// the record is gone, or its class has no autoid.
     pub(crate) fn early_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
+        self.with_idle(|transaction| transaction.resume()).transpose()?;
         let Some(open) = self.open.borrow().clone() else { return Ok(None) };
         let autoid = match open.transaction().autoid(handle) {
             Err(quorate::Error::Gone(_)) => None,
@@ -107,11 +108,11 @@ impl Session {
     /// any insert, and for a place until the commit. An autoid is taken now if it must be, which
     /// may block for a commit; [`Session::rowid_of`] gives the error if that fails.
     pub fn last_insert_rowid(&self) -> Option<i64> {
-        self.context.last_insert_rowid().ok().filter(|_| self.has_inserted())
-    }
-
-    fn has_inserted(&self) -> bool {
-        !matches!(self.context.rowids.last.get(), LastRow::None)
+        match self.context.rowids.last.get() {
+            LastRow::None => None,
+            LastRow::Known(rowid) => Some(rowid),
+            LastRow::Awaited(handle) => self.idle_autoid(handle).ok()?,
+        }
     }
 
     /// The last inserted row, if it has no rowid yet. Never blocks: it is for a driver that cannot
@@ -136,11 +137,18 @@ impl Session {
     /// No block of autoids could be reserved. The transaction goes on.
     pub fn rowid_of(&self, row: &AwaitedRow) -> Result<Option<i64>, Error> {
         if row.rowid().is_none()
-            && let Some(autoid) = unless_refused(self.context.early_autoid(row.handle))?
+            && let Some(autoid) = unless_refused(self.idle_autoid(row.handle))?
         {
             row.rowid.get_or_init(|| autoid);
         }
         Ok(row.rowid())
+    }
+
+    /// [`Context::early_autoid`] between statements.
+    fn idle_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
+        let autoid = self.context.early_autoid(handle);
+        self.context.pause();
+        autoid
     }
 }
 

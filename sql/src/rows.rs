@@ -111,6 +111,7 @@ impl Drop for Rows<'_> {
     #[inline]
     fn drop(&mut self) {
         self.session.finish();
+        self.session.context.pause();
     }
 }
 

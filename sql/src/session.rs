@@ -103,7 +103,8 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<Rows<'_>, Error> {
-        let (rows, changed_rows) = self.run(sql, params.into())?;
+        let (rows, changed_rows) =
+            self.run(sql, params.into()).inspect_err(|_| self.context.pause())?;
         Ok(Rows::new(self, rows, changed_rows))
     }
 

@@ -60,6 +60,7 @@ impl Session {
         attempts: &mut Attempts,
     ) -> Result<bool, Error> {
         let access = self.explicit.as_ref().map_or(access, |explicit| explicit.access);
+        self.database.admit_snapshot().map_err(engine)?;
         let open = match self.begin_engine(access, isolation, attempts) {
             Ok(open) => open,
             Err(error) => self.begin_reading(error, isolation)?,

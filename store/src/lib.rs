@@ -34,7 +34,7 @@ mod version;
 pub use entries::Entries;
 pub use machine::memory_bytes;
 pub use pages::{address_limit_bytes, has_addresses};
-pub use pins::{Head, Held, Pinned, Publisher, Session};
+pub use pins::{Head, Held, Paused, Pinned, Publisher, Session};
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use reader::{Ids, Reader};
@@ -42,4 +42,7 @@ pub use region::{IndexShape, Region};
 pub use rows::Stored;
 pub use segment::opened_bytes;
 pub use space::Memory;
-pub use version::{HeldSnapshot, REGIONS, Reading, Snapshot, Version, Versions, Writer};
+pub use version::{
+    HeldSnapshot, OldVersions, PausedSnapshot, REGIONS, Reading, Snapshot, Version, Versions,
+    Writer,
+};

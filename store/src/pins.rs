@@ -18,10 +18,15 @@
 //! version: then the second look is right about that one. (Hazard pointers: Michael, IEEE TPDS
 //! 2004.) `tests/pins.rs` has loom try all orders; without one of the fences it finds the mistake.
 //!
+//! A reader that holds no reference into its version may *pause*: it sets the lowest bit of its
+//! slot. The version stays, but the writer may empty such a slot. Resuming and emptying both compare
+//! and exchange the slot, so only one of them succeeds.
+//!
 //! Only the [`Head`] makes and frees versions, and there is one. Invariant: a version that is the
 //! newest, or in a slot whose owner looked twice, is not freed.
 #![allow(unsafe_code)]
 
+use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::ptr::{NonNull, null_mut};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -43,6 +48,15 @@ struct Slots<V> {
 }
 
 const SLOTS: usize = if cfg!(loom) { 2 } else { 16 };
+
+/// The bit of a slot that says that its reader has paused.
+const PAUSED: usize = 1;
+
+/// The version in a slot, whether its reader has paused or not.
+fn version_in<V>(slot: *mut V) -> *mut V {
+    const { assert!(align_of::<V>() > PAUSED, "the lowest bit of a version's address is taken") };
+    slot.map_addr(|address| address & !PAUSED)
+}
 
 /// One reader's slot, apart from the others: two cache lines, because processors fetch pairs.
 #[repr(align(128))]
@@ -76,9 +90,9 @@ impl<V> Slots<V> {
         }
     }
 
-    fn for_each(&self, see: &mut impl FnMut(*mut V)) {
+    fn for_each(&self, see: &mut impl FnMut(&Slot<V>, *mut V)) {
         for slot in &self.slots {
-            see(slot.pinned.load(Ordering::Acquire));
+            see(slot, slot.pinned.load(Ordering::Acquire));
         }
         if let Some(more) = self.more.get() {
             more.for_each(see);
@@ -159,7 +173,7 @@ impl<V> Session<V> {
 
     /// As [`Session::pin`], for as long as the version is wanted, by any thread.
     pub fn hold(mut self) -> Held<V> {
-        let pinned = std::mem::ManuallyDrop::new(self.pin());
+        let pinned = ManuallyDrop::new(self.pin());
         let version = NonNull::from(pinned.version);
         Held { version, _session: self }
     }
@@ -196,6 +210,45 @@ impl<V> Drop for Pinned<'_, V> {
     #[inline]
     fn drop(&mut self) {
         // All reads are over before the writer can see this.
+        self.slot.pinned.store(null_mut(), Ordering::Release);
+    }
+}
+
+impl<'s, V> Pinned<'s, V> {
+    /// Keeps the version, but lets the writer take it away: see [`Head::release_paused`].
+    #[inline]
+    pub fn pause(self) -> Paused<'s, V> {
+        let slot = ManuallyDrop::new(self).slot;
+        let paused = slot.pinned.load(Ordering::Relaxed).map_addr(|address| address | PAUSED);
+        // All reads are over before the writer can see this.
+        slot.pinned.store(paused, Ordering::Release);
+        Paused { slot }
+    }
+}
+
+/// A version that a session may want to read again.
+pub struct Paused<'s, V> {
+    slot: &'s Slot<V>,
+}
+
+impl<'s, V> Paused<'s, V> {
+    /// Pins the same version again; none if the writer has taken it away.
+    #[inline]
+    pub fn resume(self) -> Option<Pinned<'s, V>> {
+        let slot = ManuallyDrop::new(self).slot;
+        let paused = slot.pinned.load(Ordering::Relaxed);
+        let version = NonNull::new(version_in(paused))?;
+        let (won, lost) = (Ordering::AcqRel, Ordering::Relaxed);
+        slot.pinned.compare_exchange(paused, version.as_ptr(), won, lost).ok()?;
+        // SAFETY: the slot has held the version without a break since it was pinned, and the head
+        // cannot empty it any more.
+        Some(Pinned { slot, version: unsafe { version.as_ref() } })
+    }
+}
+
+impl<V> Drop for Paused<'_, V> {
+    #[inline]
+    fn drop(&mut self) {
         self.slot.pinned.store(null_mut(), Ordering::Release);
     }
 }
@@ -278,6 +331,33 @@ impl<V> Head<V> {
         unsafe { oldest.as_ref() }
     }
 
+    /// The versions that were not freed, with their numbers, in ascending order.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (u64, &V)> {
+        // SAFETY: as in `oldest`.
+        self.versions.iter().map(|(number, version)| (*number, unsafe { version.as_ref() }))
+    }
+
+    /// True if a reader has paused.
+    pub(crate) fn has_paused(&self) -> bool {
+        let mut has_paused = false;
+        self.publisher.slots.for_each(&mut |_, pinned| has_paused |= pinned != version_in(pinned));
+        has_paused
+    }
+
+    /// Takes the versions up to number `last` away from the readers that have paused. The next
+    /// [`Head::reclaim`] frees them, unless other readers have them pinned.
+    pub fn release_paused(&mut self, last: u64) {
+        let old = &self.versions[..self.versions.partition_point(|(number, _)| *number <= last)];
+        self.publisher.slots.for_each(&mut |slot, pinned| {
+            let version = version_in(pinned);
+            if pinned != version && old.iter().any(|(_, old)| old.as_ptr() == version) {
+                // If this fails, the reader has resumed or ended meanwhile.
+                let (won, lost) = (Ordering::AcqRel, Ordering::Relaxed);
+                let _ = slot.pinned.compare_exchange(pinned, null_mut(), won, lost);
+            }
+        });
+    }
+
     /// Frees the versions that no reader has pinned or can still pin; gives the numbers of the
     /// others in ascending order.
     pub fn reclaim(&mut self) -> Vec<u64> {
@@ -292,9 +372,9 @@ impl<V> Head<V> {
         #[cfg(not(all(loom, feature = "planted-bugs")))]
         fence(Ordering::SeqCst);
         let mut needed = vec![self.publisher.newest.load(Ordering::Relaxed)];
-        self.publisher.slots.for_each(&mut |pinned| {
+        self.publisher.slots.for_each(&mut |_, pinned| {
             if !pinned.is_null() {
-                needed.push(pinned);
+                needed.push(version_in(pinned));
             }
         });
         let is_over = |(_, version): &mut (u64, NonNull<V>)| !needed.contains(&version.as_ptr());

@@ -363,6 +363,20 @@ impl Space {
         }
     }
 
+    /// The dead objects after a complete reclaim: the newest live snapshot that needs each, its
+    /// birth and its bytes.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = (u64, u64, u64)> {
+        let bytes = |dead: &Dead| u64::from(taken_by(dead.units)) * UNIT_BYTES as u64;
+        self.waiting.iter().flat_map(move |(snapshot, dead)| {
+            dead.iter().map(move |dead| (*snapshot, dead.birth, bytes(dead)))
+        })
+    }
+
+    /// The first version that can see the space.
+    pub(crate) fn floor(&self) -> u64 {
+        self.floor
+    }
+
     pub(crate) fn memory(&self) -> Memory {
         let bytes = |units: u64| units * UNIT_BYTES as u64;
         Memory {

@@ -9,15 +9,20 @@
 //! place any more, since its space goes on with the next number; a region belongs to one writer for
 //! ever, because only that one knows which snapshots see it.
 
+mod old;
+
 use std::mem::needs_drop;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::pins::{Head, Held, Pinned, Publisher, Session};
+use crate::pins::{Head, Held, Paused, Pinned, Publisher, Session};
 use crate::reader::Reader;
 use crate::region::{Index, Region, Table};
 use crate::segment::Segment;
 use crate::space::Memory;
+use old::Replaced;
+
+pub use old::OldVersions;
 
 /// How many regions a store has.
 pub const REGIONS: usize = 2;
@@ -58,9 +63,22 @@ pub struct Version<M> {
     /// The user's metadata.
     pub meta: M,
     regions: [Frozen; REGIONS],
+    is_ended: AtomicBool,
+    /// Made by [`Writer::hold`].
+    is_held: bool,
 }
 
 impl<M> Version<M> {
+    fn new(meta: M, regions: [Frozen; REGIONS]) -> Version<M> {
+        Version { meta, regions, is_ended: AtomicBool::new(false), is_held: false }
+    }
+
+    /// True if its readers are asked to end: see [`Writer::end_readers`]. It can still be read.
+    #[inline]
+    pub fn is_ended(&self) -> bool {
+        self.is_ended.load(Ordering::Relaxed)
+    }
+
     /// The tables of a region.
     #[inline]
     pub fn reader(&self, region: usize) -> Reader<'_> {
@@ -77,6 +95,9 @@ pub type Reading<M> = Session<Version<M>>;
 
 /// A version while it is read.
 pub type Snapshot<'s, M> = Pinned<'s, Version<M>>;
+
+/// A version between two reads: see [`Pinned::pause`].
+pub type PausedSnapshot<'s, M> = Paused<'s, Version<M>>;
 
 /// A version that is held for itself.
 pub type HeldSnapshot<M> = Held<Version<M>>;
@@ -96,6 +117,10 @@ pub struct Writer<M> {
     live: Vec<u64>,
     /// The number of the version being made.
     number: u64,
+    /// The number of the newest published version.
+    published: u64,
+    /// The replaced regions that old versions still show, the last replaced at the end.
+    replaced: Vec<Replaced>,
 }
 
 /// With more versions than this, publishing checks which are still needed.
@@ -115,7 +140,7 @@ impl<M> Writer<M> {
         static WRITERS: AtomicU64 = AtomicU64::new(0);
         let id = WRITERS.fetch_add(1, Ordering::Relaxed) + 1;
         regions.iter_mut().for_each(|region| region.space_mut().adopt(id, 1));
-        let first = Version { meta, regions: regions.each_ref().map(|one| Frozen::of(one, 1)) };
+        let first = Version::new(meta, regions.each_ref().map(|one| Frozen::of(one, 1)));
         let mut writer = Writer {
             id,
             head: Publisher::start(1, first),
@@ -124,6 +149,8 @@ impl<M> Writer<M> {
             spare: Vec::new(),
             live: Vec::new(),
             number: 1,
+            published: 1,
+            replaced: Vec::new(),
         };
         writer.go_on();
         writer
@@ -156,13 +183,14 @@ impl<M> Writer<M> {
     pub fn publish(&mut self, meta: M) {
         let version = self.freeze(meta);
         self.head.publish_box(self.number, version);
+        self.published = self.number;
         self.go_on();
     }
 
     /// The current state, for one reader only. It is not published.
     pub fn hold(&mut self, meta: M) -> HeldSnapshot<M> {
         let version = self.freeze(meta);
-        let held = self.head.hold(self.number, *version);
+        let held = self.head.hold(self.number, Version { is_held: true, ..*version });
         self.go_on();
         held
     }
@@ -171,9 +199,9 @@ impl<M> Writer<M> {
         self.assert_own_regions();
         let Some(mut version) = self.spare.pop() else {
             let frozen = |region: usize| Frozen::of(&self.regions[region], self.changed[region]);
-            return Box::new(Version { meta, regions: std::array::from_fn(frozen) });
+            return Box::new(Version::new(meta, std::array::from_fn(frozen)));
         };
-        version.meta = meta;
+        (version.meta, *version.is_ended.get_mut(), version.is_held) = (meta, false, false);
         for (region, frozen) in version.regions.iter_mut().enumerate() {
             frozen.renew(&self.regions[region], self.changed[region]);
         }
@@ -186,7 +214,8 @@ impl<M> Writer<M> {
             region.space_mut().begin_version(self.number);
         }
         let is_due = self.regions.iter().any(|region| region.space().wants_reclaim());
-        if is_due || self.head.versions() > VERSIONS_MAX {
+        let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
+        if is_due || has_replaced || self.head.versions() > VERSIONS_MAX {
             self.reclaim_up_to(SETTLED_AT_ONCE);
         }
     }
@@ -205,6 +234,7 @@ impl<M> Writer<M> {
         };
         self.spare.retain(|version| !needs_drop::<M>() && is_current(version));
         self.spare.truncate(VERSIONS_MAX);
+        self.replaced.retain(|replaced| replaced.newest_of(&self.live).is_some());
         for region in &mut self.regions {
             region.space_mut().reclaim(&self.live, objects);
         }
@@ -220,6 +250,7 @@ impl<M> Writer<M> {
         with.space_mut().adopt(self.id, self.number);
         self.changed[region] = self.number;
         self.spare.clear();
+        self.replaced.push(Replaced::new(&self.regions[region], self.number));
         std::mem::replace(&mut self.regions[region], with)
     }
 

@@ -112,6 +112,24 @@ mod more {
         one_reader(2, 3, Some(2));
     }
 
+    /// Either the reader resumes or the writer takes the version away, never both.
+    #[test]
+    fn a_paused_reader_resumes_only_on_a_version_that_stays() {
+        check(Some(3), || {
+            let (mut head, fates) = start();
+            let mut session = head.publisher().session();
+            let reader = thread::spawn(move || {
+                let pinned = session.pin();
+                pinned.look();
+                pinned.pause().resume().inspect(|version| version.look());
+            });
+            head.publish(2, Version::new(2, &fates));
+            head.release_paused(1);
+            head.reclaim();
+            reader.join().unwrap();
+        });
+    }
+
     #[test]
     fn two_readers() {
         check(Some(2), || {

@@ -72,7 +72,7 @@ impl Raise for CommitError {
                 let message = message.replace("larger segment", "greater segment_size_bytes");
                 return error(py, "SegmentFullError", message);
             }
-            CommitError::Expired { .. } => "ExpiredError",
+            CommitError::Expired { .. } | CommitError::SnapshotEnded => "ExpiredError",
             CommitError::NoQuorum { .. } => "NoQuorumError",
             CommitError::InDoubt(id) => {
                 let id = id.to_string();
@@ -102,6 +102,7 @@ impl Raise for BeginError {
                 return error(py, "NotListeningError", message);
             }
             BeginError::Stopped => "StoppedError",
+            BeginError::OldSnapshots => "BusyError",
             _ => "Error",
         };
         error(py, class, self)

@@ -330,7 +330,9 @@ impl Transaction {
         (access, isolation): (Access, Isolation),
     ) -> PyResult<Transaction> {
         let running = Running::try_new_or_recover(MutBorrow::new(connection), |connection| {
-            connection.borrow_mut().begin(access, isolation).map(Some)
+            let mut begun = connection.borrow_mut().begin(access, isolation)?;
+            begun.pause();
+            Ok::<_, quorate::BeginError>(Some(begun))
         });
         match running {
             Ok(running) => {
@@ -374,16 +376,21 @@ impl Transaction {
     }
 
     /// Runs `work` in the transaction. `work` must run no Python, which could re-enter it.
+    ///
+    /// Rows are copies, so the transaction is paused between calls: an idle one can lose its
+    /// snapshot.
     pub(crate) fn inside<R>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&quorate::Transaction<'_>) -> R,
     ) -> PyResult<R> {
         self.database.get().process.check(py)?;
-        let Some(state) = self.state.try_lock() else { return Err(in_use(py)) };
-        match &*state {
+        let Some(mut state) = self.state.try_lock() else { return Err(in_use(py)) };
+        match &mut *state {
             State::Running(running) => {
-                Ok(work(running.borrow_dependent().as_ref().expect("it runs")))
+                let done = resumed(running, work);
+                drop(state); // raising runs Python
+                done.or_raise(py)
             }
             State::Lent(thread) if *thread == thread::current().id() => Ok(in_lent(work)),
             _ => Err(refuse(py, state)),
@@ -501,13 +508,13 @@ impl Transaction {
             self.inside(py, |tx| tx.autoid(handle))?
         } else {
             // A reservation is a commit: other threads run meanwhile.
-            let running = self.leave(py)?;
+            let mut running = self.leave(py)?;
             let (running, result) = py.detach(move || {
-                let result = running.borrow_dependent().as_ref().expect("it runs").autoid(handle);
+                let result = resumed(&mut running, |tx| tx.autoid(handle));
                 (running, result)
             });
             *self.state.lock() = State::Running(running);
-            result
+            result.or_raise(py)?
         };
         match result {
             Err(Error::Gone(_)) => Ok(None),
@@ -532,6 +539,20 @@ impl Drop for Transaction {
             }
         });
     }
+}
+
+/// Runs `work` in a paused transaction, and pauses it again.
+#[inline]
+fn resumed<R>(
+    running: &mut Running,
+    work: impl FnOnce(&quorate::Transaction<'_>) -> R,
+) -> Result<R, quorate::CommitError> {
+    running.with_dependent_mut(|_, tx| {
+        let tx = tx.as_mut().expect("it runs");
+        let done = tx.resume().map(|()| work(tx));
+        tx.pause();
+        done
+    })
 }
 
 /// Names and values of fields, as the engine wants them.

@@ -69,6 +69,9 @@ pub(crate) struct Root {
 /// A version that a connection has pinned.
 pub(crate) type Snapshot<'s> = quorate_store::Snapshot<'s, Root>;
 
+/// A version that a connection has pinned, and that the writer may take away.
+pub(crate) type PausedSnapshot<'s> = quorate_store::PausedSnapshot<'s, Root>;
+
 /// A version that is pinned without a connection.
 pub(crate) type HeldSnapshot = quorate_store::HeldSnapshot<Root>;
 

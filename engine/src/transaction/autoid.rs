@@ -184,8 +184,8 @@ impl<'c> Transaction<'c> {
     /// Before the commit: new records use up this node's blocks, so that a program whose
     /// transactions ask only sometimes still gets ascending numbers without gaps.
     #[inline]
-    pub(super) fn use_spare_autoids(&self) {
-        if self.shared.autoids.is_used() {
+    pub(super) fn use_spare_autoids(&mut self) {
+        if self.shared.autoids.is_used() && self.resume().is_ok() {
             self.use_blocks();
         }
     }

@@ -83,7 +83,7 @@ impl<'a> Batch<'a> {
     ///
     /// As for a commit before it is submitted: too large, or a conflict on this node.
     pub fn into_submission(
-        self,
+        mut self,
         id: TransactionId,
         low_water: u64,
     ) -> Result<Submission, CommitError> {

@@ -98,7 +98,7 @@ impl Transaction<'_> {
     /// # Errors
     ///
     /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
-    pub fn commit_async(self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
+    pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
         self.use_spare_autoids();
         let (state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
@@ -114,7 +114,7 @@ impl Transaction<'_> {
     }
 
     pub(super) fn commit_writes(
-        self,
+        mut self,
         mut state: State,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
@@ -128,6 +128,7 @@ impl Transaction<'_> {
             "reads that are not certified"
         );
         self.age.map_or(Ok(()), Age::check)?;
+        self.resume()?;
         let installed = Index(self.shared.installed.load(Ordering::Acquire));
         if self.snapshot() < installed {
             return Err(CommitError::SnapshotTooOld { floor: installed });

@@ -78,6 +78,7 @@ impl<'c> Transaction<'c> {
         lookup: &Lookup,
         key: impl KeyValues,
     ) -> Result<Option<(Handle, Record<'_>)>, Error> {
+        self.expect_snapshot()?;
         let again;
         let mut lookup = lookup;
         if lookup.dictionary != self.known.digest {

@@ -24,6 +24,7 @@ mod typed;
 
 // Ending a transaction, or a part of it.
 mod commit;
+mod pause;
 mod savepoint;
 
 // Special writes, other types, and internals.
@@ -67,7 +68,7 @@ use crate::dictionaries::Known;
 use crate::lookup::unknown_index;
 use crate::names::nearest;
 use crate::open_writers::OpenWriter;
-use crate::store::{HeldSnapshot, Root, Snapshot};
+use crate::store::{HeldSnapshot, PausedSnapshot, Root, Snapshot};
 use crate::write_set::Kind;
 use crate::{Access, Error, Index, Isolation, ReadSet};
 use overlay::Writes;
@@ -102,6 +103,10 @@ pub(crate) enum Pinned<'c> {
     Session(Snapshot<'c>),
     /// Pinned without a connection.
     Held(HeldSnapshot),
+    /// The snapshot at this log index after [`Transaction::pause`].
+    Paused(PausedSnapshot<'c>, Index),
+    /// The snapshot at this log index is gone.
+    Ended(Index),
 }
 
 impl Deref for Pinned<'_> {
@@ -112,6 +117,7 @@ impl Deref for Pinned<'_> {
         match self {
             Pinned::Session(snapshot) => snapshot,
             Pinned::Held(snapshot) => snapshot,
+            Pinned::Paused(..) | Pinned::Ended(_) => pause::not_resumed(),
         }
     }
 }
@@ -176,7 +182,10 @@ impl<'c> Transaction<'c> {
 
     /// The log index of its snapshot.
     pub fn snapshot(&self) -> Index {
-        self.snapshot.meta.index
+        match &self.snapshot {
+            Pinned::Paused(_, index) | Pinned::Ended(index) => *index,
+            pinned => pinned.meta.index,
+        }
     }
 
     /// Whether it may write.
@@ -205,6 +214,7 @@ impl<'c> Transaction<'c> {
     pub fn rollback(self) {}
 
     fn class(&self, name: &str) -> Result<&'c ClassDef, Error> {
+        self.expect_snapshot()?;
         let dictionary = self.dictionary();
         let class = dictionary.class_by_name(name).ok_or_else(|| {
             let known = dictionary.classes().iter().map(|class| class.name.as_str());

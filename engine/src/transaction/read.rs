@@ -19,6 +19,7 @@ pub(super) const SIDE_BY_SIDE: usize = 16;
 impl<'c> Transaction<'c> {
     /// The record of a handle, if it exists in the transaction's view.
     pub fn record(&self, handle: Handle) -> Result<Option<Record<'_>>, Error> {
+        self.expect_snapshot()?;
         self.note_record(handle);
         let Some(class) = self.dictionary().class(handle.class) else { return Ok(None) };
         self.shared.chosen.expect(class)?;
@@ -41,6 +42,7 @@ impl<'c> Transaction<'c> {
     /// The same index in this transaction's dictionary.
     #[inline]
     pub(super) fn current(&self, lookup: &Lookup) -> Result<Lookup, Error> {
+        self.expect_snapshot()?;
         if lookup.dictionary == self.known.digest {
             return Ok(*lookup);
         }

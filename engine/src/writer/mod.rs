@@ -10,6 +10,7 @@
 mod images;
 mod invariants;
 mod local;
+mod readers;
 
 use std::io;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use crate::{
     DatabaseParams, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Settled, Submission,
     Tail, TransactionId,
 };
+use readers::Readers;
 
 pub(crate) use images::{Built, Held};
 pub(crate) use local::LocalSubmission;
@@ -47,6 +49,7 @@ pub(crate) struct Writer {
     #[cfg(feature = "planted-bugs")]
     params: DatabaseParams,
     pub(crate) room: Room,
+    readers: Readers,
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
     renewed: Index,
@@ -66,6 +69,7 @@ impl Writer {
         dictionary: &Arc<Dictionary>,
         params: DatabaseParams,
         room: Room,
+        is_alone: bool,
     ) -> io::Result<Writer> {
         let replicated = store::empty_region(dictionary, room.reserved_bytes())?;
         let local = store::empty_region(dictionary, room.reserved_local_bytes())?;
@@ -82,6 +86,7 @@ impl Writer {
             base,
             #[cfg(feature = "planted-bugs")]
             params,
+            readers: Readers::new(&room, is_alone),
             room,
             large: LargeDigests::default(),
             renewed: Index(0),
@@ -232,31 +237,52 @@ impl Writer {
         self.room.allowed_bytes(self.root.used_bytes)
     }
 
-    /// Refuses a write if memory is short. Old versions that are still read take memory too, and so
-    /// do other databases of the process.
-    fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
+    /// How much memory the database may take now. Other databases of the process may lower it.
+    fn memory_bytes(&self) -> u64 {
         let others_bytes = quorate_store::opened_bytes().saturating_sub(self.store.opened_bytes());
-        let memory_bytes = self.room.memory_bytes(self.root.used_bytes, others_bytes);
-        let mut allowed_bytes = memory_bytes;
-        if byte_delta == 0 {
-            // The write only changes existing data, so only old versions grow: allow them to double
-            // it.
-            allowed_bytes = allowed_bytes.saturating_mul(2);
-        }
-        if byte_delta < 0 || self.store.memory().used_bytes <= allowed_bytes {
+        self.room.memory_bytes(self.root.used_bytes, others_bytes)
+    }
+
+    /// Refuses a write if memory is short. Old versions that are still read take memory too.
+    fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
+        let memory_bytes = self.memory_bytes();
+        if byte_delta < 0 || self.store.memory().used_bytes <= memory_bytes {
             return Ok(());
         }
+        self.find_memory(byte_delta.unsigned_abs(), memory_bytes)
+    }
+
+    #[cold]
+    fn find_memory(&mut self, needed_bytes: u64, allowed_bytes: u64) -> Result<(), Refusal> {
+        let live_bytes = self.live_bytes();
+        let old_bytes_max = if needed_bytes == 0 {
+            // The write only changes existing data, so only old versions grow.
+            self.room.ceiling_bytes(allowed_bytes).saturating_sub(live_bytes).max(live_bytes)
+        } else {
+            let full = Refusal::SegmentFull { used_bytes: live_bytes, needed_bytes, allowed_bytes };
+            allowed_bytes.checked_sub(live_bytes).ok_or(full)?
+        };
+        let fits = |memory: Memory| memory.retired_bytes <= old_bytes_max;
         // Some old versions may have no readers, and nothing else frees them while commits are
         // refused.
-        let used_bytes = self.memory().used_bytes;
-        if used_bytes <= allowed_bytes {
+        if fits(self.store.memory())
+            || fits(self.memory())
+            || self.taps.release_images() && fits(self.memory())
+        {
             return Ok(());
         }
-        if self.taps.release_images() {
-            return self.expect_memory(byte_delta);
+        self.release_idle_readers(old_bytes_max);
+        let memory = self.store.memory();
+        if fits(memory) {
+            return Ok(());
         }
-        let needed_bytes = byte_delta.unsigned_abs();
-        Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes: memory_bytes })
+        Err(Refusal::SegmentFull { used_bytes: memory.used_bytes, needed_bytes: 0, allowed_bytes })
+    }
+
+    /// The memory that the working state takes, without old versions.
+    fn live_bytes(&self) -> u64 {
+        let memory = self.store.memory();
+        memory.used_bytes - memory.retired_bytes
     }
 
     /// Refuses a transaction that read under an older dictionary: the numbers of classes and
@@ -429,7 +455,7 @@ impl Writer {
             REPLICATED => (self.root.used_bytes, self.allowed_bytes()),
             _ => (self.root.used_local_bytes, self.room.allowed_local_bytes()),
         };
-        let needed_bytes = bytes.min(allowed_bytes.saturating_sub(used_bytes));
+        let needed_bytes = bytes.min(allowed_bytes.checked_sub(used_bytes).unwrap_or(bytes));
         Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes })
     }
 

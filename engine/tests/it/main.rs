@@ -28,6 +28,7 @@ mod loads;
 mod local;
 mod memory;
 mod model;
+mod old_readers;
 mod pipelined;
 #[cfg(feature = "planted-bugs")]
 mod planted;

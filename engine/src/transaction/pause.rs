@@ -1,0 +1,75 @@
+//! A transaction's side of the limit on old readers (`writer::readers`): pausing, so that its
+//! snapshot can be taken away, and noticing that it is asked to end.
+
+use super::{Pinned, Transaction};
+use crate::{CommitError, Error};
+
+impl Transaction<'_> {
+    /// Lets the database take the snapshot away until [`Transaction::resume`], if old versions need
+    /// too much memory. Call it before a transaction lies idle, as in a pool: otherwise it keeps its
+    /// memory until it is dropped. Pausing and resuming together cost one atomic exchange.
+    ///
+    /// A paused transaction can be committed and rolled back. Reading or writing its records before
+    /// it has resumed panics.
+    ///
+    /// ```
+    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
+    /// # let ddl = "declare database d; class A { int8 k; };";
+    /// # let dictionary = quorate_schema::Dictionary::parse(ddl)?;
+    /// # let db = Database::open("d", dictionary, DatabaseParams::default())?;
+    /// # let mut con = db.connect()?;
+    /// let mut tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
+    /// tx.pause();
+    /// // Much later:
+    /// tx.resume()?;
+    /// assert_eq!(tx.scan("A")?.count(), 0);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[inline]
+    pub fn pause(&mut self) {
+        let index = self.snapshot();
+        self.snapshot = match std::mem::replace(&mut self.snapshot, Pinned::Ended(index)) {
+            Pinned::Session(snapshot) if snapshot.is_ended() => Pinned::Ended(index),
+            Pinned::Session(snapshot) => Pinned::Paused(snapshot.pause(), index),
+            other => other,
+        };
+    }
+
+    /// Ends a [`Transaction::pause`]; does nothing if there is none. Never blocks.
+    ///
+    /// # Errors
+    ///
+    /// [`CommitError::SnapshotEnded`]. The transaction stays paused for good, and commits only if
+    /// it wrote nothing.
+    #[inline]
+    pub fn resume(&mut self) -> Result<(), CommitError> {
+        let (Pinned::Paused(_, index) | Pinned::Ended(index)) = self.snapshot else {
+            return Ok(());
+        };
+        let snapshot = match std::mem::replace(&mut self.snapshot, Pinned::Ended(index)) {
+            Pinned::Paused(paused, _) => paused.resume(),
+            _ => None,
+        };
+        self.snapshot = Pinned::Session(snapshot.ok_or(CommitError::SnapshotEnded)?);
+        Ok(())
+    }
+
+    /// Refuses a call of a transaction that is asked to end.
+    #[inline]
+    pub(super) fn expect_snapshot(&self) -> Result<(), Error> {
+        if matches!(self.snapshot, Pinned::Ended(_)) || self.snapshot.is_ended() {
+            return Err(ended());
+        }
+        Ok(())
+    }
+}
+
+#[cold]
+fn ended() -> Error {
+    CommitError::SnapshotEnded.into()
+}
+
+#[cold]
+pub(super) fn not_resumed() -> ! {
+    panic!("a paused transaction was used without a successful `resume`")
+}
