@@ -41,6 +41,7 @@ impl SchemaFile {
         to: &Arc<Dictionary>,
     ) -> Result<Index, SchemaChangeError> {
         let index = applier.applied().next();
+        applier.expect_local_room(to)?;
         write_checkpoint(applier, checkpoints, to, index)?;
         let in_doubt = |error: &dyn std::error::Error| SchemaChangeError::InDoubt {
             reason: format!("{error}; the database stores nothing until it is opened again"),

@@ -1,14 +1,15 @@
 //! The guest's copy of the data: images are built beside it and replace it, commits are applied.
 //!
 //! Nothing from the node is trusted. After an error the copy is a state that the cluster had, and
-//! the follower gives up the connection.
+//! the follower gives up the connection; after [`TooSmall`] it gives up the visit.
 
 use std::io;
 use std::sync::Arc;
 
-use quorate_engine::{Applier, ImageBuilder, Index, dictionary_digest};
+use quorate_engine::{Applier, ImageBuilder, ImageError, Index, dictionary_digest};
 use quorate_schema::Dictionary;
 
+use super::error::TooSmall;
 use crate::wire::guest::INDEX_MAX;
 
 /// The most log indexes that may be skipped at once. A node reports its progress far more often.
@@ -79,7 +80,9 @@ impl Copy {
         else {
             return Err(io::Error::other("a piece of no image"));
         };
-        builder.push(piece).map_err(io::Error::other)?;
+        let pushed = builder.push(piece);
+        self.expect_room(builder.used_bytes())?;
+        pushed.map_err(of_image)?;
         if builder.index() > Some(INDEX_MAX) {
             return Err(io::Error::other("an image at an index that cannot be"));
         }
@@ -88,7 +91,7 @@ impl Copy {
             self.stage = Stage::Building(builder);
             return Ok(Some(objects));
         }
-        self.applier.adopt_built(*builder).map_err(io::Error::other)?;
+        self.applier.adopt_built(*builder).map_err(of_image)?;
         self.stage = Stage::Following;
         Ok(None)
     }
@@ -100,7 +103,17 @@ impl Copy {
             Some(_) => self.applier.apply_part(index, write_set),
             None => self.applier.apply(index, write_set),
         };
-        applied.map_err(io::Error::other)
+        applied.map_err(io::Error::other)?;
+        self.expect_room(self.applier.used_bytes())
+    }
+
+    /// No leader knows a guest's limit, so the guest keeps it itself.
+    fn expect_room(&self, used_bytes: u64) -> io::Result<()> {
+        let allowed_bytes = self.applier.allowed_bytes();
+        if used_bytes <= allowed_bytes {
+            return Ok(());
+        }
+        Err(io::Error::other(TooSmall { allowed_bytes: Some(allowed_bytes) }))
     }
 
     /// Skips the log indexes up to this one.
@@ -112,6 +125,13 @@ impl Copy {
         }
         (applied + 1..=index.0).for_each(|index| self.applier.skip(Index(index)));
         Ok(())
+    }
+}
+
+fn of_image(error: ImageError) -> io::Error {
+    match error {
+        ImageError::Memory => io::Error::other(TooSmall { allowed_bytes: None }),
+        other => io::Error::other(other),
     }
 }
 

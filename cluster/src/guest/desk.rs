@@ -14,6 +14,7 @@ use quorate_engine::{
 };
 use quorate_schema::bytes::Writer;
 
+use super::error::TooSmall;
 use super::options::LIMIT_MAX;
 use super::questions::{Question, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
@@ -62,6 +63,8 @@ pub(super) struct State {
     pub(super) objects: u64,
     /// Why the first connection ended.
     pub(super) first_loss: Option<String>,
+    /// Set if the follower ends for lack of memory.
+    pub(super) too_small: Option<TooSmall>,
 }
 
 impl Desk {
@@ -101,6 +104,9 @@ impl Desk {
         while state.images == 0 {
             if state.objects > objects {
                 (objects, since) = (state.objects, Instant::now());
+            }
+            if let Some(TooSmall { allowed_bytes }) = state.too_small {
+                return Err(GuestError::TooSmall { allowed_bytes });
             }
             if let Some(why) = state.first_loss.take() {
                 return Err(GuestError::Broken { addr, why });

@@ -1,4 +1,4 @@
-//! The errors of starting a visit.
+//! The errors of starting a visit, and the one that ends it.
 
 use std::io;
 
@@ -66,6 +66,13 @@ pub enum GuestError {
         /// How long the guest waited, milliseconds.
         waited_ms: u64,
     },
+    /// The cluster's data is larger than the guest may hold.
+    #[error("{}; nothing was opened, {MORE_ROOM}", TooSmall { allowed_bytes: *allowed_bytes })]
+    TooSmall {
+        /// The most that the guest's records may take: 65 % of its segment. `None` if the system
+        /// refused the memory below that limit.
+        allowed_bytes: Option<u64>,
+    },
     /// The database parameters cannot work.
     #[error(transparent)]
     Database(#[from] quorate_engine::OpenError),
@@ -75,6 +82,20 @@ pub enum GuestError {
     /// The operating system gives no thread or descriptor.
     #[error("cannot start the guest: {0}; nothing was opened")]
     Io(#[source] io::Error),
+}
+
+/// The remedy for [`TooSmall`].
+pub(super) const MORE_ROOM: &str =
+    "visit with fewer classes, or with more memory and a greater segment_size_bytes";
+
+/// The cause of [`GuestError::TooSmall`], which also ends a visit later: no other node would help.
+#[derive(Clone, Copy, Debug, Error)]
+#[error("the guest is too small for the cluster's data: {}", match allowed_bytes {
+    Some(bytes) => format!("its segment_size_bytes allows {bytes} bytes of records"),
+    None => "the system gives it no more memory".to_owned(),
+})]
+pub(super) struct TooSmall {
+    pub(super) allowed_bytes: Option<u64>,
 }
 
 impl From<AdminClientError> for GuestError {

@@ -18,6 +18,7 @@ use tracing::{info, warn};
 use super::GuestOptions;
 use super::copy::Copy;
 use super::desk::{Desk, millis};
+use super::error::{MORE_ROOM, TooSmall};
 use super::questions::Questions;
 use super::search::{self, Found};
 use crate::limits::NODES_MAX;
@@ -99,7 +100,7 @@ impl Follower {
         }
     }
 
-    /// Follows until the guest is dropped.
+    /// Follows until the guest is dropped, or is too small for the data.
     pub(super) fn run(mut self, first: Found) {
         self.cluster_id = first.admitted.cluster_id;
         self.classes.clone_from(&first.admitted.classes);
@@ -111,10 +112,18 @@ impl Follower {
             }
             state.questions.drain(..).for_each(|question| self.questions.add(question));
             drop(state);
-            let has_read = self.talk().unwrap_or_else(|why| {
-                self.lose(&why.to_string());
-                true
-            });
+            let has_read = match self.talk().map_err(io::Error::downcast::<TooSmall>) {
+                Ok(has_read) => has_read,
+                Err(Ok(too_small)) => {
+                    warn!(why = %too_small, "the guest follows the cluster no longer");
+                    self.desk.state().too_small = Some(too_small);
+                    return;
+                }
+                Err(Err(why)) => {
+                    self.lose(&why.to_string());
+                    true
+                }
+            };
             if self.line.is_none() {
                 self.settle(true);
             }
@@ -311,9 +320,11 @@ impl Follower {
 /// Even after a panic no thread is left waiting, and the data is not reported as current.
 impl Drop for Follower {
     fn drop(&mut self) {
-        let why = "the guest follows the cluster no longer";
         self.line = None;
         self.desk.announce(|state| {
+            let ended = "the guest follows the cluster no longer";
+            let why = state.too_small.map(|cause| format!("{cause}; {ended}, {MORE_ROOM}"));
+            let why = why.as_deref().unwrap_or(ended);
             state.questions.drain(..).for_each(|question| self.questions.add(question));
             self.questions.give_up(self.copy.visible_index(), why);
             state.first_loss.get_or_insert_with(|| why.to_owned());

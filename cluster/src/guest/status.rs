@@ -20,7 +20,7 @@ pub struct GuestStatus {
     /// served the guest yet.
     pub age: Option<Duration>,
     /// Why the data may be out of date, for people: the guest has no node, its node has no quorum,
-    /// or `age` is above three seconds. `None` while all is well.
+    /// it is too small for the data, or `age` is above three seconds. `None` while all is well.
     pub problem: Option<String>,
     /// How often the guest has received the whole state: once at first, and again after each move,
     /// schema change or time that it fell behind.

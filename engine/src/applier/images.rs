@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use quorate_schema::Dictionary;
 
 use super::Applier;
-use crate::image;
+use crate::image::{self, Limits};
 use crate::writer::Writer;
 use crate::{
     EvolveError, Image, ImageBuilder, ImageError, ImageStream, Index, SchemaChangeError, Tap,
@@ -62,15 +62,17 @@ impl Applier {
     /// transactions that began before end with `SnapshotTooOld` if they write.
     ///
     /// The same state, dictionary and log index give the same state hash on every node, or the same
-    /// error, except [`EvolveError::Memory`]. Takes time linear in the data (times its logarithm
-    /// for indexes), and memory for a second copy of the data. It may run in any thread.
+    /// error, except [`EvolveError::Memory`]: the records may not grow beyond
+    /// [`Applier::allowed_bytes`]. Takes time linear in the data (times its logarithm for indexes),
+    /// and memory for a second copy of the data. It may run in any thread.
     ///
     /// # Panics
     ///
     /// If `index` is not greater than the log index of `old`.
     pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
         let shared = &self.database.shared;
-        image::evolve(shared, old, self.dictionary(), shared.reserved_bytes, index)
+        let limits = Limits::growing(shared.reserved_bytes, old.used_bytes(), self.allowed_bytes());
+        image::evolve(shared, old, self.dictionary(), limits, index)
     }
 
     /// Applies a schema change at `index`: the working state is converted as by
@@ -85,7 +87,8 @@ impl Applier {
     ///
     /// # Errors
     ///
-    /// As [`Applier::evolve`]. Nothing has changed then, not even the log index: to continue, call
+    /// As [`Applier::evolve`], but the change is decided, so the records may grow beyond their
+    /// limit. Nothing has changed then, not even the log index: to continue, call
     /// [`Applier::skip`] or [`Applier::note`] for it.
     ///
     /// # Panics
@@ -95,7 +98,8 @@ impl Applier {
         let old = self.image_stream();
         assert_eq!(index, old.index().next(), "applied out of order");
         let shared = &self.database.shared;
-        let built = image::evolve(shared, &old, dictionary, shared.reserved_bytes, index)?;
+        let limits = Limits::decided(shared.reserved_bytes);
+        let built = image::evolve(shared, &old, dictionary, limits, index)?;
         drop(old);
         self.switch(built).map(drop).map_err(|_| EvolveError::Memory)
     }
@@ -120,9 +124,11 @@ impl Applier {
             return Err(SchemaChangeError::Stale);
         }
         let old = ImageStream::new(Arc::clone(self.dictionary()), writer.hold());
-        let built =
-            image::evolve(shared, &old, dictionary, shared.reserved_bytes, old.index().next())?;
+        let allowed_bytes = writer.allowed_bytes();
+        let limits = Limits::growing(shared.reserved_bytes, old.used_bytes(), allowed_bytes);
+        let built = image::evolve(shared, &old, dictionary, limits, old.index().next())?;
         drop(old);
+        writer.expect_local_room(self.dictionary(), dictionary)?;
         debug_assert_eq!(built.index(), Some(writer.root().index.next()), "a commit came between");
         let index = self.switch_in(&mut writer, built).map_err(|_| EvolveError::Memory)?;
         shared.publish(&mut writer);
@@ -135,12 +141,17 @@ impl Applier {
     pub fn has_room_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
         let old = self.image_stream();
         let shared = &self.database.shared;
-        let (reserved_bytes, index) = (shared.reserved_bytes, old.index().next());
-        let allowed_bytes = shared.writer.lock().allowed_bytes();
-        match image::evolve(shared, &old, dictionary, reserved_bytes - reserved_bytes / 16, index) {
-            Ok(built) => built.used_bytes() <= allowed_bytes - allowed_bytes / 16,
-            Err(error) => !matches!(error, EvolveError::Memory),
-        }
+        let most = |bytes: u64| bytes - bytes / 16;
+        let allowed_bytes = most(self.allowed_bytes());
+        let limits = Limits::growing(most(shared.reserved_bytes), old.used_bytes(), allowed_bytes);
+        let built = image::evolve(shared, &old, dictionary, limits, old.index().next());
+        !matches!(built, Err(EvolveError::Memory))
+    }
+
+    /// Refuses a schema change that would take the local classes beyond their limit. Takes time
+    /// linear in their size; commits wait meanwhile.
+    pub fn expect_local_room(&self, dictionary: &Dictionary) -> Result<(), EvolveError> {
+        self.database.shared.writer.lock().expect_local_room(self.dictionary(), dictionary)
     }
 
     /// [`Applier::install_built`] for a whole image. Takes time linear in the data.

@@ -11,7 +11,11 @@ use crate::Index;
 #[non_exhaustive]
 pub enum ImageError {
     /// There is no memory to build it in.
-    #[error("no memory for the image beside the data there is; nothing was changed")]
+    #[error(
+        "no memory for the image beside the data there is: it is far larger than \
+         segment_size_bytes, or the system gives no more; nothing was changed, open with a greater \
+         segment_size_bytes, or let this process have more memory"
+    )]
     Memory,
     /// The checksum is wrong: the bytes were damaged on their way.
     #[error("the image is damaged: its checksum is {found:#010x}, not {expected:#010x}")]
@@ -127,7 +131,12 @@ pub enum EvolveError {
         /// The error from encoding the record.
         error: ValueError,
     },
-    /// There is no memory for the converted records beside the old ones.
-    #[error("no memory for all records beside the old ones; nothing was changed, give more")]
+    /// The converted records would exceed the database's limit, or the system has no memory for
+    /// them beside the old ones.
+    #[error(
+        "no memory for the records under the new schema: they would take more than \
+         segment_size_bytes allows, or than the system gives beside the old ones; nothing was \
+         changed, add less, delete records, or open with a greater segment_size_bytes"
+    )]
     Memory,
 }

@@ -98,9 +98,10 @@ impl ImageBuilder {
         }
     }
 
-    /// The bytes that it takes of the memory allowed to replicated classes.
-    pub(crate) fn used_bytes(&self) -> u64 {
-        self.root.used_bytes
+    /// The bytes that the records so far take of
+    /// [`Applier::allowed_bytes`](crate::Applier::allowed_bytes). The builder does not check that.
+    pub fn used_bytes(&self) -> u64 {
+        self.root.used_bytes.max(self.sums.bytes)
     }
 
     /// A builder that is complete already.

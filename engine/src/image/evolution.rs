@@ -23,12 +23,35 @@ use crate::store::{self, ClassView, KeyBytes, Root};
 use crate::writer::Built;
 use crate::{EvolveError, Index};
 
+/// The memory that converted records may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// The address space of their region.
+    pub(crate) reserved_bytes: u64,
+    /// Their size by the logical formula. The conversion stops there, so a change that would
+    /// multiply the data does not first take that much.
+    pub(crate) used_bytes: u64,
+}
+
+impl Limits {
+    /// For a change that is decided, and cannot be refused any more.
+    pub(crate) fn decided(reserved_bytes: u64) -> Limits {
+        Limits { reserved_bytes, used_bytes: u64::MAX }
+    }
+
+    /// For a change of records that take `used_bytes`. As for a commit, only growth is refused:
+    /// dropping a field must work when the segment is full.
+    pub(crate) fn growing(reserved_bytes: u64, used_bytes: u64, allowed_bytes: u64) -> Limits {
+        Limits { reserved_bytes, used_bytes: used_bytes.max(allowed_bytes) }
+    }
+}
+
 /// See [`Applier::evolve`](crate::Applier::evolve).
 pub(crate) fn evolve(
     shared: &Shared,
     old: &ImageStream,
     dictionary: &Arc<Dictionary>,
-    reserved_bytes: u64,
+    limits: Limits,
     index: Index,
 ) -> Result<ImageBuilder, EvolveError> {
     assert!(index > old.index(), "a change at {index}, of a state at {}", old.index());
@@ -37,9 +60,9 @@ pub(crate) fn evolve(
         return Err(EvolveError::Refused(diff));
     }
     // Only the program's own view of a dictionary says which classes are clustered.
-    let region = store::empty_region(&shared.dictionaries.seen(dictionary), reserved_bytes);
+    let region = store::empty_region(&shared.dictionaries.seen(dictionary), limits.reserved_bytes);
     let region = region.map_err(|_| EvolveError::Memory)?;
-    let mut tables = Tables { dictionary, region, sums: Sums::default(), is_full: false };
+    let mut tables = Tables::new(dictionary, region, limits);
     for class in replicated(dictionary) {
         // A new class starts empty.
         if let Some(evolution) = ClassEvolution::new(&old.dictionary, dictionary, class) {
@@ -61,13 +84,13 @@ pub(crate) fn evolve(
 pub(crate) fn evolve_local(
     (old, reader): (&Dictionary, Reader<'_>),
     dictionary: &Dictionary,
-    reserved_bytes: u64,
+    limits: Limits,
 ) -> Option<(Region, u64)> {
     let is_kept = |class: &&ClassDef| class.local && old.keeps_local(dictionary, &class.name);
     let mut kept: Vec<&ClassDef> = dictionary.classes().iter().filter(is_kept).collect();
     loop {
-        let region = store::empty_region(dictionary, reserved_bytes).ok()?;
-        let mut tables = Tables { dictionary, region, sums: Sums::default(), is_full: false };
+        let region = store::empty_region(dictionary, limits.reserved_bytes).ok()?;
+        let mut tables = Tables::new(dictionary, region, limits);
         let unfit = kept.iter().position(|class| {
             let evolution = ClassEvolution::new(old, dictionary, class).expect("it is kept");
             let table = ClassView::new(reader, evolution.old_class().id);
@@ -86,11 +109,18 @@ struct Tables<'d> {
     dictionary: &'d Dictionary,
     region: Region,
     sums: Sums,
+    /// The limit of the bytes in `sums`.
+    allowed_bytes: u64,
     /// There was no memory for more.
     is_full: bool,
 }
 
-impl Tables<'_> {
+impl<'d> Tables<'d> {
+    fn new(dictionary: &'d Dictionary, region: Region, limits: Limits) -> Tables<'d> {
+        let allowed_bytes = limits.used_bytes;
+        Tables { dictionary, region, sums: Sums::default(), allowed_bytes, is_full: false }
+    }
+
     fn fill(
         &mut self,
         class: &ClassDef,
@@ -121,7 +151,7 @@ impl Tables<'_> {
             }
             self.make_room(class, image.len())?;
             self.region.put_record(table, id, record.creation, &image);
-            self.sums.bytes = self.sums.bytes.saturating_add_signed(record_bytes(&image));
+            self.count(record_bytes(&image))?;
             let digest = record_digest(class.id, id, record.creation, &image);
             self.sums.digest = self.sums.digest.wrapping_add(digest);
         }
@@ -144,11 +174,16 @@ impl Tables<'_> {
     ) -> Result<(), EvolveError> {
         let view = ClassView::new(self.region.reader(), class.id);
         let mut entries = Vec::with_capacity(view.records() as usize);
+        let mut bytes = 0;
         for (id, record) in view.records_from(0) {
             let key = key_of(self.dictionary, index, record.image);
-            self.sums.bytes = self.sums.bytes.saturating_add_signed(entry_bytes(&key.bytes));
+            bytes += entry_bytes(&key.bytes);
+            if self.sums.bytes.saturating_add_signed(bytes) > self.allowed_bytes {
+                break;
+            }
             entries.push((KeyBytes::from(&*key.bytes), id, key.has_null));
         }
+        self.count(bytes)?;
         entries.sort_unstable();
         let is_twice = |pair: &&[(KeyBytes, u64, bool)]| pair[0].0 == pair[1].0 && !pair[0].2;
         if let Some(pair) = entries.windows(2).find(is_twice).filter(|_| index.unique) {
@@ -166,6 +201,13 @@ impl Tables<'_> {
             self.region.add_entry(class.id.0 as usize, position, &key, id);
         }
         Ok(())
+    }
+
+    /// Adds to the size by the logical formula, within its limit.
+    fn count(&mut self, bytes: i64) -> Result<(), EvolveError> {
+        self.sums.bytes = self.sums.bytes.saturating_add_signed(bytes);
+        self.is_full |= self.sums.bytes > self.allowed_bytes;
+        if self.is_full { Err(EvolveError::Memory) } else { Ok(()) }
     }
 
     /// Makes sure that there is memory for one more object of a class.

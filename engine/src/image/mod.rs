@@ -38,7 +38,7 @@ mod stream;
 mod whole;
 
 pub use builder::ImageBuilder;
-pub(crate) use evolution::{evolve, evolve_local};
+pub(crate) use evolution::{Limits, evolve, evolve_local};
 pub use stream::ImageStream;
 pub use whole::Image;
 pub(crate) use whole::{collect, push_all};

@@ -118,6 +118,11 @@ impl Piece {
 }
 
 impl ImageStream {
+    /// The size of its records by the logical formula.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.version.meta.used_bytes
+    }
+
     pub(crate) fn new(dictionary: Arc<Dictionary>, held: Held) -> ImageStream {
         let Held { version, exactly_once, history } = held;
         let end = history.generations.last().map(|newest| newest.end);

@@ -6,12 +6,12 @@ use quorate_schema::Dictionary;
 use quorate_store::Region;
 
 use super::{LOCAL, Writer};
-use crate::ImageError;
 use crate::certify::{Generation, History};
 use crate::dictionaries::DictionaryId;
-use crate::image::evolve_local;
+use crate::image::{Limits, evolve_local};
 use crate::outcome::ExactlyOnce;
 use crate::store::{HeldSnapshot, REPLICATED, Root};
+use crate::{EvolveError, ImageError};
 
 /// Everything at one moment, for an image.
 pub(crate) struct Held {
@@ -61,6 +61,20 @@ impl Writer {
         Ok(())
     }
 
+    /// Refuses a schema change that takes the local classes beyond their limit.
+    pub(crate) fn expect_local_room(
+        &self,
+        before: &Dictionary,
+        dictionary: &Dictionary,
+    ) -> Result<(), EvolveError> {
+        let (room, used_bytes) = (&self.room, self.root.used_local_bytes);
+        let limits =
+            Limits::growing(room.reserved_local_bytes(), used_bytes, room.allowed_local_bytes());
+        let local = (before, self.store.region(LOCAL).reader());
+        let fits = used_bytes == 0 || evolve_local(local, dictionary, limits).is_some();
+        if fits { Ok(()) } else { Err(EvolveError::Memory) }
+    }
+
     /// [`Writer::install`] for a state with another dictionary, which applies from now on. `before`
     /// is the previous dictionary; local classes are converted from it where they fit.
     pub(crate) fn renew(
@@ -71,9 +85,9 @@ impl Writer {
     ) -> Result<(), ImageError> {
         debug_assert_ne!(id, self.root.dictionary, "a schema change to the same dictionary");
         let local = self.store.region(LOCAL).reader();
-        let reserved_bytes = self.room.reserved_local_bytes();
+        let limits = Limits::decided(self.room.reserved_local_bytes());
         let (region, used_local_bytes) =
-            evolve_local((before, local), dictionary, reserved_bytes).ok_or(ImageError::Memory)?;
+            evolve_local((before, local), dictionary, limits).ok_or(ImageError::Memory)?;
         self.install(built)?;
         drop(self.store.replace(LOCAL, region));
         (self.root.dictionary, self.root.used_local_bytes) = (id, used_local_bytes);

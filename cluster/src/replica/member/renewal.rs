@@ -47,6 +47,10 @@ const REPEAT_MS: Ticks = 1000;
 /// dictionary, ms: the check takes as long as the conversion.
 const LOOK_AGAIN_MS: Ticks = 60_000;
 
+/// A leader does not answer a request under which the data does not fit into memory. So a node that
+/// has asked this often checks that itself, once.
+const REQUESTS_BEFORE_CHECK: u32 = 4;
+
 /// How often a node reports its program's dictionary while the cluster's has more, ms.
 const TELL_MS: Ticks = 2000;
 
@@ -65,6 +69,8 @@ pub(super) const REFUSALS_KEPT: usize = 16;
 pub(super) struct Renewal {
     /// The term and the time of this node's last schema request.
     asked_dictionary: Option<(Term, Ticks)>,
+    /// How often this node has asked for the dictionary that its program needs.
+    requests: u32,
     /// The digest of a dictionary under which the data does not fit into memory, and when that was
     /// found.
     too_large: Option<(u128, Ticks)>,
@@ -198,11 +204,20 @@ impl Member {
             .asked_dictionary
             .is_some_and(|(asked, at)| asked == term && node.now < at + REPEAT_MS);
         // Entries that this node has not applied yet may already hold the change.
-        if !is_asked && self.is_current() {
-            self.renewal.asked_dictionary = Some((term, node.now));
-            self.renewal.asked_behind.get_or_insert(self.core.last().0);
-            self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
+        if is_asked || !self.is_current() {
+            return;
         }
+        self.renewal.requests = self.renewal.requests.saturating_add(1);
+        if self.renewal.requests == REQUESTS_BEFORE_CHECK
+            && let Some((_, dictionary)) = node.lineage.next(wanted)
+            && !node.applier.has_room_to_renew(&Arc::new(dictionary))
+        {
+            self.end = Some(Err(ClusterError::Schema(EvolveError::Memory)));
+            return;
+        }
+        self.renewal.asked_dictionary = Some((term, node.now));
+        self.renewal.asked_behind.get_or_insert(self.core.last().0);
+        self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
     }
 
     /// The leader logs a schema change, unless the dictionary is not newer.
