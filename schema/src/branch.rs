@@ -12,7 +12,7 @@
 
 use crate::diff::holds;
 use crate::past::{Kind, Scope};
-use crate::{ClassDef, Dictionary, FieldDef};
+use crate::{ClassDef, Dictionary, EnumDef, FieldDef};
 
 impl Dictionary {
     /// This dictionary with all that a program declares which is neither newer nor older. None if
@@ -37,8 +37,27 @@ impl Dictionary {
                 .all(|owner| owner.left_out(other).all(|field| of.has_initial_value(field)))
         };
         let can_join = can_lack(self, program) && can_lack(program, self);
-        let joined = can_join.then(|| self.with_older(program))??;
+        let join = if self.has_only_changes_beside(program) {
+            Dictionary::with_newer
+        } else {
+            Dictionary::with_older
+        };
+        let joined = can_join.then(|| join(self, program))??;
         joined.serves(program).then_some(joined)
+    }
+
+    /// True if the data was changed while it was open (`changed`), and the program lacks no other
+    /// classes and fields than those changes made. Without them it would be a newer program.
+    fn has_only_changes_beside(&self, program: &Dictionary) -> bool {
+        let is_added = |owner: &Owner<'_>, field: &FieldDef| match owner.own {
+            Scope::Class(at) => field.is_placeholder() || self.classes[at].keeps(&field.name),
+            _ => field.is_placeholder(),
+        };
+        let has_only_added =
+            |owner: Owner<'_>| owner.left_out(program).all(|field| is_added(&owner, field));
+        self.enums.iter().any(EnumDef::is_mark)
+            && self.classes_without(program).all(|class| class.keeps(""))
+            && self.owners_in(program).all(has_only_added)
     }
 
     /// True if a declaration that only the program has may be a renamed form of one that only this

@@ -32,7 +32,6 @@ impl Dictionary {
             let fields = class.fields.iter().filter(|field| !field.is_placeholder());
             let names = fields.map(|field| &*field.name);
             let names = names.chain(class.indexes.iter().map(|index| &*index.name)).chain([""]);
-            let mark = |name| EventDef { name: format!("{KEPT}{name}"), kind: EventKind::New };
             let names = names.filter(|_| !class.is_placeholder()).filter(is_kept);
             let marks: Vec<EventDef> = names.map(mark).collect();
             class.events.retain(|event| !event.name.starts_with(KEPT));
@@ -73,12 +72,17 @@ impl Dictionary {
         self.enums.iter().find(|declared| declared.is_mark())?;
         let data = self.as_stored();
         let words = program.in_words_of(&data);
-        let joined = data.with_newer(&words).filter(|joined| joined.serves(&words))?;
+        let joined = data.with_only(&words).filter(|joined| joined.serves(&words))?;
         let reduced = joined.reduced_to(&[&words]).unwrap_or(joined);
         // The program may read its own fields by position.
         let reduced = reduced.numbered_like(&words.as_stored())?;
         data.diff(&reduced).is_applicable().then(|| reduced.seen_by(program))
     }
+}
+
+/// The event that keeps the index or field of this name.
+pub(crate) fn mark(name: &str) -> EventDef {
+    EventDef { name: format!("{KEPT}{name}"), kind: EventKind::New }
 }
 
 impl EnumDef {

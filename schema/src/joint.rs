@@ -4,16 +4,20 @@
 //! programs work on the same data. The data's dictionary then has the declarations that any of them
 //! needs, and later loses those that none needs (`reduced`).
 //!
+//! A joint dictionary is never weaker than both of its parts. A field gets a default, or becomes
+//! nullable, in one case only: both have its class or struct and one lacks the field, so records
+//! are made without it.
+//!
 //! All dictionaries here are in the words of the data ([`Dictionary::in_words_of`]): declarations
 //! are the same if their names are, and indexes if they are of the same fields.
 
+use crate::changed::mark;
 use crate::ddl::{MAX_EVENTS, event_text};
 use crate::diff::holds;
 use crate::indexes::IndexPairs;
 use crate::words::free_name;
 use crate::{
-    ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, IndexDef, IndexKind, StructDef,
-    Type,
+    ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, IndexDef, IndexKind, Type,
 };
 
 impl Dictionary {
@@ -58,6 +62,11 @@ impl Dictionary {
     /// all that.
     pub fn with_newer(&self, program: &Dictionary) -> Option<Dictionary> {
         Join { data: self, program, is_newer: true, is_alone: false }.dictionary()
+    }
+
+    /// [`Dictionary::with_newer`] for the only program that uses the data.
+    pub(crate) fn with_only(&self, program: &Dictionary) -> Option<Dictionary> {
+        Join { data: self, program, is_newer: true, is_alone: true }.dictionary()
     }
 
     /// This dictionary, with the declarations of an older program that it lacks: indexes that were
@@ -150,7 +159,8 @@ struct Join<'d> {
     program: &'d Dictionary,
     /// The program counts if the two differ, else the data.
     is_newer: bool,
-    /// No other program uses the data: local classes are those of the program.
+    /// No other program uses the data: local classes are those of the program, unless a change
+    /// while the database was open added to them.
     is_alone: bool,
 }
 
@@ -164,8 +174,8 @@ impl Join<'_> {
         }
         for (found, wanted) in pairs(&data.structs, &program.structs, |declared| &declared.name) {
             let name = &found.or(wanted)?.name;
-            let fields = |one: Option<&StructDef>| one.map_or(vec![], |one| one.fields.clone());
-            let fields = self.fields((&fields(found), &fields(wanted)), &[]);
+            let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
+            let fields = self.fields(fields, &[]);
             text += &format!("struct {name} {{ {} }};", fields.join(" "));
         }
         for (found, wanted) in pairs(&data.classes, &program.classes, |class| &class.name) {
@@ -187,20 +197,19 @@ impl Join<'_> {
     fn class(&self, found: Option<&ClassDef>, wanted: Option<&ClassDef>) -> Option<String> {
         let are_local = [found, wanted].into_iter().flatten().all(|class| class.local);
         let says_nothing = |class: &ClassDef| {
-            if are_local { self.is_alone } else { Dictionary::is_placeholder(class) }
+            if are_local {
+                self.is_alone && class.marks().next().is_none()
+            } else {
+                Dictionary::is_placeholder(class)
+            }
         };
         let found = found.filter(|class| wanted.is_none() || !says_nothing(class));
         let class = if self.is_newer { wanted.or(found)? } else { found.or(wanted)? };
-        let fields = |class: Option<&ClassDef>| class.map_or(Vec::new(), |c| c.fields.clone());
-        let (found_fields, wanted_fields) = (fields(found), fields(wanted));
         let unique = unique_fields(found).chain(unique_fields(wanted)).collect::<Vec<_>>();
-        let mut members = match wanted {
-            Some(_) => self.fields((&found_fields, &wanted_fields), &unique),
-            // The program inserts no records here, so no field needs a default for its sake.
-            None => found_fields.iter().map(|field| self.data.plain_field_text(field)).collect(),
-        };
+        let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
+        let mut members = self.fields(fields, &unique);
         let is_field =
-            |name: &str| found_fields.iter().chain(&wanted_fields).any(|field| field.name == name);
+            |name: &str| [found, wanted].into_iter().flatten().any(|one| one.field(name).is_some());
         members.extend(self.indexes(found, wanted, is_field));
         if [found, wanted].into_iter().flatten().any(|class| class.list) {
             members.push("list;".to_owned());
@@ -213,11 +222,18 @@ impl Join<'_> {
         Some(format!("{local}class {} {{ {} }};", class.name, members.join(" ")))
     }
 
+    /// The fields of a class or struct, which one of the two may lack.
     fn fields(
         &self,
-        (found, wanted): (&[FieldDef], &[FieldDef]),
+        (found, wanted): (Option<&[FieldDef]>, Option<&[FieldDef]>),
         unique: &[String],
     ) -> Vec<String> {
+        let (Some(found), Some(wanted)) = (found, wanted) else {
+            // The other makes no values of it, so no field needs an initial value for its sake.
+            let owner = if found.is_some() { self.data } else { self.program };
+            let fields = found.or(wanted).unwrap_or_default();
+            return fields.iter().map(|field| owner.plain_field_text(field)).collect();
+        };
         let text = |pair: (Option<&FieldDef>, Option<&FieldDef>)| match pair {
             (Some(found), Some(wanted)) => {
                 let (data, program) = ((self.data, found), (self.program, wanted));
@@ -263,7 +279,11 @@ impl Join<'_> {
         for (at, index) in found_indexes.iter().enumerate() {
             let same = pairs.iter().find(|(_, found)| *found == at);
             let wanted = same.map(|(wanted, _)| &wanted_indexes[*wanted]);
-            texts.push(self.index(index, wanted, free(&index.name)));
+            let name = free(&index.name);
+            // An index that gives its name up to a field must not lose the mark that keeps it.
+            let kept = found.filter(|class| class.keeps(&index.name) && !class.keeps(&name));
+            texts.extend(kept.map(|class| event_text(class, &mark(&name))));
+            texts.push(self.index(index, wanted, name));
         }
         for (at, index) in wanted_indexes.iter().enumerate() {
             if !pairs.iter().any(|(wanted, _)| *wanted == at) {

@@ -12,6 +12,7 @@ mod evolution;
 mod foreign;
 mod in_place;
 mod including;
+mod joint;
 mod keys;
 mod renames;
 mod short_keys;
