@@ -19,8 +19,8 @@
 //! 2004.) `tests/pins.rs` has loom try all orders; without one of the fences it finds the mistake.
 //!
 //! A reader that holds no reference into its version may *pause*: it sets the lowest bit of its
-//! slot. The version stays, but the writer may empty such a slot. Resuming and emptying both compare
-//! and exchange the slot, so only one of them succeeds.
+//! slot. The version stays, but the writer may empty such a slot. Resuming and emptying both
+//! compare and exchange the slot, so only one of them succeeds.
 //!
 //! Only the [`Head`] makes and frees versions, and there is one. Invariant: a version that is the
 //! newest, or in a slot whose owner looked twice, is not freed.

@@ -121,7 +121,9 @@ mod more {
             let reader = thread::spawn(move || {
                 let pinned = session.pin();
                 pinned.look();
-                pinned.pause().resume().inspect(|version| version.look());
+                if let Some(version) = pinned.pause().resume() {
+                    version.look();
+                }
             });
             head.publish(2, Version::new(2, &fates));
             head.release_paused(1);

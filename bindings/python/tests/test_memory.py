@@ -14,7 +14,7 @@ from quorate import dbapi
 from quorate.testing import free_addresses
 
 SCHEMA = "declare database t; class A { int8 k; int8 n; string v; unique tree<k> by_k; };"
-LONG_FIELD = f"string w = \"{'z' * 2000}\";"
+LONG_FIELD = f'string w = "{"z" * 2000}";'
 WIDER = SCHEMA.replace("string v;", f"string v; {LONG_FIELD}")
 ADD_COLUMN = f"ADD COLUMN w TEXT DEFAULT '{'z' * 2000}'"
 SECRET = "a secret that only these tests know"
@@ -24,11 +24,9 @@ MIB = 1 << 20
 ROUNDS = 40
 
 
-def open_node(
-    node: int, addresses: list[str], schema: str = SCHEMA, **options: Any
-) -> quorate.Database:
+def open_node(node: int, addresses: list[str], **options: Any) -> quorate.Database:
     cluster = quorate.Cluster(node, addresses, secret=SECRET, election_timeout_ms=2000)
-    return quorate.open("t", schema, cluster=cluster, **options)
+    return quorate.open("t", SCHEMA, cluster=cluster, **options)
 
 
 def fill(db: quorate.Database, keys: range, length: int) -> None:
@@ -38,7 +36,8 @@ def fill(db: quorate.Database, keys: range, length: int) -> None:
 @pytest.fixture(scope="module")
 def nodes() -> Iterator[dict[str, quorate.Database]]:
     """A leader, a follower and a guest, each half full."""
-    addresses, options = free_addresses(2), {"segment_size_bytes": 4 * MIB, "max_connections": 50}
+    addresses = free_addresses(2)
+    options: dict[str, Any] = {"segment_size_bytes": 4 * MIB, "max_connections": 50}
     with ThreadPoolExecutor(2) as pool, ExitStack() as stack:
         opened = pool.map(lambda node: open_node(node, addresses, **options), range(2))
         both = [stack.enter_context(db) for db in opened]
@@ -108,20 +107,26 @@ def test_a_schema_change_beyond_the_limit_is_refused(
         assert db.sql("SELECT sum(small) FROM A").scalar() == 501
 
 
-@pytest.mark.parametrize("is_node", [False, True])
-def test_a_newer_program_beyond_the_limit_is_refused_at_open(tmp_path: Path, is_node: bool) -> None:
-    def opened(schema: str, size: int) -> quorate.Database:
-        if is_node:
-            return open_node(0, addresses, schema, durable=tmp_path, segment_size_bytes=size)
-        return quorate.open("t", schema, durable=tmp_path, segment_size_bytes=size)
-
-    addresses = free_addresses(1)
-    with opened(SCHEMA, MIB) as db:
+def test_a_newer_program_beyond_the_limit_is_refused_at_open(tmp_path: Path) -> None:
+    with quorate.open("t", SCHEMA, durable=tmp_path) as db:
         fill(db, range(1000), 1)
     with pytest.raises(quorate.OpenError, match=r"under the new schema.*segment_size_bytes"):
-        opened(WIDER, MIB).close()
-    with opened(WIDER, 4 * MIB) as db:
+        quorate.open("t", WIDER, durable=tmp_path, segment_size_bytes=MIB).close()
+    with quorate.open("t", WIDER, durable=tmp_path, segment_size_bytes=4 * MIB) as db:
         assert db.sql("SELECT count(w) FROM A").scalar() == 1000
+
+
+def test_a_node_says_that_its_newer_schema_waits_for_memory(tmp_path: Path) -> None:
+    addresses = free_addresses(1)
+    with open_node(0, addresses, durable=tmp_path) as db:
+        fill(db, range(1000), 1)
+    for wait_ms in [1000, 4000, 16_000, 60_000]:  # a busy machine may not get so far at first
+        cluster = quorate.Cluster(0, addresses, secret=SECRET, connect_timeout_ms=wait_ms)
+        with pytest.raises(quorate.OpenError) as refused:
+            quorate.open("t", WIDER, cluster=cluster, durable=tmp_path, segment_size_bytes=MIB)
+        if "under the new schema than segment_size_bytes allows" in str(refused.value):
+            return
+    pytest.fail(str(refused.value))
 
 
 def test_data_beyond_its_limit_opens_can_change_and_says_why_it_cannot_grow(tmp_path: Path) -> None:

@@ -206,7 +206,7 @@ impl Replica {
         let steps = [
             (!member.is_current(), "a leader, and its newest entries"),
             (node.witness.would_be_doubted(), "its disk to store that it has caught up"),
-            (!node.schema_settled, "the log to take over its newer schema"),
+            (!node.schema_settled, member.awaited_schema()),
             (member.has_returned(node), "the log to say that it is there again"),
             (wants_rank, "its rank, which the leader gives back last"),
             (

@@ -6,8 +6,8 @@ use crate::{CommitError, Error};
 
 impl Transaction<'_> {
     /// Lets the database take the snapshot away until [`Transaction::resume`], if old versions need
-    /// too much memory. Call it before a transaction lies idle, as in a pool: otherwise it keeps its
-    /// memory until it is dropped. Pausing and resuming together cost one atomic exchange.
+    /// too much memory. Call it before a transaction lies idle, as in a pool: otherwise it keeps
+    /// its memory until it is dropped. Pausing and resuming together cost one atomic exchange.
     ///
     /// A paused transaction can be committed and rolled back. Reading or writing its records before
     /// it has resumed panics.

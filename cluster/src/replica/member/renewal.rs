@@ -48,8 +48,8 @@ const REPEAT_MS: Ticks = 1000;
 const LOOK_AGAIN_MS: Ticks = 60_000;
 
 /// A leader does not answer a request under which the data does not fit into memory. So a node that
-/// has asked this often checks that itself, once.
-const REQUESTS_BEFORE_CHECK: u32 = 4;
+/// has asked this often checks that itself, once, and can say why it waits.
+const REQUESTS_BEFORE_CHECK: u32 = 3;
 
 /// How often a node reports its program's dictionary while the cluster's has more, ms.
 const TELL_MS: Ticks = 2000;
@@ -209,15 +209,24 @@ impl Member {
         }
         self.renewal.requests = self.renewal.requests.saturating_add(1);
         if self.renewal.requests == REQUESTS_BEFORE_CHECK
+            && self.renewal.too_large.is_none()
             && let Some((_, dictionary)) = node.lineage.next(wanted)
             && !node.applier.has_room_to_renew(&Arc::new(dictionary))
         {
-            self.end = Some(Err(ClusterError::Schema(EvolveError::Memory)));
-            return;
+            self.renewal.too_large = Some((dictionary_digest(wanted), node.now));
         }
         self.renewal.asked_dictionary = Some((term, node.now));
         self.renewal.asked_behind.get_or_insert(self.core.last().0);
         self.ask_without_id(node, Request::Renew(wanted.to_ddl().into()));
+    }
+
+    /// The step that this node waits for while its program's schema is not settled, for people.
+    pub(in super::super) fn awaited_schema(&self) -> &'static str {
+        if self.renewal.too_large.is_none() {
+            return "the log to take over its newer schema";
+        }
+        "memory, as the records would take more under the new schema than segment_size_bytes \
+         allows: add less, delete records, or give all nodes a greater segment_size_bytes"
     }
 
     /// The leader logs a schema change, unless the dictionary is not newer.
