@@ -50,8 +50,8 @@ pub use server::{
     AdminOptions, ClientAuth, ClientTls, KeyStore, Port, ServeZooKeeper, Server, TlsOptions,
 };
 pub use session::{
-    Op, OpResult, Session, SessionOptions, SessionState, SessionTls, Subtree, Watch, WatchEvent,
-    WatchMode,
+    Lease, Op, OpResult, Session, SessionOptions, SessionState, SessionTls, Subtree, Watch,
+    WatchEvent, WatchMode,
 };
 pub use tree::{Totals, Tree, TreeWriter, tree_dictionary, with_tree};
 pub use znode::{ANY_VERSION, CreateMode, EventKind, Fence, Lifetime, Stat, Znode};

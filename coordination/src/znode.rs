@@ -46,6 +46,10 @@ pub enum Lifetime {
     Container,
     /// The znode ends once it has no children and was not set for so many milliseconds.
     Ttl(i64),
+    /// A container until a client sets its data or its ACL; from then on the znode stays. Recipes
+    /// create their paths so, since a program may store something there. Until then reads show
+    /// [`Lifetime::Container`], which is all that other servers make of it. It cannot be sequential.
+    Provisional,
 }
 
 /// The kind of a new znode.
@@ -65,6 +69,8 @@ impl CreateMode {
     pub const EPHEMERAL: Self = Self::new(Lifetime::Ephemeral);
     /// A znode that ends some time after its last child.
     pub const CONTAINER: Self = Self::new(Lifetime::Container);
+    /// A container that stays once a client has set its data or its ACL.
+    pub const PROVISIONAL: Self = Self::new(Lifetime::Provisional);
 
     /// A znode with this lifetime and exactly the given name.
     pub const fn new(lifetime: Lifetime) -> Self {

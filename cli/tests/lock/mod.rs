@@ -174,6 +174,8 @@ fn a_busy_lock_gives_status_124_and_runs_nothing() {
     run("lock a --no-wait --shared", 0, "ran\n");
     run("lock slots --no-wait --holders 2", 0, "ran\n");
     run("lock slots --no-wait --holders 3", 125, "");
+    run("lock slots --no-wait", 125, "");
+    run("lock a --no-wait --holders 2", 125, "");
     let _second = slots.acquire().unwrap();
     run("lock slots --no-wait --holders 2", 124, "");
     assert_eq!(site.contenders("/a"), 1);

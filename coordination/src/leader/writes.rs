@@ -96,7 +96,12 @@ pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
                     Ok(())
                 })?,
                 Group::Requests { session, owner, ids, requests } => {
-                    let present_owner = writer.session(*session)?.map(|session| session.owner);
+                    let present = writer.session(*session)?;
+                    let present_owner = present.map(|session| session.owner);
+                    // A client counts its lease from a request that the leader has answered.
+                    if let Some(present) = present.filter(|it| it.owner == *owner) {
+                        timers.start(present.id, present.timeout_ms);
+                    }
                     for request in requests {
                         writer.act_for(Caller { session: *session, ids });
                         frame(writer, &mut out, |writer, out| match present_owner {

@@ -43,7 +43,9 @@ impl StoredStat {
     pub(super) fn of(znode: &Znode) -> Self {
         let Stat { czxid, mzxid, ctime, mtime, version, aversion, pzxid, .. } = znode.stat;
         let owner = match znode.lifetime {
-            Lifetime::Persistent | Lifetime::Ephemeral => znode.stat.ephemeral_owner,
+            Lifetime::Persistent | Lifetime::Provisional | Lifetime::Ephemeral => {
+                znode.stat.ephemeral_owner
+            }
             Lifetime::Container => CONTAINER_OWNER,
             Lifetime::Ttl(ttl_ms) => TTL_OWNER | ttl_ms,
         };

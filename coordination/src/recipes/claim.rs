@@ -72,7 +72,9 @@ impl Claim {
                     }
                     claim.trace = None;
                 }
-                None => place.ensure(deadline)?,
+                // kazoo's consumers expect the folder of a queue's locks to stay.
+                None if matches!(name, Name::Contested(_)) => place.ensure(deadline)?,
+                None => place.ensure_container(deadline)?,
             }
         };
         claim.trace = Some(match trace {

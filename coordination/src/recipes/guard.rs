@@ -6,17 +6,18 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::claim::Claim;
-use super::place::PAUSE;
+use super::place::{PAUSE, Place};
 use super::wait::Deadline;
-use crate::{Error, ErrorCode, Fence, SessionState, Watch};
+use crate::{Error, ErrorCode, Fence, Lease, SessionState, Watch};
 
 /// The state of a [`Guard`], as its own process knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GuardState {
-    /// The session is connected and has seen no deletion of the guard's znode.
+    /// The cluster cannot end the session yet, and no deletion of the guard's znode was seen.
     Held,
-    /// The cluster is out of reach and may soon end the session. The holder should pause.
+    /// The cluster is out of reach, or the session's [`Lease`] has run out, as after a pause of the
+    /// process. The cluster may end the session or have ended it. The holder must pause.
     Suspended,
     /// The session has ended, or another client has deleted the znode. This is final.
     Lost,
@@ -30,12 +31,14 @@ pub enum GuardState {
 /// # When the session expires
 ///
 /// The znode is deleted and the next contender goes ahead, whether or not this process has noticed.
-/// A process that was paused can see [`GuardState::Held`] for a moment after that. Only a check of
-/// [`Guard::fence`] at the guarded resource is safe against pauses.
+/// The guard has left [`GuardState::Held`] a third of the session's timeout before that. A process
+/// can still be paused between its look and its work, so only a check of [`Guard::fence`] at the
+/// guarded resource is safe against pauses.
 #[derive(Debug)]
 #[must_use = "the guard releases when it is dropped"]
 pub struct Guard {
     pub(super) claim: Claim,
+    lease: Lease,
     sight: Mutex<Sight>,
 }
 
@@ -48,8 +51,13 @@ enum Sight {
 }
 
 impl Guard {
-    pub(super) fn new(claim: Claim) -> Self {
-        Self { claim, sight: Mutex::new(Sight::Unwatched) }
+    /// A waiter that was paused may have read its turn from a session that has expired since.
+    pub(super) fn new(claim: Claim, place: &Place, deadline: Deadline) -> Result<Self, Error> {
+        let lease = place.session.lease();
+        if lease.is_stale() {
+            place.sync(deadline)?;
+        }
+        Ok(Self { claim, lease, sight: Mutex::new(Sight::Unwatched) })
     }
 
     /// The guard's znode and its token, for [`Tree::check_fence`](crate::Tree::check_fence).
@@ -61,26 +69,10 @@ impl Guard {
 
     /// The present state. The first call sets a watch, and later calls do not block.
     pub fn state(&self) -> GuardState {
-        let (session, mut sight) = (&self.claim.place.session, self.sight.lock());
-        match (session.state(), &*sight) {
-            (SessionState::Expired | SessionState::Closed, _) | (_, Sight::Gone) => {
-                return GuardState::Lost;
-            }
-            (SessionState::Suspended, _) => return GuardState::Suspended,
-            (_, Sight::Watched(watch)) if !watch.is_ready() => return GuardState::Held,
-            _ => {}
+        match self.seen_state() {
+            GuardState::Held if self.lease.left().is_zero() => self.unconfirmed_state(),
+            state => state,
         }
-        let state;
-        (*sight, state) = match session.exists_watched(&self.fence().path) {
-            Ok((Some(stat), watch)) if stat.czxid == self.fence().token => {
-                (Sight::Watched(Arc::new(watch)), GuardState::Held)
-            }
-            Err(error) if error.code() != Some(ErrorCode::SessionExpired) => {
-                (Sight::Unwatched, GuardState::Suspended)
-            }
-            _ => (Sight::Gone, GuardState::Lost),
-        };
-        state
     }
 
     /// Blocks while the guard is in `state`, for at most `limit`, and returns its state then.
@@ -98,7 +90,9 @@ impl Guard {
             let is_suspended = session_state == Some(SessionState::Suspended);
             let (watch, until) = match self.sight.lock().clone() {
                 _ if is_suspended => (None, deadline),
-                Sight::Watched(watch) => (Some(watch), deadline),
+                Sight::Watched(watch) if present == GuardState::Held => {
+                    (Some(watch), Deadline::after(self.lease.left().min(deadline.left())))
+                }
                 _ => (None, Deadline::after(PAUSE.min(deadline.left()))),
             };
             place.bell.wait(until, |context| {
@@ -125,5 +119,39 @@ impl Guard {
     /// goes on as after a drop.
     pub fn release(mut self) -> Result<(), Error> {
         if self.claim.delete(self.claim.place.soon())? { Ok(()) } else { Err(self.claim.lost()) }
+    }
+
+    fn unconfirmed_state(&self) -> GuardState {
+        match self.claim.place.session.state().has_ended() {
+            true => GuardState::Lost,
+            false => GuardState::Suspended,
+        }
+    }
+
+    fn seen_state(&self) -> GuardState {
+        let (session, mut sight) = (&self.claim.place.session, self.sight.lock());
+        match (session.state(), &*sight) {
+            (SessionState::Expired | SessionState::Closed, _) | (_, Sight::Gone) => {
+                return GuardState::Lost;
+            }
+            (SessionState::Suspended, _) => return GuardState::Suspended,
+            (_, Sight::Watched(watch)) if !watch.is_ready() => return GuardState::Held,
+            _ => {}
+        }
+        let left = self.lease.left();
+        if left.is_zero() {
+            return self.unconfirmed_state();
+        }
+        let state;
+        (*sight, state) = match session.hurried(left).exists_watched(&self.fence().path) {
+            Ok((Some(stat), watch)) if stat.czxid == self.fence().token => {
+                (Sight::Watched(Arc::new(watch)), GuardState::Held)
+            }
+            Err(error) if error.code() != Some(ErrorCode::SessionExpired) => {
+                (Sight::Unwatched, GuardState::Suspended)
+            }
+            _ => (Sight::Gone, GuardState::Lost),
+        };
+        state
     }
 }

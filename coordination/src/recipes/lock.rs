@@ -4,6 +4,9 @@
 //! A contender watches only the nearest conflicting znode before its own, so a release wakes only
 //! the contenders that may go ahead. A read that lags is safe: it shows the contender's own znode,
 //! and therefore every earlier znode that still exists.
+//!
+//! A lock and a semaphore on one path would not exclude each other. Each lists the path after it has
+//! created its own znode, so at least the later one sees the other, and fails.
 
 use std::time::Duration;
 
@@ -149,17 +152,47 @@ fn acquire(
             claim = Claim::create(place, Name::Sequential(own_pattern), deadline)?;
             continue;
         }
+        refuse_leases(place, &names, deadline)?;
         let own = number(claim.name(), &[own_pattern])
             .ok_or_else(|| place.unusable("the server appended no sequence number"))?;
         let distance = |name: &str| Some(own.wrapping_sub(number(name, conflicting)?));
         let earlier = names.iter().filter_map(|name| Some((distance(name)?, name)));
         let Some((_, nearest)) = earlier.filter(|(distance, _)| *distance > 0).min() else {
-            return Ok(Some(Guard::new(claim)));
+            return Guard::new(claim, place, deadline).map(Some);
         };
         if deadline.has_passed() || !place.wait_for_child(deadline, nearest)? {
             return Ok(None);
         }
     }
+}
+
+/// A lease is ephemeral and has 32 hexadecimal digits as its name. A semaphore counts all children,
+/// so its path has no others, and one of them tells.
+fn refuse_leases(place: &Place, names: &[String], deadline: Deadline) -> Result<(), Error> {
+    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    for name in names.iter().filter(|name| name.len() == 32 && name.bytes().all(is_digit)) {
+        match place.retry(deadline, |session| session.exists(&place.child(name)))? {
+            Some(stat) if stat.ephemeral_owner == 0 => break,
+            Some(_) => return Err(mixed_kinds(place, "a semaphore")),
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a lock has contenders among these children of a semaphore.
+pub(super) fn refuse_contenders(place: &Place, names: &[String]) -> Result<(), Error> {
+    match names.iter().any(|name| number(name, &ALL).is_some()) {
+        true => Err(mixed_kinds(place, "a lock")),
+        false => Ok(()),
+    }
+}
+
+fn mixed_kinds(place: &Place, other: &str) -> Error {
+    place.unusable(format!(
+        "{other} uses this path, and a lock does not exclude a semaphore (one with a number of \
+         holders); use one kind everywhere, or another path"
+    ))
 }
 
 fn number(name: &str, patterns: &[&str]) -> Option<i32> {

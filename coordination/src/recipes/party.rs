@@ -39,7 +39,7 @@ impl Party {
 
     /// Adds a member, which leaves when the guard is dropped.
     pub fn join(&self) -> Result<Guard, Error> {
-        Claim::create(&self.place, Name::Unique(MEMBER), self.place.soon()).map(Guard::new)
+        join(&self.place, MEMBER)
     }
 
     /// The identifiers of the members, sorted.
@@ -75,8 +75,7 @@ impl ShallowParty {
         if self.place.identifier.contains('/') {
             return Err(self.place.unusable("an identifier with a slash needs a Party"));
         }
-        let end = format!("-{}", self.place.identifier);
-        Claim::create(&self.place, Name::Unique(&end), self.place.soon()).map(Guard::new)
+        join(&self.place, &format!("-{}", self.place.identifier))
     }
 
     /// The identifiers of the members, sorted.
@@ -94,6 +93,11 @@ impl ShallowParty {
     pub fn is_empty(&self) -> Result<bool, Error> {
         Ok(self.len()? == 0)
     }
+}
+
+fn join(place: &Place, end: &str) -> Result<Guard, Error> {
+    let deadline = place.soon();
+    Guard::new(Claim::create(place, Name::Unique(end), deadline)?, place, deadline)
 }
 
 fn names(place: &Place) -> Result<Vec<String>, Error> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::wait::{Bell, Deadline};
 use crate::session::random;
-use crate::{Acl, Error, ErrorCode, Session, SessionState, Watch, path};
+use crate::{Acl, CreateMode, Error, ErrorCode, Session, SessionState, Watch, path};
 
 /// The pause before a failed request is repeated.
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
@@ -16,18 +16,21 @@ pub(super) struct Place {
     pub(super) path: String,
     pub(super) acl: Vec<Acl>,
     pub(super) identifier: String,
+    /// The data with which a missing folder is created.
+    pub(super) label: String,
     pub(super) bell: Arc<Bell>,
 }
 
 impl Place {
     pub(super) fn new(session: &Session, path: &str) -> Self {
         let (session, path, acl) = (session.impatient(), path.to_owned(), Acl::OPEN.to_vec());
-        Self { session, path, acl, identifier: String::new(), bell: Arc::default() }
+        let (identifier, label, bell) = Default::default();
+        Self { session, path, acl, identifier, label, bell }
     }
 
     /// The same settings and the same bell at another path.
     pub(super) fn at(&self, path: String) -> Self {
-        Self { path, ..self.clone() }
+        Self { path, label: String::new(), ..self.clone() }
     }
 
     pub(super) fn child(&self, name: &str) -> String {
@@ -77,8 +80,19 @@ impl Place {
         self.retry(deadline, Session::sync).map(drop)
     }
 
+    /// Creates a missing path that stays, such as a counter's or a queue's.
     pub(super) fn ensure(&self, deadline: Deadline) -> Result<(), Error> {
-        self.retry(deadline, |session| session.ensure_path(&self.path, &self.acl))
+        self.retry(deadline, |session| self.create_path(session, CreateMode::PERSISTENT))
+    }
+
+    /// Creates a missing path for ephemeral children, which ends after the last of them.
+    pub(super) fn ensure_container(&self, deadline: Deadline) -> Result<(), Error> {
+        self.retry(deadline, |session| self.create_path(session, CreateMode::PROVISIONAL))
+    }
+
+    fn create_path(&self, session: &Session, mode: CreateMode) -> Result<(), Error> {
+        let own = (self.label.as_bytes(), mode);
+        session.create_missing(&self.path, &self.acl, own, CreateMode::PROVISIONAL)
     }
 
     /// The names of the children. A missing znode has none.

@@ -193,7 +193,7 @@ impl LockingQueue {
                     return Ok(Some(LockedEntry {
                         value,
                         path,
-                        guard: Guard::new(claim),
+                        guard: Guard::new(claim, locks, deadline)?,
                         listing,
                     }));
                 }

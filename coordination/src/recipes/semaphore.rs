@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::claim::{Claim, Name};
 use super::guard::Guard;
-use super::lock::{Contender, Lock, describe};
+use super::lock::{Contender, Lock, describe, refuse_contenders};
 use super::place::{Place, if_exists, text};
 use super::wait::{Deadline, unlimited};
 use crate::{Error, ErrorCode, Session};
@@ -19,7 +19,7 @@ const PASSAGE: Duration = Duration::from_secs(1);
 /// A fair lock for up to `max_leases` holders at once.
 ///
 /// All users of a path must give the same number: another one is [`Error::Recipe`]. To change the
-/// number, delete the path while no lease is held.
+/// number, delete the path while no lease is held. A [`Lock`] on the same path is that error too.
 ///
 /// # When the session expires
 ///
@@ -36,7 +36,10 @@ settings!(Semaphore: identifier, acl, cancel);
 impl Semaphore {
     /// The semaphore at `path`. It also uses the path with `-__lock__` appended.
     pub fn new(session: &Session, path: &str, max_leases: u32) -> Self {
-        Self { place: Place::new(session, path), max_leases }
+        Self {
+            place: Place { label: max_leases.to_string(), ..Place::new(session, path) },
+            max_leases,
+        }
     }
 
     /// Blocks until a lease is held.
@@ -62,8 +65,11 @@ impl Semaphore {
                 self.agree(deadline)?;
                 continue;
             };
+            refuse_contenders(place, &leases)?;
             if leases.len() < self.max_leases as usize {
-                return Ok(Some(Guard::new(Claim::create(place, Name::Unique(""), deadline)?)));
+                let lease = Claim::create(place, Name::Unique(""), deadline)?;
+                refuse_contenders(place, &place.children(deadline)?)?;
+                return Guard::new(lease, place, deadline).map(Some);
             }
             if !place.wait(deadline, &[&watch])? {
                 return Ok(None);
@@ -90,11 +96,12 @@ impl Semaphore {
         loop {
             let Some((data, stat)) = place.retry(deadline, |it| if_exists(it.get(&place.path)))?
             else {
-                place.ensure(deadline)?;
+                place.ensure_container(deadline)?;
                 continue;
             };
             match text(data).trim() {
-                "" => {}
+                // A lock's path gets no number.
+                "" => refuse_contenders(place, &place.children(deadline)?)?,
                 stored if stored == own => return Ok(stat.num_children.unsigned_abs()),
                 stored => {
                     let stored =
@@ -110,7 +117,7 @@ impl Semaphore {
                 Err(error) if error.code() == Some(ErrorCode::BadVersion) => {
                     place.sync(deadline)?
                 }
-                result => drop(result?),
+                result => drop(if_exists(result)?),
             }
         }
     }

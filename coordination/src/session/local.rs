@@ -1,5 +1,6 @@
 //! The link within the process. Callers read the node's snapshot and call the leader themselves.
-//! The keeper's thread gives signs of life, fires watches and resumes a suspended session.
+//! The keeper's thread gives signs of life, renews leases, fires watches and resumes a suspended
+//! session.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
@@ -10,9 +11,10 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use quorate::{CallError, Connection, Interest, Outcome, Subscription, TransactionId};
 
+use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};
 use super::table::WatchId;
-use super::{Exchange, Failure, Link, Reply, random};
+use super::{Exchange, Failure, Link, Reply, encode, random};
 use crate::acl::{Acl, permits};
 use crate::clients::session_id;
 use crate::clients::watches::Watches;
@@ -56,7 +58,7 @@ pub(super) fn open(coordination: &Coordination, shared: &Arc<Shared>) -> Result<
     let connect = link.store_session()?;
     shared.lock().connect = connect;
     shared.enter(&mut shared.lock(), SessionState::Connected);
-    let keeper = Keeper { link: Arc::clone(&link), changes: None, resume: None };
+    let keeper = Keeper { link: Arc::clone(&link), changes: None, resume: None, sync: None };
     let thread = thread::Builder::new().name("quorate-session".into()).spawn(|| keeper.run());
     *link.keeper.lock() = Some(thread.map_err(Error::io("starting a session's thread"))?);
     Ok(link)
@@ -106,6 +108,13 @@ impl Local {
     fn connect_call(&self, connect: &Connect, is_new: bool) -> Call {
         let mut args = Vec::new();
         writes::put_connect(&mut args, connect, is_new);
+        Call::new(WRITE, self.coordination.node.rules(), args)
+    }
+
+    fn request_call(&self, status: &Status, owner: i64, encoded: &[u8]) -> Call {
+        let (caller, mut args) =
+            (Caller { session: status.connect.session, ids: &status.ids }, Vec::new());
+        writes::put_requests(&mut args, caller, owner, [encoded].into_iter());
         Call::new(WRITE, self.coordination.node.rules(), args)
     }
 
@@ -171,12 +180,10 @@ impl Local {
     }
 
     fn write(&self, exchange: &Exchange<'_>) -> Result<Reply, Failure> {
-        let (status, mut args) = (self.shared.connected(exchange.resume_deadline)?, Vec::new());
+        let status = self.shared.connected(exchange.resume_deadline)?;
         let owner = self.owner.load(SeqCst);
-        let caller = Caller { session: status.connect.session, ids: &status.ids };
-        writes::put_requests(&mut args, caller, owner, [exchange.encoded].into_iter());
+        let call = self.request_call(&status, owner, exchange.encoded);
         drop(status);
-        let call = Call::new(WRITE, self.coordination.node.rules(), args);
         let result = match self.wait(call, exchange.deadline) {
             Ok(Reply { body: Err(ErrorCode::SessionMoved), .. }) => Err(Failure::NotDone),
             result => result,
@@ -262,7 +269,10 @@ struct Keeper {
     link: Arc<Local>,
     /// Wakes the keeper for changes of the tree, while the session has watches.
     changes: Option<Subscription>,
-    resume: Option<Call>,
+    /// The call that resumes the session, and when it was sent.
+    resume: Option<(Call, Moment)>,
+    /// The `sync` that renews the leases, and when it was sent.
+    sync: Option<(Call, Moment)>,
 }
 
 impl Keeper {
@@ -275,11 +285,12 @@ impl Keeper {
             if last_beat.elapsed() >= interval {
                 self.beat(std::mem::replace(&mut last_beat, Instant::now()).elapsed());
             }
+            self.poll_sync(&waker);
             if let Err(error) = self.poll_resume(&waker).and_then(|()| self.poll_changes(&waker)) {
-                tracing::debug!(%error, "a session within the process ends");
-                return shared.enter(&mut shared.lock(), SessionState::Closed);
+                return shared.fail(&mut shared.lock(), &error);
             }
-            let pause = self.resume.as_ref().and_then(Call::pause);
+            let calls = self.resume.iter().chain(&self.sync);
+            let pause = calls.filter_map(|(call, _)| call.pause()).min();
             thread::park_timeout(pause.unwrap_or(interval.saturating_sub(last_beat.elapsed())));
         }
     }
@@ -294,7 +305,13 @@ impl Keeper {
         if is_late || node.mode() == Mode::CutOff {
             shared.enter(&mut status, SessionState::Suspended);
         } else if status.state == SessionState::Suspended && self.resume.is_none() {
-            self.resume = Some(self.link.connect_call(&status.connect, false));
+            self.resume = Some((self.link.connect_call(&status.connect, false), Moment::now()));
+        }
+        let is_connected = status.state == SessionState::Connected;
+        if is_connected && self.sync.is_none() && status.is_confirmation_due() {
+            let (owner, sync) =
+                (self.link.owner.load(SeqCst), encode(&Request::Sync { path: "/" }));
+            self.sync = Some((self.link.request_call(&status, owner, &sync), Moment::now()));
         }
         if status.table.is_empty() {
             self.link.is_subscribed.store(false, SeqCst);
@@ -303,16 +320,28 @@ impl Keeper {
         }
     }
 
+    /// The next beat repeats a `sync` that failed.
+    fn poll_sync(&mut self, waker: &Waker) {
+        let Some((call, asked)) = &mut self.sync else { return };
+        let Some(result) = call.poll(self.link.coordination.database(), waker) else { return };
+        if result.is_ok_and(|answer| first_reply(&answer).is_ok_and(|it| it.body.is_ok())) {
+            self.link.shared.lock().confirm(*asked);
+        }
+        self.sync = None;
+    }
+
     /// The next beat repeats a resume that failed. The snapshot tells of an expired session.
     fn poll_resume(&mut self, waker: &Waker) -> Result<(), Error> {
-        let poll = |call: &mut Call| call.poll(self.link.coordination.database(), waker);
-        let Some(result) = self.resume.as_mut().and_then(poll) else { return Ok(()) };
+        let Some((call, asked)) = &mut self.resume else { return Ok(()) };
+        let (result, asked) = (call.poll(self.link.coordination.database(), waker), *asked);
+        let Some(result) = result else { return Ok(()) };
         self.resume = None;
         if let Ok(answer) = result
             && let Ok(body) = first_reply(&answer)?.body
         {
             let mut status = self.link.shared.lock();
             self.link.owner.store(Reader(&body).long()?, SeqCst);
+            status.confirm(asked);
             self.link.shared.enter(&mut status, SessionState::Connected);
         }
         Ok(())

@@ -9,6 +9,7 @@
 //! * A write in doubt is never done after a write that began later: the session is resumed under a
 //!   new owner first.
 
+mod lease;
 mod local;
 mod multi;
 mod operations;
@@ -28,6 +29,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+pub use self::lease::Lease;
+use self::lease::Moment;
 pub use self::multi::{Op, OpResult};
 pub use self::operations::Subtree;
 pub use self::options::SessionOptions;
@@ -66,6 +69,8 @@ enum WhenSuspended {
     Wait,
     /// For recipes, which wait by their own deadlines and must notice a suspension at once.
     Fail,
+    /// Also gives up an unanswered request after this time.
+    FailWithin(Duration),
 }
 
 /// A reference that does not keep the session open.
@@ -192,6 +197,13 @@ impl Session {
         self.0.abandon();
     }
 
+    /// A clone whose operations fail while the session is suspended, and wait for an answer for at
+    /// most `limit`. The holder of a lock uses it so that no request outlasts its [`Lease`].
+    #[must_use]
+    pub fn hurried(&self, limit: Duration) -> Self {
+        Self(Arc::clone(&self.0), WhenSuspended::FailWithin(limit))
+    }
+
     pub(crate) fn request_limit(&self) -> Duration {
         self.0.shared.options.request_limit
     }
@@ -221,14 +233,22 @@ impl Owner {
         }
         let link = self.link.lock().clone().ok_or_else(|| ErrorCode::SessionExpired.at(path))?;
         let now = Instant::now();
-        let resume_deadline = match when_suspended {
-            WhenSuspended::Wait => now + limit,
-            WhenSuspended::Fail => now,
+        let (resume_deadline, limit) = match when_suspended {
+            WhenSuspended::Wait => (now + limit, limit),
+            WhenSuspended::Fail => (now, limit),
+            WhenSuspended::FailWithin(shorter) => (now, limit.min(shorter)),
         };
+        let needs_leader = request.is_write() || matches!(request, Request::Sync { .. });
         let exchange = Exchange { request, encoded, watch, deadline: now + limit, resume_deadline };
         loop {
+            let asked = needs_leader.then(Moment::now);
             return Err(match link.exchange(&exchange) {
-                Ok(Reply { zxid, body: Ok(body) }) => return Ok((zxid, body)),
+                Ok(Reply { zxid, body: Ok(body) }) => {
+                    if let Some(asked) = asked {
+                        self.shared.lock().confirm(asked);
+                    }
+                    return Ok((zxid, body));
+                }
                 Ok(Reply { body: Err(code), .. }) => code.at(path),
                 Err(Failure::Final(error)) => error.into_code()?.at(path),
                 Err(Failure::InDoubt) if request.is_write() => Error::InDoubt { path: path.into() },

@@ -45,9 +45,21 @@ impl Session {
 
     /// Creates the missing znodes of a path, empty and with `acl`.
     pub fn ensure_path(&self, path: &str, acl: &[Acl]) -> Result<(), Error> {
+        self.create_missing(path, acl, (b"", CreateMode::PERSISTENT), CreateMode::PERSISTENT)
+    }
+
+    /// Creates a missing znode with its `own` data and mode, and its missing parents empty.
+    pub(crate) fn create_missing(
+        &self,
+        path: &str,
+        acl: &[Acl],
+        own: (&[u8], CreateMode),
+        parents: CreateMode,
+    ) -> Result<(), Error> {
         let mut missing = vec![path];
         while let Some(&next) = missing.last().filter(|next| **next != "/") {
-            let Err(error) = self.create(next, Some(b""), acl, CreateMode::PERSISTENT) else {
+            let (data, mode) = if next == path { own } else { (&[][..], parents) };
+            let Err(error) = self.create(next, Some(data), acl, mode) else {
                 missing.pop();
                 continue;
             };

@@ -11,6 +11,7 @@ use crossbeam_channel::{Sender, bounded};
 use mio::{Events, Poll, Token, Waker};
 use parking_lot::Mutex;
 
+use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};
 use super::stream::{Stream, unreadable};
 use super::table::WatchId;
@@ -44,6 +45,8 @@ pub(super) struct Remote {
 struct Waiter {
     watches: Vec<WatchId>,
     caller: Option<Sender<Result<Reply, Failure>>>,
+    /// When the link sent a `sync` of its own.
+    asked: Option<Moment>,
 }
 
 impl Waiter {
@@ -93,7 +96,8 @@ fn parse_host(host: &str) -> Result<String, Error> {
 impl Link for Remote {
     fn exchange(&self, exchange: &Exchange<'_>) -> Result<Reply, Failure> {
         let (caller, reply) = bounded(1);
-        let waiter = Waiter { watches: Vec::from_iter(exchange.watch), caller: Some(caller) };
+        let watches = Vec::from_iter(exchange.watch);
+        let waiter = Waiter { watches, caller: Some(caller), asked: None };
         let status = self.shared.connected(exchange.resume_deadline)?;
         self.unsent.lock().push((exchange.encoded.to_vec(), waiter));
         drop(status);
@@ -180,6 +184,7 @@ impl Driver {
 /// One connection.
 struct Line {
     stream: Stream,
+    began: Moment,
     is_greeted: bool,
     sent: VecDeque<(i32, Waiter)>,
     last_xid: i32,
@@ -190,11 +195,11 @@ struct Line {
 
 impl Line {
     fn new(mut stream: Stream, connect: &Connect, limit: Duration) -> Self {
-        let (mut greeting, now) = (Vec::new(), Instant::now());
+        let (mut greeting, now, began) = (Vec::new(), Instant::now(), Moment::now());
         connect.encode_request(&mut greeting);
         stream.put(&greeting);
         let (sent, deadline) = (VecDeque::new(), now + limit);
-        Self { stream, is_greeted: false, sent, last_xid: 0, next_ping: now, deadline }
+        Self { stream, began, is_greeted: false, sent, last_xid: 0, next_ping: now, deadline }
     }
 
     fn send(&mut self, request: &[u8], waiter: Waiter) {
@@ -215,6 +220,10 @@ impl Line {
         status.table.take_removals().for_each(|request| self.send(&request, Waiter::default()));
         if now >= self.next_ping {
             self.ping(status);
+            if status.is_confirmation_due() {
+                let waiter = Waiter { asked: Some(Moment::now()), ..Waiter::default() };
+                self.send(&encode(&Request::Sync { path: "/" }), waiter);
+            }
         }
     }
 
@@ -253,11 +262,12 @@ impl Line {
             return link.shared.enter(status, SessionState::Expired);
         }
         status.connect = Connect { session, password, timeout_ms, ..status.connect };
+        status.confirm(self.began);
         for credentials in &status.credentials {
             self.send(&encode(&Request::Auth { scheme: "digest", credentials }), Waiter::default());
         }
         for (watches, request) in status.table.resume(status.connect.last_zxid) {
-            self.send(&request, Waiter { watches, caller: None });
+            self.send(&request, Waiter { watches, ..Waiter::default() });
         }
         self.ping(status);
     }
@@ -274,9 +284,12 @@ impl Line {
         waiter.watches.iter().try_for_each(|watch| status.table.settle(*watch, &reply))?;
         if let Err(code @ (ErrorCode::AuthRequired | ErrorCode::AuthFailed)) = reply.body {
             *link.last_failure.lock() = Some(code.at("/"));
-            link.shared.enter(status, SessionState::Closed);
+            link.shared.fail(status, &code.at("/"));
         } else if self.sent.is_empty() {
             link.shared.enter(status, SessionState::Connected);
+        }
+        if let (Some(asked), Ok(_)) = (waiter.asked, &reply.body) {
+            status.confirm(asked);
         }
         // Before that, some watches have not heard of the changes up to this zxid.
         if status.state == SessionState::Connected {

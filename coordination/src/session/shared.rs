@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use super::lease::Moment;
 use super::options::SessionOptions;
 use super::table::Table;
 use super::watch::{End, Queue, Watch};
@@ -52,7 +53,11 @@ pub(super) struct Status {
     pub(super) table: Table,
     pub(super) credentials: Vec<Vec<u8>>,
     pub(super) ids: Arc<Vec<Id>>,
+    /// When the newest request that the leader has answered was sent.
+    pub(super) confirmed: Option<Moment>,
+    pub(super) leases: usize,
     observers: Vec<Weak<Queue<SessionState>>>,
+    has_connected: bool,
     is_closing: bool,
 }
 
@@ -66,7 +71,10 @@ impl Shared {
             table: Table::new(options.watch_queue_bytes),
             credentials: Vec::new(),
             ids: Arc::default(),
+            confirmed: None,
+            leases: 0,
             observers: Vec::new(),
+            has_connected: false,
             is_closing: false,
         };
         options.credentials.iter().try_for_each(|credentials| status.prove(credentials))?;
@@ -100,6 +108,14 @@ impl Shared {
         }
         // The link may notice the effect of `close` before `close` has its reply.
         status.state = if status.is_closing { SessionState::Closed } else { state };
+        status.has_connected |= state == SessionState::Connected;
+        if status.state == SessionState::Expired {
+            tracing::warn!(
+                "session {:#x} has expired: its locks, ephemeral znodes and watches have ended, \
+                 and further work needs a new session",
+                status.connect.session
+            );
+        }
         for observer in status.observers.iter().filter_map(Weak::upgrade) {
             tell(&observer, status.state);
         }
@@ -107,6 +123,20 @@ impl Shared {
             status.table.end_all();
         }
         self.changed.notify_all();
+    }
+
+    /// Ends a session that the program has not closed, and that has not expired.
+    pub(super) fn fail(&self, status: &mut Status, error: &Error) {
+        // A session that never opened has a caller who gets the error.
+        if !status.state.has_ended() && !status.is_closing && status.has_connected {
+            tracing::warn!(
+                %error,
+                "session {:#x} has ended with its watches; its locks and ephemeral znodes end \
+                 after its timeout, and further work needs a new session",
+                status.connect.session
+            );
+        }
+        self.enter(status, SessionState::Closed);
     }
 
     pub(super) fn begin_closing(&self) -> SessionState {

@@ -2,11 +2,9 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-
-use parking_lot::{Condvar, Mutex};
 
 use super::shared::Shared;
 use super::table::WatchId;
@@ -54,22 +52,23 @@ pub struct Watch<T = WatchEvent> {
 impl<T> Watch<T> {
     /// Blocks until the next event.
     pub fn recv(&self) -> Result<T, Error> {
-        let mut items = self.queue.items.lock();
-        self.queue.filled.wait_while(&mut items, |items| !items.is_ready());
+        let waited = self.queue.filled.wait_while(self.queue.lock(), |items| !items.is_ready());
+        let mut items = waited.unwrap_or_else(PoisonError::into_inner);
         items.take(&self.queue.path).expect("the queue is ready")
     }
 
     /// The next event, or `None` after `limit`.
     pub fn recv_timeout(&self, limit: Duration) -> Result<Option<T>, Error> {
-        let mut items = self.queue.items.lock();
-        self.queue.filled.wait_while_for(&mut items, |items| !items.is_ready(), limit);
+        let waited =
+            self.queue.filled.wait_timeout_while(self.queue.lock(), limit, |it| !it.is_ready());
+        let (mut items, _) = waited.unwrap_or_else(PoisonError::into_inner);
         items.take(&self.queue.path).transpose()
     }
 
     /// [`Watch::is_ready`] for a task, or for one thread with many watches. The waker runs under
     /// the session's lock, so it must not use the session.
     pub fn poll_ready(&self, context: &mut Context<'_>) -> Poll<()> {
-        let mut items = self.queue.items.lock();
+        let mut items = self.queue.lock();
         if items.is_ready() {
             return Poll::Ready(());
         }
@@ -79,7 +78,7 @@ impl<T> Watch<T> {
 
     /// Whether [`Watch::recv`] would return at once.
     pub fn is_ready(&self) -> bool {
-        self.queue.items.lock().is_ready()
+        self.queue.lock().is_ready()
     }
 
     /// Removes the watch, and wakes the threads that wait for it.
@@ -112,6 +111,9 @@ pub(super) enum End {
 }
 
 /// The writer bounds a queue by the sum of the weights of its items.
+///
+/// Readers wait for long, so the locks are those of `std`. `parking_lot` lists its waiting threads
+/// in one table, whose entries dangle in a forked child that opens a session of its own.
 pub(super) struct Queue<T> {
     pub(super) path: Arc<str>,
     items: Mutex<Items<T>>,
@@ -131,12 +133,16 @@ impl<T> Queue<T> {
         Arc::new(Self { path: path.into(), items: Mutex::new(items), filled: Condvar::new() })
     }
 
+    fn lock(&self) -> MutexGuard<'_, Items<T>> {
+        self.items.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn weight(&self) -> usize {
-        self.items.lock().weight
+        self.lock().weight
     }
 
     pub(super) fn drop_oldest(&self) {
-        self.items.lock().take(&self.path);
+        self.lock().take(&self.path);
     }
 
     pub(super) fn push(&self, item: T, weight: usize) {
@@ -151,7 +157,7 @@ impl<T> Queue<T> {
     }
 
     fn change(&self, change: impl FnOnce(&mut Items<T>)) {
-        let mut items = self.items.lock();
+        let mut items = self.lock();
         if items.end.is_none() {
             change(&mut items);
         }

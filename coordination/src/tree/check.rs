@@ -30,7 +30,8 @@ impl Tree<'_> {
             totals.ephemerals += i64::from(node.lifetime == Lifetime::Ephemeral);
             totals.quotas += i64::from(declares_quota(node.path()));
             families += usize::from(node.has_family);
-            mortals += usize::from(matches!(node.lifetime, Lifetime::Container | Lifetime::Ttl(_)));
+            mortals +=
+                usize::from(!matches!(node.lifetime, Lifetime::Persistent | Lifetime::Ephemeral));
             if node.acl > 0 {
                 *acls.entry(i64::from(node.acl)).or_insert(0) += 1;
             }

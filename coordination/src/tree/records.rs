@@ -20,6 +20,9 @@ pub(crate) struct Node<'t> {
     pub(super) has_family: bool,
 }
 
+/// The owner that marks a container as provisional. Earlier releases ignore a container's owner.
+const PROVISIONAL: i64 = 1;
+
 #[derive(Clone)]
 enum Source<'t> {
     Stored(Handle, Record<'t>),
@@ -32,6 +35,9 @@ impl<'t> Node<'t> {
         let [czxid, mzxid, ctime, mtime, version, aversion, acl, owner, kind] = numbers(&record, 3);
         let (lifetime, ephemeral_owner) = match kind {
             1 => (Lifetime::Ephemeral, owner),
+            2 if owner == PROVISIONAL && (version, aversion) != (0, 0) => {
+                (Lifetime::Provisional, 0)
+            }
             2 => (Lifetime::Container, 0),
             3 => (Lifetime::Ttl(owner), 0),
             _ => (Lifetime::Persistent, 0),
@@ -113,6 +119,7 @@ pub(super) fn node_values(
         Lifetime::Persistent => (0, 0),
         Lifetime::Ephemeral => (1, stat.ephemeral_owner),
         Lifetime::Container => (2, 0),
+        Lifetime::Provisional => (2, PROVISIONAL),
         Lifetime::Ttl(ttl_ms) => (3, ttl_ms),
     };
     [

@@ -53,7 +53,7 @@ pub(crate) fn end_of_parts(out: &mut Vec<u8>) -> &mut Vec<u8> {
 /// Appends one znode of a subtree. The znodes follow each other up to the end of the frame.
 pub(crate) fn znode(out: &mut Vec<u8>, znode: &Znode) {
     let lifetime = match znode.lifetime {
-        Lifetime::Persistent => 0,
+        Lifetime::Persistent | Lifetime::Provisional => 0,
         Lifetime::Ephemeral => -1,
         Lifetime::Container => -2,
         Lifetime::Ttl(ttl_ms) => ttl_ms,

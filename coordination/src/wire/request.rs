@@ -65,6 +65,8 @@ impl<'a> Create<'a> {
             Lifetime::Persistent => (op::CREATE2, 2 * sequential, -1),
             Lifetime::Ephemeral => (op::CREATE2, 1 + 2 * sequential, -1),
             Lifetime::Container => (op::CREATE_CONTAINER, 4 - 2 * sequential, -1),
+            // ZooKeeper's clients send the flag 4, and its servers accept 0 too. -1 is refused.
+            Lifetime::Provisional => (op::CREATE_CONTAINER, -sequential, -1),
             Lifetime::Ttl(ttl_ms) => (op::CREATE_TTL, 5 + sequential, ttl_ms),
         };
         Self { op, path, data, acl: acl.into(), flags, ttl_ms }
@@ -75,6 +77,7 @@ impl<'a> Create<'a> {
         let lifetime = match (self.op, self.flags) {
             (_, 5 | 6) => Lifetime::Ttl(self.ttl_ms),
             (op::CREATE_TTL, _) | (_, ..=-1 | 7..) => return None,
+            (op::CREATE_CONTAINER, 0) => Lifetime::Provisional,
             (op::CREATE_CONTAINER, _) => Lifetime::Container,
             (_, 1 | 3) => Lifetime::Ephemeral,
             _ => Lifetime::Persistent,

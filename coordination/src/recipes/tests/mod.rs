@@ -2,7 +2,9 @@
 
 mod contention;
 mod interruptions;
+mod leases;
 mod locks;
+mod paths;
 mod structures;
 mod watchers;
 
