@@ -81,5 +81,5 @@ mod _native {
     #[pymodule_export]
     use super::waiting::{PyCanceller, forked, interpreter_ends};
     #[pymodule_export]
-    use super::zookeeper::{Chime, Server, Session, Watch, ask_tree, digest};
+    use super::zookeeper::{Chime, Lease, Server, Session, Watch, ask_tree, digest};
 }

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import select
 import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, TypeVar
 
 import quorate
@@ -25,7 +26,9 @@ class Site:
 
     def __init__(self, db: quorate.Database, stack: ExitStack, is_remote: bool) -> None:
         self.db = db
-        self.address = db.serve_zookeeper("127.0.0.1:0", words=["wchs"]).address
+        self.address = db.serve_zookeeper(
+            "127.0.0.1:0", words=["wchs"], min_session_timeout_ms=100
+        ).address
         self._stack = stack
         self._is_remote = is_remote
 
@@ -58,6 +61,35 @@ class Site:
 def open_site(is_remote: bool = False) -> Iterator[Site]:
     with quorate.open("recipes", SCHEMA, coordination=True) as db, ExitStack() as stack:
         yield Site(db, stack, is_remote)
+
+
+class Relay(ExitStack[None]):
+    """Passes connections on to a server. While it is cut, it drops their bytes in silence."""
+
+    def __init__(self, target: str) -> None:
+        super().__init__()
+        self.is_cut = False
+        host, port = target.split(":")
+        listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self.callback(listener.shutdown, socket.SHUT_RDWR)
+        self.address = f"127.0.0.1:{listener.getsockname()[1]}"
+        started(self._accept, listener, (host, int(port)))
+
+    def _accept(self, listener: socket.socket, target: tuple[str, int]) -> None:
+        while True:
+            started(self._join, listener.accept()[0], target)
+
+    def _join(self, near: socket.socket, target: tuple[str, int]) -> None:
+        with near, socket.create_connection(target) as far, suppress(OSError):
+            while True:
+                for source in select.select([near, far], [], [])[0]:
+                    data = source.recv(65536)
+                    if not data and (source is near or not self.is_cut):
+                        return
+                    if not data:
+                        time.sleep(0.01)  # the client must not hear of the server's close either
+                    elif not self.is_cut:
+                        (far if source is near else near).sendall(data)
 
 
 def watched_paths(address: str) -> tuple[int, int]:

@@ -1,6 +1,8 @@
 //! Operations on znodes as Python names them, done by a session or in a transaction. Their answers
 //! are plain tuples, to which `quorate.zookeeper` gives names.
 
+use std::time::Duration;
+
 use pyo3::prelude::*;
 use quorate_coordination::{
     Acl, Coordination, CreateMode, Error, ErrorCode, Fence, Id, Lifetime, Op, OpResult, Session,
@@ -10,6 +12,7 @@ use quorate_coordination::{
 use super::no_tree;
 use crate::errors::OrRaise;
 use crate::transaction::Transaction;
+use crate::waiting::limit_of;
 
 type PlainAcl = Vec<(i32, (String, String))>;
 type PlainStat = (i64, i64, i64, i64, i32, i32, i32, i64, i32, i32, i64);
@@ -28,6 +31,12 @@ pub(crate) struct Request {
     mode: CreateMode,
     zxid: Option<i64>,
     watch: bool,
+    #[pyo3(from_py_with = limit_in_seconds)]
+    limit: Option<Duration>,
+}
+
+fn limit_in_seconds(given: &Bound<'_, PyAny>) -> PyResult<Option<Duration>> {
+    given.extract::<Option<f64>>()?.map(|seconds| limit_of(given.py(), seconds)).transpose()
 }
 
 fn acl_of(given: &Bound<'_, PyAny>) -> PyResult<Vec<Acl>> {
@@ -112,7 +121,8 @@ impl Request {
 
     pub(super) fn in_session(&self, session: &Session) -> Result<Watched, Error> {
         let Self { ref path, ref acl, version, mode, watch, .. } = *self;
-        let data = self.data.as_deref();
+        let hurried = self.limit.map(|limit| session.hurried(limit));
+        let (session, data) = (hurried.as_ref().unwrap_or(session), self.data.as_deref());
         let lasting = |mode| match self.zxid {
             Some(zxid) => session.watch_since(path, mode, zxid),
             None => session.watch(path, mode),
@@ -129,6 +139,7 @@ impl Request {
             "acl" => session.acl(path).map(rights),
             "subtree" => session.subtree(path).map(|all| subtree(all.zxid, all.znodes)),
             "create" => session.create(path, data, acl, mode).map(created),
+            "folder" => session.create(path, data, acl, CreateMode::PROVISIONAL).map(created),
             "set" => session.set(path, data, version).map(stat),
             "set_acl" => session.set_acl(path, acl, version).map(stat),
             "delete" => session.delete(path, version).map(done),

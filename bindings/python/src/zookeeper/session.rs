@@ -58,6 +58,11 @@ impl Session {
         Ok(Watch::new(Source::States(py.detach(|| session.states()))))
     }
 
+    fn lease(&self, py: Python<'_>) -> PyResult<Lease> {
+        let session = self.get(py)?;
+        Ok(Lease { inner: Some(py.detach(|| session.lease())), process: self.process })
+    }
+
     fn ask(&self, py: Python<'_>, request: Request) -> PyResult<(Answer, Option<Watch>)> {
         let session = Arc::clone(self.get(py)?);
         let (answer, watch) = if self.is_local && request.is_quick() {
@@ -93,6 +98,41 @@ impl Session {
 }
 
 impl Drop for Session {
+    fn drop(&mut self) {
+        let_go(self.inner.take(), self.process);
+    }
+}
+
+/// Keeps its session confirmed until it is collected.
+#[pyclass(frozen, module = "quorate._native")]
+pub(crate) struct Lease {
+    /// Taken only by `drop`.
+    inner: Option<tree::Lease>,
+    process: Process,
+}
+
+#[pymethods]
+impl Lease {
+    /// The seconds for which a holder may still act.
+    fn left(&self, py: Python<'_>) -> PyResult<f64> {
+        let lease = self.get(py)?;
+        Ok(py.detach(|| lease.left().as_secs_f64()))
+    }
+
+    fn is_stale(&self, py: Python<'_>) -> PyResult<bool> {
+        let lease = self.get(py)?;
+        Ok(py.detach(|| lease.is_stale()))
+    }
+}
+
+impl Lease {
+    fn get(&self, py: Python<'_>) -> PyResult<&tree::Lease> {
+        self.process.check(py)?;
+        Ok(self.inner.as_ref().expect("only drop takes it"))
+    }
+}
+
+impl Drop for Lease {
     fn drop(&mut self) {
         let_go(self.inner.take(), self.process);
     }

@@ -10,7 +10,15 @@ from __future__ import annotations
 import heapq
 import re
 
-from ..zookeeper import EventType, Session, TooOldError, Watch, WatchedEvent, WatchLaggedError
+from ..zookeeper import (
+    EventType,
+    SessionBase,
+    SessionExpiredError,
+    TooOldError,
+    Watch,
+    WatchedEvent,
+    WatchLaggedError,
+)
 from ._names import SEQUENCE, children, distance
 from ._waits import Wait
 
@@ -25,7 +33,7 @@ _Rank = tuple[int, int, str]
 class Backlog:
     """The children of ``entries`` that have no namesake in ``taken``. Both are within ``root``."""
 
-    def __init__(self, session: Session, root: str, entries: str, taken: str | None) -> None:
+    def __init__(self, session: SessionBase, root: str, entries: str, taken: str | None) -> None:
         self._session = session
         self._root = root
         self._entries_path = entries
@@ -75,13 +83,14 @@ class Backlog:
             watch.close()
 
     def _catch_up(self) -> None:
+        """After the end of a session, the next load raises or uses the client's next session."""
         while True:
             watch = self._watch or self._load()
             try:
                 while event := watch.next(0):
                     self._apply(event)
                 return
-            except (TooOldError, WatchLaggedError):
+            except (TooOldError, WatchLaggedError, SessionExpiredError):
                 self._watch = None
 
     def _load(self) -> Watch:

@@ -13,12 +13,13 @@ from ..zookeeper import (
     NodeExistsError,
     NoNodeError,
     Session,
+    SessionBase,
     TooOldError,
     WatchLaggedError,
     WriteInDoubtError,
 )
 from ._claims import Claim
-from ._names import child, children, encoded, normal
+from ._names import child, children, encoded, make_lasting, normal
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
 
 _READY = "ready"
@@ -31,27 +32,28 @@ class Barrier:
     waiter's session expires, its ``wait`` raises ``SessionExpiredError``.
     """
 
-    def __init__(self, session: Session, path: str) -> None:
+    def __init__(self, session: SessionBase, path: str) -> None:
         self.client = session
         self.path = normal(path)
 
     def create(self) -> None:
         """Sets the barrier up, unless it stands already."""
-        repeat_in_doubt(lambda: self.client.ensure_path(self.path))
+        repeat_in_doubt(lambda: make_lasting(self.client, self.path))
 
     def remove(self) -> bool:
         """Lets the waiters pass. False if the barrier did not stand."""
-        self.client.sync()
+        session = self.client._present()
+        session.sync()
         standing = self._czxid()
         while standing is not None:
             try:
-                self.client.delete(self.path)
+                session.delete(self.path)
                 return True
             except NoNodeError:
                 break
             except WriteInDoubtError as doubt:
                 # A blind repetition could remove the barrier of the next round.
-                if look_after(doubt, self.client, self._czxid) != standing:
+                if look_after(doubt, session, self._czxid) != standing:
                     return True
         return False
 
@@ -62,9 +64,13 @@ class Barrier:
     def wait(self, timeout: float | None = None) -> bool:
         """Waits until the barrier is removed. False after ``timeout`` seconds."""
         wait = Wait(self.client, self.path, timeout)
-        try:
-            wait.ask(self.client.sync)  # a lagging read would miss a new barrier
+
+        def until_removed(session: Session) -> None:
+            wait.ask(session.sync)  # a lagging read would miss a new barrier
             wait.until_gone(self.path)
+
+        try:
+            wait.across_sessions(until_removed)
         except TimedOut:
             return False
         return True
@@ -78,7 +84,7 @@ class DoubleBarrier:
     """
 
     def __init__(
-        self, session: Session, path: str, num_clients: int, identifier: object = None
+        self, session: SessionBase, path: str, num_clients: int, identifier: object = None
     ) -> None:
         if not isinstance(num_clients, int) or num_clients < 1:
             raise ParameterError(f"num_clients is {num_clients!r}; give a whole number from 1 on")
@@ -91,8 +97,10 @@ class DoubleBarrier:
 
     @property
     def participating(self) -> bool:
-        """True from a successful ``enter`` until ``leave``."""
-        return self._member is not None
+        """True from a successful ``enter`` until ``leave``, while the others cannot have gone on
+        without this member."""
+        member = self._member
+        return member is not None and member.lease.left() > 0
 
     def enter(self, timeout: float | None = None) -> bool:
         """Waits until all members have entered. After ``timeout`` seconds it withdraws and returns
@@ -100,16 +108,21 @@ class DoubleBarrier:
         if self._member is not None:
             raise UsageError(f"this member has entered {self.path!r} already; leave it first")
         wait = Wait(self.client, self.path, timeout)
-        member = Claim(self.client, self.path, self._data)
         try:
-            self._gather(member, wait)
-            self._member = member
+            wait.across_sessions(lambda session: self._enter(session, wait))
         except TimedOut:
             return False
+        return True
+
+    def _enter(self, session: Session, wait: Wait) -> None:
+        member = Claim(session, self.path, self._data)
+        try:
+            self._gather(member, wait)
+            member.lease.begin(wait.ask)
+            self._member = member
         finally:
             if self._member is None:
                 member.remove()
-        return True
 
     def _gather(self, member: Claim, wait: Wait) -> None:
         member.create(wait)
@@ -117,7 +130,7 @@ class DoubleBarrier:
         since: int | None = member.fence.token
         while True:
             try:
-                with wait.ask(partial(self.client.watch, self._ready, since=since)) as watch:
+                with wait.ask(partial(member.session.watch, self._ready, since=since)) as watch:
                     if not wait.ask(self._open_if_complete):
                         while wait.event(watch).type != EventType.CREATED:
                             pass
@@ -148,7 +161,8 @@ class DoubleBarrier:
     def leave(self, timeout: float | None = None) -> bool:
         """Waits until all members have left. After ``timeout`` seconds it leaves alone and returns
         False."""
-        wait, member = Wait(self.client, self.path, timeout), self._member
+        member = self._member
+        wait = Wait(self.client if member is None else member.session, self.path, timeout)
         if member is None:
             return True
         try:

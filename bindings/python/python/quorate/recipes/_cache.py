@@ -16,6 +16,7 @@ from ..zookeeper import (
     NoAuthError,
     NoNodeError,
     Session,
+    SessionBase,
     SessionExpiredError,
     State,
     Watch,
@@ -24,7 +25,7 @@ from ..zookeeper import (
     ZookeeperError,
 )
 from ..zookeeper._watches import Callbacks, event_of
-from ._names import child, normal
+from ._names import child, make_lasting, normal
 from ._waits import repeat_in_doubt
 
 T = TypeVar("T")
@@ -114,9 +115,10 @@ class TreeCache:
     into one event. After a suspension the cache catches up, and reports the differences.
 
     When the session expires, listeners get ``CONNECTION_LOST``, and the cache keeps its last state.
+    In the next session of a ``Client`` it catches up, after ``CONNECTION_RECONNECTED``.
     """
 
-    def __init__(self, session: Session, path: str) -> None:
+    def __init__(self, session: SessionBase, path: str) -> None:
         self._session = session
         self._path = normal(path)
         self._copy = _Copy(self._path)
@@ -139,10 +141,11 @@ class TreeCache:
         """
         if self._is_started or self._is_closed:
             raise UsageError("a TreeCache can be started only once; make another one")
-        repeat_in_doubt(lambda: self._session.ensure_path(self._path))
+        session = self._session._present()
+        repeat_in_doubt(lambda: make_lasting(session, self._path))
         self._initial = [*self._load(), TreeEvent(TreeEvent.INITIALIZED, None)]
         self._is_started = True
-        self._callbacks.add("states", self._session._native.states(), self._on_state, once=False)
+        self._follow_states(session)
 
     def close(self) -> None:
         """Empties the cache, and ends its watch and its thread. A listener may call this."""
@@ -213,8 +216,22 @@ class TreeCache:
     def _follow(self) -> None:
         if (watch := self._watch) is not None:
             self._callbacks.add(
-                watch, watch._native, lambda it: self._on_item(watch, it), once=False
+                watch, watch._native, lambda it: self._on_item(watch, it), self, once=False
             )
+
+    def _follow_states(self, session: Session) -> None:
+        with self._copy.lock:
+            if not self._is_closed:
+                states = session._native.states()
+                self._callbacks.add("states", states, self._on_state, self, once=False)
+
+    def _follow_next_session(self) -> None:
+        self._drop_watch()
+        while self._session._renews and not self._is_closed:
+            with suppress(ConnectionLoss):
+                session = self._session._present()
+                if session.state != State.LOST:
+                    return self._follow_states(session)
 
     def _drop_watch(self) -> None:
         watch, self._watch = self._watch, None
@@ -233,6 +250,8 @@ class TreeCache:
         elif state == State.CONNECTED and initial is None:
             self._publish([TreeEvent(TreeEvent.CONNECTION_RECONNECTED, None)])
             self._reload()
+        elif state is None:  # the states of a session end after its loss
+            self._follow_next_session()
 
     def _on_item(self, watch: Watch, item: Any) -> None:
         """``item`` is None when the watch has ended, for example because its queue was full."""

@@ -16,8 +16,9 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from .._errors import Error
-from ..zookeeper import NoNodeError, Session, SessionExpiredError, State
-from ._names import child, children
+from ..zookeeper import NoNodeError, Session, SessionExpiredError, State, ZnodeStat
+from ._leases import Lease
+from ._names import child, children, create_in_folder
 from ._waits import INTERRUPTIONS, Wait
 
 _log = logging.getLogger("quorate")
@@ -64,6 +65,7 @@ class Claim:
         self.is_ephemeral = ephemeral
         self._is_sequential = sequence
         self._stage = _Stage.ABSENT
+        self.lease = Lease(session)
 
     @property
     def name(self) -> str:
@@ -87,14 +89,16 @@ class Claim:
             raise
 
     def _write(self) -> Fence:
-        path, stat = self.session.create(
-            child(self.folder, self.prefix),
-            self.data,
-            ephemeral=self.is_ephemeral,
-            sequence=self._is_sequential,
-            makepath=True,
-            include_data=True,
-        )
+        def create() -> tuple[str, ZnodeStat]:
+            return self.session.create(
+                child(self.folder, self.prefix),
+                self.data,
+                ephemeral=self.is_ephemeral,
+                sequence=self._is_sequential,
+                include_data=True,
+            )
+
+        path, stat = create_in_folder(self.session, self.folder, create)
         return Fence(path, stat.czxid)
 
     def find(self) -> Fence | None:
@@ -107,6 +111,7 @@ class Claim:
 
     def forget(self) -> None:
         """Notes that the znode was deleted in another way."""
+        self.lease.end()
         self._stage = _Stage.ABSENT
 
     def remove(self) -> bool:

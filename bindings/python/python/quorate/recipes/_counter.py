@@ -11,11 +11,11 @@ from .._errors import ParameterError
 from ..zookeeper import (
     BadVersionError,
     NoNodeError,
-    Session,
+    SessionBase,
     WriteInDoubtError,
     ZnodeStat,
 )
-from ._names import normal
+from ._names import make_lasting, normal
 from ._waits import look_after, repeat_in_doubt
 
 #: The longest pause after a lost race grows by the first figure each time, up to the second.
@@ -36,7 +36,7 @@ class Counter:
     """
 
     def __init__(
-        self, session: Session, path: str, default: Any = 0, support_curator: bool = False
+        self, session: SessionBase, path: str, default: Any = 0, support_curator: bool = False
     ) -> None:
         if support_curator and not isinstance(default, int):
             raise TypeError("Curator's counters are whole numbers, so default must be an int")
@@ -86,18 +86,19 @@ class Counter:
         while True:
             with suppress(NoNodeError):
                 return self.client.get(self.path)
-            repeat_in_doubt(lambda: self.client.ensure_path(self.path))
+            repeat_in_doubt(lambda: make_lasting(self.client, self.path))
 
     def _replace(self, old: ZnodeStat, data: bytes) -> bool:
         """False only if the write is known not to have happened."""
+        session = self.client._present()
         try:
-            self.client.set(self.path, data, old.version)
+            session.set(self.path, data, old.version)
             return True
         except (BadVersionError, NoNodeError):
             return False
         except WriteInDoubtError as doubt:
             with suppress(NoNodeError):
-                found, new = look_after(doubt, self.client, lambda: self.client.get(self.path))
+                found, new = look_after(doubt, session, lambda: session.get(self.path))
                 changes = (new.version - old.version) % 2**32
                 # An equal value proves nothing: another client may have added the same amount.
                 if new.czxid == old.czxid and (changes == 0 or (changes == 1 and found != data)):

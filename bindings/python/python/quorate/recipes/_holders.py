@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from abc import ABC, abstractmethod
 from typing import Self
 
@@ -12,17 +11,12 @@ from ..zookeeper import (
     ConnectionLoss,
     FencedError,
     LockTimeout,
-    Session,
+    SessionBase,
     SessionExpiredError,
-    State,
 )
 from ._claims import Claim, Fence
 from ._names import encoded, normal
 from ._waits import TimedOut, Wait
-
-#: A session is suspended after at most two thirds of its timeout in silence. After the last third,
-#: the cluster may end it without being able to tell it.
-_SUSPENDED_SHARE = 1 / 3
 
 
 class _PresumedLost(Exception):
@@ -32,13 +26,12 @@ class _PresumedLost(Exception):
 class Holder(ABC):
     """An object that holds a lock or a lease through one znode."""
 
-    def __init__(self, session: Session, path: str, identifier: object) -> None:
+    def __init__(self, session: SessionBase, path: str, identifier: object) -> None:
         self.client = session
         self.path = normal(path)
         self.data = encoded(identifier)
         self.cancelled = False
         self._held: Claim | None = None
-        self._suspended_since: float | None = None
 
     @abstractmethod
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool: ...
@@ -53,9 +46,13 @@ class Holder(ABC):
 
     @property
     def is_acquired(self) -> bool:
-        """True from ``acquire`` until ``release`` or the known end of the session."""
+        """True from ``acquire`` until ``release``, while no other contender can have taken over.
+
+        It is False once two thirds of the session's timeout have passed without a confirmation. If
+        the session then recovers, it is True again, so call ``release`` whatever it says.
+        """
         held = self._held
-        return held is not None and not (held.is_ephemeral and self.client.state == State.LOST)
+        return held is not None and (not held.is_ephemeral or held.lease.left() > 0)
 
     @property
     def fence(self) -> Fence | None:
@@ -84,28 +81,31 @@ class Holder(ABC):
 
     def is_held(self) -> bool:
         """Asks the cluster whether the holder's znode exists. False if it cannot be asked."""
-        fence = self.fence
-        if fence is None or not self.client.connected:
+        held = self._held
+        if held is None:
+            return False
+        session = held.session if held.is_ephemeral else self.client
+        if not session.connected:
             return False
         try:
-            self.client.sync()
-            stat = self.client.exists(fence.path)
+            session.sync()
+            stat = session.exists(held.fence.path)
         except (ConnectionLoss, SessionExpiredError):
             return False
-        return stat is not None and stat.czxid == fence.token
+        return stat is not None and stat.czxid == held.fence.token and self.is_acquired
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until the holder must stop its work. False after ``timeout`` seconds.
 
-        It must stop after a release, the deletion of its znode, the end of the session, or a
-        suspension that is long enough for the cluster to end the session.
+        It must stop after a release, the deletion of its znode, the end of the session, or two
+        thirds of the session's timeout without a confirmation by the leader.
         """
         held = self._held
         if held is None:
             return True
-        wait = Wait(self.client, self.path, timeout, lambda: self._expect_holding(held))
+        wait = Wait(held.session, self.path, timeout, lambda: self._expect_holding(held))
         try:
-            wait.until_gone(*held.fence)
+            wait.until_gone(*held.fence, limit=held.lease.left)
         except TimedOut:
             return False
         except (SessionExpiredError, _PresumedLost):
@@ -113,14 +113,7 @@ class Holder(ABC):
         return True
 
     def _expect_holding(self, held: Claim) -> None:
-        now, since = time.monotonic(), self._suspended_since
-        if self._held is not held:
-            raise _PresumedLost
-        if self.client.connected:
-            self._suspended_since = None
-        elif since is None:
-            self._suspended_since = now
-        elif now - since > self.client.timeout * _SUSPENDED_SHARE:
+        if self._held is not held or held.lease.left() <= 0:
             raise _PresumedLost
 
     def _begin_wait(self, blocking: bool, timeout: float | None) -> Wait:
@@ -133,8 +126,8 @@ class Holder(ABC):
             error.path = self.path
             raise error
 
-    def _hold(self, claim: Claim) -> None:
-        self._suspended_since = None
+    def _hold(self, claim: Claim, wait: Wait) -> None:
+        claim.lease.begin(wait.ask)
         self._held = claim
 
     def _timed_out(self, timeout: float | None) -> LockTimeout:

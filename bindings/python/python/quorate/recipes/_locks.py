@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, ClassVar
 
-from ..zookeeper import CancelledError, NoNodeError, Session
+from ..zookeeper import CancelledError, NoNodeError, Session, SessionBase
 from ._claims import Claim
 from ._holders import Holder
+from ._kinds import refuse_leases
 from ._names import SEQUENCE, child, children, identifiers, in_order
 from ._waits import TimedOut, Wait, repeat_in_doubt
 
@@ -29,11 +30,17 @@ def contender_pattern(kinds: Iterable[str]) -> re.Pattern[str]:
 def ahead_of(claim: Claim, pattern: re.Pattern[str], wait: Wait) -> list[str]:
     """The earlier contenders, oldest first. A claim whose znode was deleted queues again."""
     while True:
-        line = in_order(wait.ask(lambda: children(claim.session, claim.folder)), pattern)
+        line = in_order(wait.ask(lambda: _listed(claim)), pattern)
         if claim.name in line:
             return line[: line.index(claim.name)]
         claim.forget()
         claim.create(wait)
+
+
+def _listed(claim: Claim) -> list[str]:
+    names = children(claim.session, claim.folder)
+    refuse_leases(claim.session, claim.folder, names)
+    return names
 
 
 class Lock(Holder):
@@ -45,7 +52,7 @@ class Lock(Holder):
 
     When the session expires, the lock passes to the next contender at once, even if the holder
     still runs; ``check`` then refuses its transactions. A waiting ``acquire`` raises
-    ``SessionExpiredError``.
+    ``SessionExpiredError``, or with a ``Client`` queues again.
     """
 
     _NODE_NAME: ClassVar[str] = EXCLUSIVE
@@ -53,7 +60,7 @@ class Lock(Holder):
 
     def __init__(
         self,
-        session: Session,
+        session: SessionBase,
         path: str,
         identifier: object = None,
         extra_lock_patterns: Iterable[str] = (),
@@ -82,29 +89,41 @@ class Lock(Holder):
         Returns False if ``blocking`` is false and the lock is taken or the session suspended, and
         if this same object stays taken for the whole ``timeout``. A ``cancel`` that found no
         waiting call cancels the next one. The znode of a lock that is not ``ephemeral`` outlives
-        the session, and must then be deleted by hand.
+        the session, and must then be deleted by hand. Raises ``ParameterError`` if a semaphore or a
+        lock of the registry uses the path.
         """
         wait = self._begin_wait(blocking, timeout)
-        claim = Claim(
-            self.client, self.path, self.data, self._NODE_NAME, sequence=True, ephemeral=ephemeral
-        )
         try:
             wait.enter(self._turn)
         except TimedOut:
             return False
         try:
-            self._contend(claim, wait)
-            self._hold(claim)
+            if ephemeral:
+                wait.across_sessions(lambda session: self._take(session, wait, ephemeral))
+            else:  # the znode of a first attempt would outlive its session, and block the second
+                self._take(self.client._present(), wait, ephemeral)
             return True
         except BaseException as error:
-            self._held = None
+            held, self._held = self._held, None
             self._turn.release()
-            claim.remove()
+            if held is not None:
+                held.remove()
             if not isinstance(error, TimedOut):
                 raise
         if blocking:
             raise self._timed_out(timeout)
         return False
+
+    def _take(self, session: Session, wait: Wait, ephemeral: bool) -> None:
+        claim = Claim(
+            session, self.path, self.data, self._NODE_NAME, sequence=True, ephemeral=ephemeral
+        )
+        try:
+            self._contend(claim, wait)
+            self._hold(claim, wait)
+        except BaseException:
+            claim.remove()
+            raise
 
     def _contend(self, claim: Claim, wait: Wait) -> None:
         wait.check()
@@ -169,7 +188,7 @@ class Election:
     its transactions with ``election.lock.check``. A waiting ``run`` raises ``SessionExpiredError``.
     """
 
-    def __init__(self, session: Session, path: str, identifier: object = None) -> None:
+    def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
         self.lock = Lock(session, path, identifier)
 
     def run(self, func: Callable[..., object], *args: Any, **kwargs: Any) -> None:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from typing import TypeVar
 
-from ..zookeeper import NoNodeError, Session
+from ..zookeeper import NoNodeError, SessionBase
+
+T = TypeVar("T")
 
 #: The server prints a signed 32-bit counter with ten places, of which the sign may take one.
 SEQUENCE = r"(?P<sequence>-?[0-9]{10}|-[0-9]{9})\Z"
@@ -39,7 +42,7 @@ def in_order(names: Iterable[str], pattern: re.Pattern[str]) -> list[str]:
     return [name for _, name in sorted(numbered, key=lambda it: distance(it[0], origin))]
 
 
-def children(session: Session, folder: str) -> list[str]:
+def children(session: SessionBase, folder: str) -> list[str]:
     """A missing folder has no children."""
     try:
         return session.get_children(folder)
@@ -47,7 +50,26 @@ def children(session: Session, folder: str) -> list[str]:
         return []
 
 
-def identifiers(session: Session, folder: str, names: Iterable[str]) -> list[str]:
+def make_folder(session: SessionBase, folder: str, value: bytes = b"") -> None:
+    """Creates a missing folder for ephemeral znodes, which ends after the last of them."""
+    session._create_missing(folder, value=value, is_folder=True, in_folders=True)
+
+
+def make_lasting(session: SessionBase, path: str) -> None:
+    """Creates a missing znode that stays. Its missing parents end after their last child."""
+    session._create_missing(path, in_folders=True)
+
+
+def create_in_folder(session: SessionBase, folder: str, create: Callable[[], T]) -> T:
+    """An empty folder may end at any moment, also just after it was found."""
+    while True:
+        try:
+            return create()
+        except NoNodeError:
+            make_folder(session, folder)
+
+
+def identifiers(session: SessionBase, folder: str, names: Iterable[str]) -> list[str]:
     """The values of those children that still exist, as text."""
     found = []
     for name in names:

@@ -5,37 +5,50 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 
 from .._errors import ParameterError
-from ..zookeeper import NodeExistsError, NoNodeError, Session, SessionExpiredError, State
-from ._names import child, children, encoded, identifiers, normal
+from ..zookeeper import NodeExistsError, NoNodeError, Session, SessionBase, SessionExpiredError
+from ._leases import Lease
+from ._names import child, children, create_in_folder, encoded, identifiers, normal
 from ._waits import repeat_in_doubt
 
 _MEMBER = "__party__"
 
 
 class _Membership:
-    def __init__(self, session: Session, path: str, identifier: object, suffix: str) -> None:
+    def __init__(self, session: SessionBase, path: str, identifier: object, suffix: str) -> None:
         self.client = session
         self.path = normal(path)
         self.data = encoded(identifier)
-        self.node = uuid.uuid4().hex + suffix
+        self._suffix = suffix
+        self._name_anew()
+        #: The session of the last ``join``.
+        self._joined_in: Session | None = None
+        self._lease: Lease | None = None
+
+    def _name_anew(self) -> None:
+        self.node = uuid.uuid4().hex + self._suffix
         self.create_path = child(self.path, self.node)
-        self._has_joined = False
 
     @property
     def participating(self) -> bool:
-        """True from ``join`` until ``leave`` or the known end of the session."""
-        return self._has_joined and self.client.state != State.LOST
+        """True from ``join`` until ``leave``, while the cluster cannot have ended the session."""
+        lease = self._lease
+        return lease is not None and lease.left() > 0
 
     def join(self) -> None:
         """Becomes a member. A second call, also after an error, adds no second member."""
+        session = self.client._present()
+        if self._joined_in not in (None, session):
+            self._name_anew()  # the znode of the former session may still exist, and end later
+        self._joined_in = session
+        create = partial(session.create, self.create_path, self.data, ephemeral=True)
         with suppress(NodeExistsError):
-            repeat_in_doubt(self._create)
-        self._has_joined = True
-
-    def _create(self) -> None:
-        self.client.create(self.create_path, self.data, ephemeral=True, makepath=True)
+            repeat_in_doubt(lambda: create_in_folder(session, self.path, create))
+        lease = Lease(session)
+        lease.begin(repeat_in_doubt)
+        self._lease = lease
 
     def leave(self) -> bool:
         """Ends the membership. False if there was none."""
@@ -50,8 +63,8 @@ class _Membership:
             repeat_in_doubt(delete)
             was_member = True
         except (NoNodeError, SessionExpiredError):
-            was_member = attempts > 1 and self._has_joined
-        self._has_joined = False
+            was_member = attempts > 1 and self._lease is not None
+        self._lease = None
         return was_member
 
 
@@ -61,7 +74,7 @@ class Party(_Membership):
     When a member's session expires, it leaves the party and does not come back by itself.
     """
 
-    def __init__(self, session: Session, path: str, identifier: object = None) -> None:
+    def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
         super().__init__(session, path, identifier, _MEMBER)
 
     def _members(self) -> list[str]:
@@ -80,7 +93,7 @@ class ShallowParty(_Membership):
     When a member's session expires, it leaves the party and does not come back by itself.
     """
 
-    def __init__(self, session: Session, path: str, identifier: object = None) -> None:
+    def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
         name = encoded(identifier).decode()
         if "/" in name:
             raise ParameterError(f"the identifier {name!r} has a slash; use Party for it")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import suppress
+from functools import partial
 
 from .._errors import ParameterError
 from ..zookeeper import (
@@ -11,12 +12,13 @@ from ..zookeeper import (
     NodeExistsError,
     NoNodeError,
     Session,
+    SessionBase,
     SessionExpiredError,
     WriteInDoubtError,
 )
 from ._backlog import PRIORITY_MAX, Backlog
 from ._claims import Claim, Fence
-from ._names import child, normal
+from ._names import child, make_lasting, normal
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
 
 
@@ -30,7 +32,7 @@ class EntryInDoubtError(WriteInDoubtError):
 class _Entries:
     """The producer's side of both queues."""
 
-    def __init__(self, session: Session, path: str, below: str) -> None:
+    def __init__(self, session: SessionBase, path: str, below: str) -> None:
         self.client = session
         self.path = normal(path)
         if self.path == "/":
@@ -60,7 +62,9 @@ class _Entries:
         return child(self._entries_path, f"entry-{priority:03d}-")
 
     def _ensure_paths(self) -> None:
-        repeat_in_doubt(lambda: self.client.ensure_path(self._entries_path))
+        """The folder stays: a new one would use the names of entries again, and a slow consumer
+        could then remove another entry than the one that it has read."""
+        repeat_in_doubt(lambda: make_lasting(self.client, self._entries_path))
 
     def __len__(self) -> int:
         """The number of entries, including the locked ones."""
@@ -75,7 +79,7 @@ class Queue(_Entries):
     is lost if its consumer dies after ``get``; ``LockingQueue`` avoids that.
     """
 
-    def __init__(self, session: Session, path: str) -> None:
+    def __init__(self, session: SessionBase, path: str) -> None:
         super().__init__(session, path, "")
         self._backlog = Backlog(session, self.path, self.path, None)
         self._getting = threading.Lock()
@@ -107,12 +111,13 @@ class Queue(_Entries):
 
     def _delete(self, path: str, value: bytes) -> bool:
         """False if the write is known not to have happened."""
+        session = self.client._present()
         try:
-            self.client.delete(path)
+            session.delete(path)
             return True
         except WriteInDoubtError as doubt:
             with suppress(WriteInDoubtError):
-                if look_after(doubt, self.client, lambda: self.client.exists(path)):
+                if look_after(doubt, session, lambda: session.exists(path)):
                     return False
             error = EntryInDoubtError(
                 f"the answer to the removal of {path!r} is lost, and another consumer may get or "
@@ -155,7 +160,7 @@ class LockingQueue(_Entries):
     ``SessionExpiredError``.
     """
 
-    def __init__(self, session: Session, path: str) -> None:
+    def __init__(self, session: SessionBase, path: str) -> None:
         super().__init__(session, path, "/entries")
         self._taken_path = child(self.path, "taken")
         self._backlog = Backlog(session, self.path, self._entries_path, self._taken_path)
@@ -191,7 +196,7 @@ class LockingQueue(_Entries):
                 multi.create(prefix, value, sequence=True)
 
     def _ensure_paths(self) -> None:
-        repeat_in_doubt(lambda: self.client.ensure_path(self._taken_path))
+        repeat_in_doubt(lambda: make_lasting(self.client, self._taken_path))
         super()._ensure_paths()
 
     def get(self, timeout: float | None = None) -> bytes | None:
@@ -203,23 +208,29 @@ class LockingQueue(_Entries):
         with suppress(TimedOut):
             wait.enter(self._getting)
             try:
-                held = self._held
-                if held is None or not wait.ask(held.find):
-                    self._held = None
-                    held = self._lock_next(wait, may_wait=timeout != 0)
-                return held.value
+                take = partial(self._take, wait=wait, may_wait=timeout != 0)
+                return wait.across_sessions(take).value
             finally:
                 self._getting.release()
         return None
 
-    def _lock_next(self, wait: Wait, *, may_wait: bool) -> _EntryLock:
+    def _take(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
+        held = self._held
+        if held is not None and held.session is session:
+            held.lease.begin(wait.ask)
+            if wait.ask(held.find):
+                return held
+        self._held = None
+        return self._lock_next(session, wait, may_wait=may_wait)
+
+    def _lock_next(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
         try:
             while True:
                 name = wait.ask(self._backlog.first_after_sync)
                 while name is None:
                     self._backlog.wait_for_change(wait)
                     name = wait.ask(self._backlog.first)
-                if held := self._try_lock(name, wait):
+                if held := self._try_lock(session, name, wait):
                     return held
                 if may_wait:
                     wait.next_slice()  # lost races must not hold the call beyond its deadline
@@ -228,11 +239,12 @@ class LockingQueue(_Entries):
                 self._backlog.reset()
             raise
 
-    def _try_lock(self, name: str, wait: Wait) -> _EntryLock | None:
-        lock = _EntryLock(self.client, self._taken_path, self._entries_path, name)
+    def _try_lock(self, session: Session, name: str, wait: Wait) -> _EntryLock | None:
+        lock = _EntryLock(session, self._taken_path, self._entries_path, name)
         try:
             lock.create(wait)
             lock.value = wait.ask(lambda: self.client.get(lock.entry))[0] or b""
+            lock.lease.begin(wait.ask)
             self._held = lock
         except NodeExistsError:
             self._backlog.note_taken(name)
@@ -249,10 +261,10 @@ class LockingQueue(_Entries):
     def holds_lock(self) -> bool:
         """Asks the cluster whether this object still has its entry. False if it cannot be asked."""
         held = self._held
-        if held is None or not self.client.connected:
+        if held is None or not held.session.connected:
             return False
         try:
-            self.client.sync()
+            held.session.sync()
             return held.find() is not None
         except (ConnectionLoss, SessionExpiredError):
             return False
@@ -272,7 +284,7 @@ class LockingQueue(_Entries):
     def _delete(self, held: _EntryLock) -> bool:
         while True:
             try:
-                with self.client.transaction() as multi:
+                with held.session.transaction() as multi:
                     multi.delete(held.path)
                     multi.delete(held.entry)
                 return True
@@ -282,7 +294,7 @@ class LockingQueue(_Entries):
                 return False
             except WriteInDoubtError as doubt:
                 # The session is alive, so its own write has removed a lock that is gone.
-                if look_after(doubt, self.client, held.find) is None:
+                if look_after(doubt, held.session, held.find) is None:
                     return True
 
     def release(self) -> bool:
@@ -291,7 +303,7 @@ class LockingQueue(_Entries):
         if held is None:
             return False
         try:
-            if self.client.connected and held.find() is None:
+            if held.session.connected and held.find() is None:
                 return False
         except (ConnectionLoss, SessionExpiredError):
             pass

@@ -11,11 +11,12 @@ import threading
 from contextlib import suppress
 
 from .._errors import ParameterError
-from ..zookeeper import NodeExistsError, NoNodeError, Session
+from ..zookeeper import NoNodeError, Session, SessionBase
 from ._claims import Claim, Fence
 from ._holders import Holder
+from ._kinds import refuse_contenders
 from ._locks import EXCLUSIVE, ahead_of, contender_pattern
-from ._names import child, children, identifiers
+from ._names import child, children, identifiers, make_folder
 from ._waits import TimedOut, Wait
 
 _CONTENDER = contender_pattern([EXCLUSIVE])
@@ -44,11 +45,11 @@ class Semaphore(Holder):
 
     When the session expires, the lease passes to the next contender at once, even if the holder
     still runs; ``check`` then refuses its transactions. A waiting ``acquire`` raises
-    ``SessionExpiredError``.
+    ``SessionExpiredError``, or with a ``Client`` queues again.
     """
 
     def __init__(
-        self, session: Session, path: str, identifier: object = None, max_leases: int = 1
+        self, session: SessionBase, path: str, identifier: object = None, max_leases: int = 1
     ) -> None:
         super().__init__(session, path, identifier)
         if not isinstance(max_leases, int) or max_leases < 1:
@@ -65,17 +66,14 @@ class Semaphore(Holder):
 
         Returns True at once if this object holds its lease. Returns False if ``blocking`` is false
         and no lease is free or the session is suspended. Raises ``ParameterError``, which is a
-        ``ValueError``, if the path stores another ``max_leases``.
+        ``ValueError``, if the path stores another ``max_leases``, or if a ``Lock`` uses it.
         """
         self.cancelled = False
         wait = self._begin_wait(blocking, timeout)
         try:
             wait.enter(self._acquiring)
             try:
-                held = self._held
-                if held is None or not wait.ask(lambda: self.client.exists(held.fence.path)):
-                    self._held = None
-                    self._contend(wait)
+                wait.across_sessions(lambda session: self._take(session, wait))
             finally:
                 self._acquiring.release()
         except TimedOut:
@@ -84,10 +82,19 @@ class Semaphore(Holder):
             return False
         return True
 
-    def _contend(self, wait: Wait) -> None:
+    def _take(self, session: Session, wait: Wait) -> None:
+        held = self._held
+        if held is not None and held.session is session:
+            held.lease.begin(wait.ask)
+            if wait.ask(lambda: session.exists(held.fence.path)):
+                return
+        self._held = None
+        self._contend(session, wait)
+
+    def _contend(self, session: Session, wait: Wait) -> None:
         while self._held is None:
             wait.ask(self._agree_on_leases)
-            ticket = Claim(self.client, self.lock_path, self.data, EXCLUSIVE, sequence=True)
+            ticket = Claim(session, self.lock_path, self.data, EXCLUSIVE, sequence=True)
             lease = _Lease(ticket, self.path)
             try:
                 ticket.create(wait)
@@ -95,7 +102,8 @@ class Semaphore(Holder):
                     self._wait_for_room(ticket, wait)
                     lease.create(wait)
                     ticket.forget()
-                    self._hold(lease)
+                    wait.ask(self._count_leases)  # a lock may have come since the last look
+                    self._hold(lease, wait)
             finally:
                 if self._held is not lease:
                     ticket.remove()
@@ -119,17 +127,19 @@ class Semaphore(Holder):
             except ValueError:
                 return self.max_leases  # the value belongs to the application
             except NoNodeError:
-                with suppress(NodeExistsError):
-                    self.client.create(self.path, b"%d" % self.max_leases, makepath=True)
-                    return self.max_leases
-                self.client.sync()
+                make_folder(self.client, self.path, b"%d" % self.max_leases)
+
+    def _count_leases(self) -> int:
+        names = self.client.get_children(self.path)
+        refuse_contenders(self.path, names)
+        return len(names)
 
     def _wait_for_room(self, ticket: Claim, wait: Wait) -> None:
         while True:
             ahead = ahead_of(ticket, _CONTENDER, wait)
-            _, stat = wait.ask(lambda: self.client.get(self.path))
+            leases = wait.ask(self._count_leases)
             wait.check()
-            if len(ahead) + stat.numChildren < self.max_leases:
+            if len(ahead) + leases < self.max_leases:
                 return
             if not ahead:
                 self._wait_for_release(wait)

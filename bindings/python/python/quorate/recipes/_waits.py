@@ -18,6 +18,7 @@ from ..zookeeper import (
     EventType,
     NoNodeError,
     Session,
+    SessionBase,
     SessionExpiredError,
     State,
     Watch,
@@ -54,14 +55,14 @@ class Wait:
 
     def __init__(
         self,
-        session: Session,
+        session: SessionBase,
         path: str,
         timeout: float | None,
         check: Callable[[], None] = lambda: None,
     ) -> None:
         if timeout is not None and math.isnan(timeout):
             raise ParameterError("timeout is not a number; give seconds or None")
-        self._session = session
+        self._client = self._session = session
         self._path = path
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
         self.check = check
@@ -73,6 +74,18 @@ class Wait:
         if left <= 0:
             raise TimedOut
         return min(left, _SLICE_SECONDS)
+
+    def across_sessions(self, attempt: Callable[[Session], T]) -> T:
+        """Makes an attempt in the present session. A ``Client`` begins anew in each later one."""
+        while True:
+            if (session := self._client._at_hand()) is not None:
+                self._session = session
+                try:
+                    return attempt(session)
+                except SessionExpiredError:
+                    if not self._client._renews:
+                        raise
+            time.sleep(min(self.next_slice(), _RECONNECT_SECONDS))
 
     def connected(self) -> None:
         """Waits while the session is suspended, because a request would ignore the deadline."""
@@ -94,7 +107,7 @@ class Wait:
         """Takes a lock of this process."""
         is_taken = gate.acquire(blocking=False)
         while not is_taken:
-            if self._session.state == State.LOST:
+            if self._client.state == State.LOST and not self._client._renews:
                 raise expired(self._path)
             is_taken = gate.acquire(timeout=self.next_slice())
 
@@ -104,12 +117,17 @@ class Wait:
             event = watch.next(self.next_slice())
         return event
 
-    def until_gone(self, path: str, born_by: int | None = None) -> None:
+    def until_gone(
+        self,
+        path: str,
+        born_by: int | None = None,
+        limit: Callable[[], float | None] = lambda: None,
+    ) -> None:
         """Waits for the deletion of a znode. A znode created after the zxid ``born_by`` is another
-        one with the same name."""
+        one with the same name. ``limit`` gives the seconds that a request may take."""
         while True:
             try:
-                (_, stat), watch = self.ask(lambda: self._session._watched("get", path))
+                (_, stat), watch = self.ask(lambda: self._session._watched("get", path, limit()))
             except NoNodeError:
                 return
             with watch:
@@ -135,7 +153,8 @@ def repeat_in_doubt(write: Callable[[], T]) -> T:
 
 
 def look_after(doubt: WriteInDoubtError, session: Session, read: Callable[[], T]) -> T:
-    """Reads the state in which a write in doubt has or has not happened for good."""
+    """Reads the state in which a write in doubt has or has not happened for good. Only the
+    session of the write can tell."""
     try:
         session.sync()
         return read()

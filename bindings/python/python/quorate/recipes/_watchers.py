@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import inspect
 import logging
+import re
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, ClassVar, TypeVar
+from typing import Any, TypeVar
 
 from .._errors import UsageError
 from ..zookeeper import (
     ConnectionLoss,
     EventType,
     NoNodeError,
-    Session,
+    SessionBase,
     SessionExpiredError,
     State,
     WatchedEvent,
@@ -27,16 +28,19 @@ F = TypeVar("F", bound=Callable[..., object])
 
 _log = logging.getLogger("quorate")
 
+#: The start of the names of contenders, leases and members.
+_OF_RECIPE = re.compile("[0-9a-f]{32}")
+
 
 class _Watcher(ABC):
-    _IS_OF_CHILDREN: ClassVar[bool]
+    _outlives_sessions = True
 
-    def __init__(self, session: Session, path: str, func: Callable[..., object] | None) -> None:
+    def __init__(self, session: SessionBase, path: str, func: Callable[..., object] | None) -> None:
         self._session = session
         self._path = normal(path)
         self._func: Callable[..., object] | None = None
         self._is_used = False
-        #: True while no watch is set, because the session was suspended when the last one fired.
+        #: True while no watch is set: the session is lost, or the last one fired in a suspension.
         self._is_behind = False
         #: The first call runs in the caller's thread, and must end before the second begins.
         self._running = threading.RLock()
@@ -68,7 +72,8 @@ class _Watcher(ABC):
         """Ends the watch. A call that has begun goes on."""
         self._func = None
         self._session.remove_listener(self._on_state)
-        self._session._remove_watcher(self._path, self._on_event, self._IS_OF_CHILDREN)
+        for is_of_children in (False, True):
+            self._session._remove_watcher(self._path, self._on_event, is_of_children)
 
     @abstractmethod
     def _adapt(self, func: Callable[..., object]) -> Callable[..., object]:
@@ -88,8 +93,11 @@ class _Watcher(ABC):
             self._refresh(event)
 
     def _on_state(self, state: State) -> None:
-        if state == State.LOST:
+        if state == State.LOST and not (self._session._renews and self._outlives_sessions):
             self.stop()
+        elif state == State.LOST:
+            with self._running:
+                self._is_behind = True
         elif state == State.CONNECTED and self._is_behind:
             self._refresh(None)
 
@@ -115,16 +123,16 @@ class DataWatch(_Watcher):
     Both are None while the znode does not exist. A function with a third parameter also gets the
     event, or None. Quick changes may be merged into one call, which has the newest value.
 
-    The watch survives a suspension. It ends without a call when the session expires.
+    The watch survives a suspension. It ends without a call when a ``Session`` expires, and goes on
+    in the next session of a ``Client``.
     """
 
-    _IS_OF_CHILDREN = False
-
     def __init__(
-        self, session: Session, path: str, func: Callable[..., object] | None = None
+        self, session: SessionBase, path: str, func: Callable[..., object] | None = None
     ) -> None:
-        #: The mzxid of the last call; None for a missing znode, and -1 before the first call.
-        self._reported: int | None = -1
+        #: The mzxid and mtime of the last call; None for a missing znode, empty before the first.
+        #: A cluster that has restarted with an empty tree uses its zxids again.
+        self._reported: tuple[int, ...] | None = ()
         super().__init__(session, path, func)
 
     def _adapt(self, func: Callable[..., object]) -> Callable[..., object]:
@@ -142,7 +150,7 @@ class DataWatch(_Watcher):
             except NoNodeError:
                 if self._session.exists(self._path, self._on_event) is None:
                     break
-        known, self._reported = self._reported, None if stat is None else stat.mzxid
+        known, self._reported = self._reported, None if stat is None else (stat.mzxid, stat.mtime)
         return None if known == self._reported else (data, stat)
 
 
@@ -150,23 +158,25 @@ class ChildrenWatch(_Watcher):
     """Calls ``func(children)`` now and after changes of a znode's children, until it returns False.
 
     With ``send_event`` the function also gets the event, or None. Quick changes may be merged into
-    one call. The watch ends without a call if the znode is missing or gets deleted.
+    one call. The watch ends, with a line in the log, if the znode is missing or gets deleted. If it
+    has seen the znodes of a lock or a party there, it waits for their folder to return instead.
 
-    The watch survives a suspension. It ends without a call when the session expires, whatever
-    ``allow_session_lost`` says, because a lost session stays lost.
+    The watch survives a suspension. It ends without a call when a ``Session`` expires. With
+    ``allow_session_lost`` it goes on in the next session of a ``Client``.
     """
-
-    _IS_OF_CHILDREN = True
 
     def __init__(
         self,
-        session: Session,
+        session: SessionBase,
         path: str,
         func: Callable[..., object] | None = None,
         allow_session_lost: bool = True,
         send_event: bool = False,
     ) -> None:
         self._sends_event = send_event
+        self._outlives_sessions = allow_session_lost
+        self._is_of_recipe = False
+        self._has_children = False
         super().__init__(session, path, func)
 
     def _adapt(self, func: Callable[..., object]) -> Callable[..., object]:
@@ -174,9 +184,21 @@ class ChildrenWatch(_Watcher):
 
     def _read(self) -> tuple[Any, ...] | None:
         with suppress(NoNodeError):
-            return (self._session.get_children(self._path, self._on_event),)
+            return self._list()
         self._session.sync()  # a lagging read must not end the watch
-        with suppress(NoNodeError):
-            return (self._session.get_children(self._path, self._on_event),)
-        self.stop()
-        return None
+        while True:
+            with suppress(NoNodeError):
+                return self._list()
+            if not self._is_of_recipe:
+                _log.warning("the watch of the children of %r has ended: no such znode", self._path)
+                self.stop()
+                return None
+            if self._session.exists(self._path, self._on_event) is None:
+                had_children, self._has_children = self._has_children, False
+                return ([],) if had_children else None
+
+    def _list(self) -> tuple[list[str]]:
+        names = self._session.get_children(self._path, self._on_event)
+        self._is_of_recipe = self._is_of_recipe or any(map(_OF_RECIPE.match, names))
+        self._has_children = bool(names)
+        return (names,)

@@ -9,6 +9,7 @@
 
 from __future__ import annotations
 
+from ._client import Client
 from ._errors import (
     AuthFailedError,
     AuthRequiredError,
@@ -35,7 +36,7 @@ from ._errors import (
     ZookeeperError,
 )
 from ._server import Server
-from ._session import Session, TransactionRequest, connect
+from ._session import Session, SessionBase, TransactionRequest, connect
 from ._values import (
     ACL,
     EventType,
@@ -58,6 +59,7 @@ __all__ = [
     "BadArgumentsError",
     "BadVersionError",
     "CancelledError",
+    "Client",
     "ConnectionLoss",
     "EventType",
     "FencedError",
@@ -75,6 +77,7 @@ __all__ = [
     "QuotaExceededError",
     "Server",
     "Session",
+    "SessionBase",
     "SessionExpiredError",
     "State",
     "Subtree",

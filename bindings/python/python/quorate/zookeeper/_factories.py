@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, cast
 
 if TYPE_CHECKING:
     from .. import recipes
-    from ._session import Session
+    from ._session import SessionBase
 
 
 class Factories:
-    """A base of ``Session``. Each method imports late, because the recipes import the session."""
+    """A base of sessions and clients. Each method imports late, as the recipes import those."""
 
     def Lock(
         self, path: str, identifier: object = None, extra_lock_patterns: Iterable[str] = ()
@@ -19,7 +19,7 @@ class Factories:
         """A fair, exclusive lock with a fencing token."""
         from ..recipes import Lock
 
-        return Lock(cast("Session", self), path, identifier, extra_lock_patterns)
+        return Lock(cast("SessionBase", self), path, identifier, extra_lock_patterns)
 
     def ReadLock(
         self, path: str, identifier: object = None, extra_lock_patterns: Iterable[str] = ()
@@ -27,7 +27,7 @@ class Factories:
         """A lock that readers share."""
         from ..recipes import ReadLock
 
-        return ReadLock(cast("Session", self), path, identifier, extra_lock_patterns)
+        return ReadLock(cast("SessionBase", self), path, identifier, extra_lock_patterns)
 
     def WriteLock(
         self, path: str, identifier: object = None, extra_lock_patterns: Iterable[str] = ()
@@ -35,7 +35,7 @@ class Factories:
         """A lock that excludes readers and other writers."""
         from ..recipes import WriteLock
 
-        return WriteLock(cast("Session", self), path, identifier, extra_lock_patterns)
+        return WriteLock(cast("SessionBase", self), path, identifier, extra_lock_patterns)
 
     def Semaphore(
         self, path: str, identifier: object = None, max_leases: int = 1
@@ -43,19 +43,19 @@ class Factories:
         """A lock for at most ``max_leases`` holders."""
         from ..recipes import Semaphore
 
-        return Semaphore(cast("Session", self), path, identifier, max_leases)
+        return Semaphore(cast("SessionBase", self), path, identifier, max_leases)
 
     def Election(self, path: str, identifier: object = None) -> recipes.Election:
         """An election of one leader at a time."""
         from ..recipes import Election
 
-        return Election(cast("Session", self), path, identifier)
+        return Election(cast("SessionBase", self), path, identifier)
 
     def Barrier(self, path: str) -> recipes.Barrier:
         """A barrier that stands while its znode exists."""
         from ..recipes import Barrier
 
-        return Barrier(cast("Session", self), path)
+        return Barrier(cast("SessionBase", self), path)
 
     def DoubleBarrier(
         self, path: str, num_clients: int, identifier: object = None
@@ -63,19 +63,19 @@ class Factories:
         """A barrier that members enter together and leave together."""
         from ..recipes import DoubleBarrier
 
-        return DoubleBarrier(cast("Session", self), path, num_clients, identifier)
+        return DoubleBarrier(cast("SessionBase", self), path, num_clients, identifier)
 
     def Party(self, path: str, identifier: object = None) -> recipes.Party:
         """A group of living members."""
         from ..recipes import Party
 
-        return Party(cast("Session", self), path, identifier)
+        return Party(cast("SessionBase", self), path, identifier)
 
     def ShallowParty(self, path: str, identifier: object = None) -> recipes.ShallowParty:
         """A group of living members that one read lists."""
         from ..recipes import ShallowParty
 
-        return ShallowParty(cast("Session", self), path, identifier)
+        return ShallowParty(cast("SessionBase", self), path, identifier)
 
     def Counter(
         self, path: str, default: Any = 0, support_curator: bool = False
@@ -83,25 +83,25 @@ class Factories:
         """A shared number."""
         from ..recipes import Counter
 
-        return Counter(cast("Session", self), path, default, support_curator)
+        return Counter(cast("SessionBase", self), path, default, support_curator)
 
     def Queue(self, path: str) -> recipes.Queue:
         """A queue that gives each entry to at most one consumer."""
         from ..recipes import Queue
 
-        return Queue(cast("Session", self), path)
+        return Queue(cast("SessionBase", self), path)
 
     def LockingQueue(self, path: str) -> recipes.LockingQueue:
         """A queue whose entries stay until a consumer has finished them."""
         from ..recipes import LockingQueue
 
-        return LockingQueue(cast("Session", self), path)
+        return LockingQueue(cast("SessionBase", self), path)
 
     def DataWatch(self, path: str, func: Callable[..., object] | None = None) -> recipes.DataWatch:
         """Calls a function with each new value of a znode."""
         from ..recipes import DataWatch
 
-        return DataWatch(cast("Session", self), path, func)
+        return DataWatch(cast("SessionBase", self), path, func)
 
     def ChildrenWatch(
         self,
@@ -113,10 +113,10 @@ class Factories:
         """Calls a function with each new list of a znode's children."""
         from ..recipes import ChildrenWatch
 
-        return ChildrenWatch(cast("Session", self), path, func, allow_session_lost, send_event)
+        return ChildrenWatch(cast("SessionBase", self), path, func, allow_session_lost, send_event)
 
     def TreeCache(self, path: str) -> recipes.TreeCache:
         """A copy of a subtree in memory."""
         from ..recipes import TreeCache
 
-        return TreeCache(cast("Session", self), path)
+        return TreeCache(cast("SessionBase", self), path)

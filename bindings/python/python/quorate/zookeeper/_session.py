@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import atexit
+import logging
+import os
 import weakref
+from abc import abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Self
 
 from .. import _native
 from .._errors import UsageError
 from ._factories import Factories
+from ._keeping import Ephemerals, let_go
 from ._values import ACL, State, ZnodeStat
 from ._watches import Callbacks, Watch, event_of
 from ._znodes import Request, Watcher, Znodes, checked, mode
@@ -24,10 +28,93 @@ def _close_all() -> None:
         session.close()
 
 
-class Session(Znodes, Factories):
+class SessionBase(Znodes, Factories):
+    """The methods and recipes that a ``Session`` and a ``Client`` share."""
+
+    @property
+    @abstractmethod
+    def id(self) -> int: ...
+
+    @property
+    @abstractmethod
+    def timeout(self) -> float: ...
+
+    @property
+    @abstractmethod
+    def state(self) -> State: ...
+
+    @abstractmethod
+    def add_listener(self, listener: Callable[[State], object]) -> None: ...
+
+    @abstractmethod
+    def remove_listener(self, listener: Callable[[State], object]) -> None: ...
+
+    @abstractmethod
+    def add_auth(self, scheme: str, credential: str) -> None: ...
+
+    @abstractmethod
+    def close(self) -> bool: ...
+
+    @property
+    @abstractmethod
+    def _renews(self) -> bool:
+        """Whether another session follows a lost one."""
+
+    @abstractmethod
+    def _at_hand(self) -> Session | None:
+        """The session for a call, or None while the next one is awaited."""
+
+    @abstractmethod
+    def _present(self) -> Session:
+        """The session for a call. Waits for the next one as a request waits."""
+
+    @abstractmethod
+    def _remove_watcher(self, path: str, watch: Watcher, is_of_children: bool) -> None: ...
+
+    @property
+    def connected(self) -> bool:
+        """True while the session is in contact with the cluster."""
+        return self.state == State.CONNECTED
+
+    def sync(self, path: str = "/") -> str:
+        """Lets later reads, of any path, see every write that any node has acknowledged."""
+        self._ask(Request("sync", path))
+        return path
+
+    def watch(self, path: str, *, recursive: bool = False, since: int | None = None) -> Watch:
+        """Every change of a znode, once and in order, from now on or after the zxid ``since``.
+
+        A ``recursive`` watch has the events of all descendants in place of ``CHILD`` events.
+        """
+        request = Request("recursive" if recursive else "persistent", path, zxid=since)
+        return self._watch_of(request)[1]
+
+    def transaction(self) -> TransactionRequest:
+        """Gathers operations that are done all together or not at all."""
+        return TransactionRequest(self)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _watched(self, op: str, path: str, limit: float | None = None) -> tuple[Any, Watch]:
+        """A read with a one-time watch for which the caller waits in its own thread."""
+        return self._watch_of(Request(op, path, watch=True, limit=limit))
+
+    def _watch_of(self, request: Request) -> tuple[Any, Watch]:
+        session = self._present()
+        answer, native = session._native.ask(request)
+        assert native is not None
+        return answer, Watch(native, session)
+
+
+class Session(SessionBase):
     """A session from ``db.session()`` or ``connect``. Threads may share it.
 
-    It ends with ``close()``, with its ``with`` block, when it is collected, and with the program.
+    It ends with ``close()``, with its ``with`` block, and with the program. It is collected only
+    while it has no ephemeral znode, watch or listener. A ``Client`` outlives its sessions.
     Watch functions and listeners run one at a time in a thread of the session, and may use it.
     """
 
@@ -35,28 +122,42 @@ class Session(Znodes, Factories):
         self._native = native
         self._database = database  # a database that is collected would end the session
         self._callbacks = Callbacks()
+        self._ephemerals = Ephemerals()
+        self._pid = os.getpid()
         _sessions.add(self)
 
+    @property
+    def _renews(self) -> bool:
+        return False
+
+    def _at_hand(self) -> Session:
+        return self
+
+    def _present(self) -> Session:
+        return self
+
     def _ask(self, request: Request, watch: Watcher | None = None) -> Any:
+        if request.mode[0] or request.op == "delete":
+            return self._ephemerals.write(self, [request], lambda: [self._send(request)])[0]
         if watch is None:
-            return self._native.ask(request)[0]
+            return self._send(request)
         if not callable(watch):
             raise TypeError("watch is a function that takes an event")
         answer, native = self._native.ask(request._replace(watch=True))
         assert native is not None
         key, ended = (request.op == "children", request.path, watch), (0, request.path, -1)
-        self._callbacks.add(key, native, lambda item: watch(event_of(item or ended)), once=True)
+        self._callbacks.add(key, native, lambda it: watch(event_of(it or ended)), self, once=True)
         return answer
+
+    def _send(self, request: Request) -> Any:
+        return self._native.ask(request)[0]
+
+    def _multi(self, requests: list[Request]) -> list[Any]:
+        return self._ephemerals.write(self, requests, lambda: self._native.multi(requests))
 
     def _remove_watcher(self, path: str, watch: Watcher, is_of_children: bool) -> None:
         """Ends a one-time watch, whose function then gets a ``NONE`` event."""
         self._callbacks.remove((is_of_children, path, watch))
-
-    def _watched(self, op: str, path: str) -> tuple[Any, Watch]:
-        """A read with a one-time watch for which the caller waits in its own thread."""
-        answer, native = self._native.ask(Request(op, path, watch=True))
-        assert native is not None
-        return answer, Watch(native, self)
 
     @property
     def id(self) -> int:
@@ -73,18 +174,15 @@ class Session(Znodes, Factories):
         """Its present state."""
         return State(self._native.status()[2])
 
-    @property
-    def connected(self) -> bool:
-        """True while the session is in contact with the cluster."""
-        return self.state == State.CONNECTED
-
     def add_listener(self, listener: Callable[[State], object]) -> None:
         """Calls ``listener`` with each later state."""
         if not callable(listener):
             raise TypeError("a listener is a function that takes a state")
         states = self._native.states()
         states.next(0)  # the present one
-        self._callbacks.add(listener, states, lambda it: it and listener(State(it)), once=False)
+        self._callbacks.add(
+            listener, states, lambda it: it and listener(State(it)), self, once=False
+        )
 
     def remove_listener(self, listener: Callable[[State], object]) -> None:
         """Removes a listener that ``add_listener`` added."""
@@ -95,43 +193,21 @@ class Session(Znodes, Factories):
         """Proves an identity: the scheme is ``"digest"``, the credential ``"user:password"``."""
         self._native.add_auth(scheme, credential)
 
-    def sync(self, path: str = "/") -> str:
-        """Lets later reads, of any path, see every write that any node has acknowledged."""
-        self._ask(Request("sync", path))
-        return path
-
-    def watch(self, path: str, *, recursive: bool = False, since: int | None = None) -> Watch:
-        """Every change of a znode, once and in order, from now on or after the zxid ``since``.
-
-        A ``recursive`` watch has the events of all descendants in place of ``CHILD`` events.
-        """
-        request = Request("recursive" if recursive else "persistent", path, zxid=since)
-        native = self._native.ask(request)[1]
-        assert native is not None
-        return Watch(native, self)
-
-    def transaction(self) -> TransactionRequest:
-        """Gathers operations that are done all together or not at all."""
-        return TransactionRequest(self)
-
     def close(self) -> bool:
         """Ends the session and its ephemeral znodes. False says that the cluster was not reached
         within five seconds: then they end after the timeout."""
+        if os.getpid() != self._pid:
+            return False  # a forked child leaves its parent's session alone
+        let_go(self)
         return self._native.close()
 
     stop = close
-
-    def __enter__(self) -> Session:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
 
 
 class TransactionRequest:
     """ZooKeeper's ``multi``. As a context manager it commits at the end of the block."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: SessionBase) -> None:
         self._session = session
         self._requests: list[Request] | None = []
 
@@ -170,7 +246,7 @@ class TransactionRequest:
     def commit(self) -> list[str | ZnodeStat | bool]:
         """The results. A refused operation raises its error, whose ``index`` is its place."""
         requests, self._requests = self._gathered(), None
-        answers = zip(requests, self._session._native.multi(requests), strict=True)
+        answers = zip(requests, self._session._present()._multi(requests), strict=True)
         return [_result(request.op, answer) for request, answer in answers]
 
     def __enter__(self) -> TransactionRequest:
@@ -194,5 +270,6 @@ def connect(hosts: str | Sequence[str], **options: Any) -> Session:
     ``Database.session``, and ``tls``: a dict with ``trust_store`` and, for a certificate of the
     client, ``key_store``.
     """
+    _native.forward_logs(min(logging.getLogger("quorate").getEffectiveLevel(), 255))
     listed = hosts if isinstance(hosts, str) else ",".join(hosts)
     return Session(_native.Session.connect(listed, options))

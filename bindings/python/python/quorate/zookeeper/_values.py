@@ -115,7 +115,7 @@ class Subtree(NamedTuple):
 
 
 class State(StrEnum):
-    """The state of a session. ``LOST`` is final: the session has expired or is closed."""
+    """The state of a session. ``LOST`` means expired or closed; only a ``Client`` goes on."""
 
     CONNECTED = "CONNECTED"
     SUSPENDED = "SUSPENDED"

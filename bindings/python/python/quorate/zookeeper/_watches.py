@@ -66,6 +66,8 @@ class _Entry(NamedTuple):
     #: Takes an item, or None if the watch ends with an error.
     call: Callable[[Any], object]
     once: bool
+    #: Must not be collected while the watch lasts.
+    owner: object
 
 
 class Callbacks:
@@ -80,7 +82,13 @@ class Callbacks:
         self._is_running = False
 
     def add(
-        self, key: Hashable, watch: _native.Watch, call: Callable[[Any], object], *, once: bool
+        self,
+        key: Hashable,
+        watch: _native.Watch,
+        call: Callable[[Any], object],
+        owner: object,
+        *,
+        once: bool,
     ) -> None:
         """Does nothing if a watch with this key will report the next change anyway."""
         with self._lock:
@@ -88,7 +96,7 @@ class Callbacks:
             if known is not None and not (once and known.is_ready()):
                 return
             number = next(self._numbers)
-            self._entries[number] = _Entry(key, watch, call, once)
+            self._entries[number] = _Entry(key, watch, call, once, owner)
             self._newest[key] = watch
             watch.ring_when_ready(self._chime, number)
             if not self._is_running:
@@ -109,7 +117,7 @@ class Callbacks:
                     return
 
     def _serve(self, number: int) -> None:
-        key, watch, call, once = self._entries[number]
+        key, watch, call, once, _owner = self._entries[number]
         try:
             item = watch.next(0)
         except ZookeeperError:

@@ -28,6 +28,8 @@ class Request(NamedTuple):
     mode: tuple[bool, bool, int | None, bool] = (False, False, None, False)
     zxid: int | None = None
     watch: bool = False
+    #: Seconds. With a limit, a request does not wait for a suspended session either.
+    limit: float | None = None
 
 
 def checked(value: bytes | None) -> bytes | None:
@@ -122,11 +124,25 @@ class Znodes(ABC):
 
     def ensure_path(self, path: str, acl: Sequence[ACL] | None = None) -> None:
         """Creates the missing znodes of a path."""
+        self._create_missing(path, acl)
+
+    def _create_missing(
+        self,
+        path: str,
+        acl: Sequence[ACL] | None = None,
+        *,
+        value: bytes = b"",
+        is_folder: bool = False,
+        in_folders: bool = False,
+    ) -> None:
+        """``value`` and ``is_folder`` are for the znode, ``in_folders`` for its parents. A folder
+        is a container that stays once a client has set its data or its ACL."""
         missing = [path]
         while missing and missing[-1] != "/":
+            data, may_end = (value, is_folder) if len(missing) == 1 else (b"", in_folders)
             try:
                 # A create sees the leader's state, where a read could see a deleted znode.
-                self.create(missing[-1], acl=acl)
+                self._ask(Request("folder" if may_end else "create", missing[-1], data, acl=acl))
             except NoNodeError:
                 missing.append(_parent(missing[-1]))
                 continue
