@@ -55,9 +55,6 @@ def test_a_registration_returns_after_changes_by_other_clients(both: Rig) -> Non
         multi.delete("/web/a")
         multi.create("/web/a")
     until(is_whole)
-    nd.set_node("/web/a", state=False)
-    tree.create("/web/a")
-    until(lambda: tree.exists("/web/a") is None)
 
 
 def test_a_new_session_has_registrations_watchers_and_logins_but_no_locks(both: Rig) -> None:

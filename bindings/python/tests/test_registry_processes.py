@@ -79,9 +79,32 @@ assert nd._zk.get_children("/job") and nd._zk.exists("/config").version == 0
 
 if os.fork() == 0:
     nd.get("/news")
+    nd.set_node("/web/a")
     print(os.getpid(), flush=True)
     print(changed.wait(60), flush=True)
     sys.stdin.read()
+"""
+
+#: The parent takes itself out of service, while its child only reads.
+DRAINS = """
+import os, sys
+from quorate.registry import KazooServiceRegistry
+
+nd = KazooServiceRegistry(server=sys.argv[1], timeout=60)
+nd.set_node("/web/a")
+nd.set_data("/config", "first")
+(from_child, to_parent), (from_parent, to_child) = os.pipe(), os.pipe()
+if os.fork() == 0:
+    nd.get("/other")
+    os.write(to_parent, b".")
+    os.read(from_parent, 1)
+    nd.rebuild()
+    followed = [it.location for it in nd._zk.followers()]
+    sys.exit(0 if followed == ["/other"] and not nd._zk.exists("/web/a") else str(followed))
+os.read(from_child, 1)
+nd.unset("/web/a")
+os.write(to_child, b".")
+sys.exit(os.wait()[1] != 0)
 """
 
 
@@ -163,7 +186,7 @@ def test_a_registry_heals_after_its_server_is_paused_and_killed(rig: Rig) -> Non
     next_owner(second)
 
 
-def test_a_forked_child_has_its_own_session_and_inherits_registrations(rig: Rig) -> None:
+def test_a_forked_child_has_its_own_session_and_stands_by_for_a_path_that_it_sets(rig: Rig) -> None:
     parent = start(rig, FORKS, SCHEMA, rig.address)
     assert parent.stdin and parent.stdout
     child = int(parent.stdout.readline())
@@ -174,3 +197,7 @@ def test_a_forked_child_has_its_own_session_and_inherits_registrations(rig: Rig)
     assert parent.stdout.readline() == "True\n"
     parent.stdin.close()
     assert parent.stdout.read() == "" and rig.tree.exists("/web/a") is None
+
+
+def test_a_forked_child_leaves_its_parents_registrations_alone(rig: Rig) -> None:
+    assert start(rig, DRAINS, rig.address).wait(LIMIT) == 0

@@ -12,6 +12,7 @@ True
 from __future__ import annotations
 
 from . import exceptions, funcs, lock, registration, shims, version, watcher
+from ._children import Children
 from ._interface import nd_service_registry
 from ._registry import SERVER, TIMEOUT, KazooServiceRegistry
 from .exceptions import NoConnection, ReadOnly, ServiceRegistryException
@@ -24,6 +25,7 @@ __all__ = [
     "LOCK_WAIT",
     "SERVER",
     "TIMEOUT",
+    "Children",
     "DataNode",
     "DummyWatcher",
     "EphemeralNode",

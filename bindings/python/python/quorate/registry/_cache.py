@@ -133,6 +133,7 @@ def _is_sound(entry: Any) -> bool:
         and isinstance(entry.get("data", ()), dict | None)
         and isinstance(entry.get("children"), list)
         and all(isinstance(name, str) for name in entry["children"])
+        and isinstance(entry.get("children_data", {}), dict)
     )
 
 

@@ -1,23 +1,20 @@
 """A connection that outlives its sessions, and the base of the objects that follow the tree.
 
-A session stays lost once it is lost. So a keeper thread opens the next one, and then wakes each
-follower, which reads its znode again and repairs it. Followers and callbacks have one worker each,
-so a callback that blocks cannot delay a repair.
+A ``zookeeper.Client`` opens each next session. The connection then wakes each follower, which reads
+its znode again and repairs it. Followers and callbacks have one worker each, so a callback that
+blocks cannot delay a repair.
 """
 
 from __future__ import annotations
 
 import atexit
 import os
-import queue
-import random
 import threading
 import time
 import weakref
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any
 
 from .. import zookeeper
@@ -40,7 +37,6 @@ INTERRUPTIONS = (
 )
 
 _FIRST_PAUSE_SECONDS = 0.05
-_LONGEST_CONNECT_PAUSE_SECONDS = 1.0
 _LONGEST_RETRY_PAUSE_SECONDS = 10.0
 #: The changes of state that wait for a slow callback.
 _STATES_MAX = 64
@@ -52,20 +48,26 @@ _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 @atexit.register
 def _stop_all() -> None:
-    """Runs before the sessions are closed at exit, which a keeper would answer with new ones."""
+    """Runs before the clients are closed at exit, which is no lost connection to warn of."""
     for connection in list(_connections):
         connection.stop()
 
 
-class _Run:
-    """The time from a start to a stop, in one process."""
+class _Run(zookeeper.Client):
+    """The client from a start to a stop, in one process."""
 
-    def __init__(self, timeout: float) -> None:
-        self.session: Session | None = None
-        self.failure: Exception | None = None
-        self.is_over = threading.Event()
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
         self.has_opened = threading.Event()
-        self.opening_deadline = time.monotonic() + timeout
+        self.opening_deadline = time.monotonic() + connection.timeout
+        options = dict(connection._options, auth_data=connection._logins)
+        super().__init__(connection._target, lazy=True, **options)
+
+    def _on_session(self, session: Session) -> None:
+        self._connection._begin_session(self, session)
+
+    def _on_state(self, state: State) -> None:
+        self._connection._tell(self, state)
 
 
 class Connection:
@@ -101,7 +103,7 @@ class Connection:
         self.notice_fork()
         with self._lock.here():
             run = self._run or self._begin_run()
-            if not self._is_connected(run) and not run.is_over.is_set():
+            if not run.connected and run._renews:
                 run.opening_deadline = time.monotonic() + self.timeout
                 run.has_opened.clear()
         if not self.connected and isinstance(run.failure, ParameterError | UsageError):
@@ -119,7 +121,7 @@ class Connection:
     def is_trying(self) -> bool:
         """False if no session will be opened before the next ``start``."""
         run = self._run
-        return run is not None and not run.is_over.is_set()
+        return run is not None and run._renews
 
     @property
     def connected(self) -> bool:
@@ -160,9 +162,8 @@ class Connection:
         """Proves an identity in this session and in all later ones."""
         with self._lock.here():
             run = self._run if self._pid == os.getpid() else None
-            if run is not None and (session := run.session) is not None:
-                with suppress(*INTERRUPTIONS):
-                    session.add_auth(scheme, credential)
+            if run is not None:
+                run.add_auth(scheme, credential)
             # A login that was refused above is not kept, since it would spoil each later session.
             if (scheme, credential) not in self._logins:
                 self._logins.append((scheme, credential))
@@ -178,7 +179,8 @@ class Connection:
     def follow(self, follower: Follower) -> None:
         with self._lock.here():
             others = self._followers.get(follower.location, ())
-            self._followers[follower.location] = (*others, follower)
+            if follower not in others:
+                self._followers[follower.location] = (*others, follower)
 
     def unfollow(self, follower: Follower) -> None:
         with self._lock.here():
@@ -194,18 +196,12 @@ class Connection:
         """Lets the program read its own write, which may also have created ancestors."""
         for path in lineage(location):
             for follower in self._followers.get(path, ()):
-                follower.outdate()
-
-    def _is_connected(self, run: _Run) -> bool:
-        session = run.session
-        return session is not None and session.connected
+                follower.note_write(location)
 
     def _begin_run(self) -> _Run:
-        run = self._run = _Run(self.timeout)
         for follower in self.followers():
             follower.outdate()
-        name = "quorate-registry-keeper"
-        threading.Thread(target=self._keep, args=[run], name=name, daemon=True).start()
+        run = self._run = _Run(self)
         return run
 
     def _end_run(self) -> None:
@@ -213,76 +209,34 @@ class Connection:
         if run is not None and self._pid != os.getpid():
             self._inherited.append(run)
         elif run is not None:
-            run.is_over.set()
+            run.close()
             run.has_opened.set()
-            if (session := run.session) is not None:
-                session.close()
         self._run = None
 
-    def _keep(self, run: _Run) -> None:
-        pause = _FIRST_PAUSE_SECONDS
-        while not run.is_over.is_set():
-            try:
-                logins = list(self._logins)
-                with self._open(logins) as session:
-                    self._tend(run, session, len(logins))
-                pause = _FIRST_PAUSE_SECONDS
-            except (ClosedError, ForkedError, ParameterError, UsageError) as error:
-                log.info("the registry cannot open a session any more: %s", error)
-                with self._lock.here():
-                    run.failure, self.has_ended = error, not isinstance(error, ForkedError)
-                    run.is_over.set()
-                    run.has_opened.set()
-            except Exception as error:  # also a lack of threads or files may pass
-                log.debug("the registry has no session: %s", error)
-                run.failure, pause = error, min(2 * pause, _LONGEST_CONNECT_PAUSE_SECONDS)
-            self._tell(run, False)
-            # Chance spreads the clients that one interruption has hit.
-            run.is_over.wait(pause * random.uniform(0.5, 1))
-
-    def _open(self, logins: list[tuple[str, str]]) -> Session:
-        if isinstance(self._target, str):
-            return zookeeper.connect(self._target, auth_data=logins, **self._options)
-        return self._target.session(auth_data=logins, **self._options)
-
-    def _tend(self, run: _Run, session: Session, logins_proved: int) -> None:
-        """Returns when the session is lost, or has been suspended for its whole timeout.
-
-        After a restart with an empty tree, Apache ZooKeeper never tells a session that it has
-        expired. It refuses the connection, because the session has seen a later zxid.
-        """
-        states: queue.SimpleQueue[State] = queue.SimpleQueue()
-        session.add_listener(states.put)
-        session.sync()  # this server may lag behind the one of the last session
+    def _begin_session(self, run: _Run, session: Session) -> None:
         with self._lock.here():
-            if run.is_over.is_set():
+            if run is not self._run:
                 return
-            for login in self._logins[logins_proved:]:
-                session.add_auth(*login)
             self._session_ids.here().append(session.id)
             for follower in self.followers():
                 follower.outdate()
             if run.session is not None:
                 log.warning("the registry has a new session; the locks of the last one are lost")
-            run.session, run.failure = session, None
-        state = session.state
-        with suppress(queue.Empty):
-            while state != State.LOST:
-                is_connected = state == State.CONNECTED
-                if not is_connected:
-                    log.warning("the registry has lost its connection and shows its last state")
-                self._tell(run, is_connected)
-                state = states.get(timeout=None if is_connected else session.timeout)
 
-    def _tell(self, run: _Run, is_connected: bool) -> None:
+    def _tell(self, run: _Run, state: State) -> None:
         with self._lock.here():
             if run is not self._run:
                 return
-            self.states.publish(is_connected)
-            if is_connected:
+            self.states.publish(state == State.CONNECTED)
+            if state == State.CONNECTED:
                 run.has_opened.set()
                 for follower in self.followers():
                     follower.wake()
+            elif state == State.SUSPENDED:
+                log.warning("the registry has lost its connection and shows its last state")
+            elif not run._renews:
+                self.has_ended = not isinstance(run.failure, ForkedError)
+                run.has_opened.set()
 
 
 class Follower(ABC):
@@ -302,6 +256,10 @@ class Follower(ABC):
 
     def outdate(self) -> None:  # noqa: B027 (only watchers keep a copy)
         """Notes that the program may know a newer state than this object."""
+
+    def note_write(self, location: str) -> None:
+        """Notes that the program has written this object's znode or one below it."""
+        self.outdate()
 
     def wake(self, _event: object = None) -> None:
         self._connection.repairs.here().submit(self.catch_up)

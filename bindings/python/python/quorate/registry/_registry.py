@@ -10,6 +10,7 @@ from typing import Any, Self
 from .._errors import ParameterError
 from ..zookeeper import ACL, Id, Permissions, digest_id
 from ._cache import CacheFile, FilePath
+from ._children import with_children_data
 from ._connection import INTERRUPTIONS, Server
 from ._interface import nd_service_registry
 from ._paths import split_hosts
@@ -17,7 +18,7 @@ from ._threads import PerProcess, log
 from .exceptions import NoConnection, ReadOnly
 from .funcs import Data
 from .lock import LOCK_WAIT, Claim, Lock
-from .registration import EphemeralNode, RegistrationBase
+from .registration import DataNode, EphemeralNode, RegistrationBase
 from .shims import ZookeeperClient
 from .watcher import Callback, Watcher
 
@@ -97,6 +98,8 @@ class KazooServiceRegistry(nd_service_registry):
             self._lock = PerProcess(threading.RLock)
             self._setting = PerProcess(threading.RLock)
             self._registrations: dict[str, RegistrationBase] = {}
+            #: The data of the ephemeral registrations that were switched off, and not unset.
+            self._resting: dict[str, Data] = {}
             self._watchers: dict[str, Watcher] = {}
             self._claims = weakref.WeakValueDictionary[str, PerProcess[Claim]]()
             try:
@@ -129,9 +132,10 @@ class KazooServiceRegistry(nd_service_registry):
             follower.catch_up()
 
     def rebuild(self) -> None:
-        """Gives a forked child its own session, registrations and watchers at once.
+        """Gives a forked child its own session and watchers at once.
 
-        Elsewhere it checks all of them. A session that works is kept, and with it the locks.
+        Elsewhere it checks all registrations and watchers. A session that works is kept, and with
+        it the locks.
         """
         self.start()
 
@@ -167,10 +171,17 @@ class KazooServiceRegistry(nd_service_registry):
         location = self._zk.locate(node)
         with self._setting.here():
             known = self._registrations.get(location)
+            if location in self._resting and issubclass(type, EphemeralNode):
+                data = data or self._resting[location]
+                if known is None and not state:
+                    # A second deletion could hit the znode of a process that has taken over.
+                    self._resting[location] = RegistrationBase(self._zk, node, data)._data
+                    return True
             if known is not None and (not state or isinstance(known, type)):
                 known.update(data=data, state=bool(state))
             else:
                 known = self._register(known, node, data, bool(state), type)
+            self._file(known, may_rest=issubclass(type, EphemeralNode))
             failure = known.failure
         if isinstance(failure, INTERRUPTIONS):
             if isinstance(known, EphemeralNode):
@@ -182,12 +193,23 @@ class KazooServiceRegistry(nd_service_registry):
             raise NoConnection(f"{node!r} {outcome} ({failure})") from failure
         return failure is None
 
+    def unset(self, node: str, type: type[RegistrationBase] = DataNode) -> bool:
+        """Deletes a znode once, and forgets its path and its data."""
+        location = self._zk.locate(node)
+        with self._setting.here():
+            self._resting.pop(location, None)
+            try:
+                return super().unset(node, type)
+            finally:
+                self._resting.pop(location, None)
+
     def get(self, path: str, callback: Callback | None = None) -> Any:
         """A dict of ``path``, ``data``, ``stat`` and ``children``. Later calls read memory.
 
-        ``callback`` gets such a dict now and after each change. While the cluster is away, the
-        result is the last known one. The first call for a path that is not in the cache file then
-        returns False.
+        ``children`` is a list of names, and ``children[name]`` is that child's data. ``callback``
+        gets such a dict now and after each change, also of a child's data. While the cluster is
+        away, the result is the last known one. The first call for a path that is not in the cache
+        file then returns False.
         """
         watcher, is_new = self._watchers.get(path), False
         if watcher is None:
@@ -264,12 +286,32 @@ class KazooServiceRegistry(nd_service_registry):
             if not issubclass(kind, EphemeralNode):
                 self._zk.session()
             former.retire()
-        made = self._registrations[self._zk.locate(node)] = kind(self._zk, node, data, state)
+        made = kind(self._zk, node, data, state)
+        made._on_end = self._forget
+        if made._has_ended:
+            made.catch_up()  # ends its watch
         return made
+
+    def _file(self, registration: RegistrationBase, may_rest: bool) -> None:
+        """Keeps a registration only while it has work to do."""
+        location = registration.location
+        with registration._lock.here():
+            if may_rest and isinstance(registration, EphemeralNode) and not registration.state():
+                self._resting[location] = registration._data
+            else:
+                self._resting.pop(location, None)
+            if registration._has_ended:
+                self._registrations.pop(location, None)
+            else:
+                self._registrations[location] = registration
+
+    def _forget(self, registration: RegistrationBase) -> None:
+        if self._registrations.get(registration.location) is registration:
+            self._registrations.pop(registration.location, None)
 
     def _watch(self, path: str) -> Watcher:
         cache, location = self._cache, self._zk.locate(path)
-        keep = None if cache is None else lambda shown: cache.keep(location, shown)
+        keep = None if cache is None else lambda it: cache.keep(location, with_children_data(it))
         made = Watcher(self._zk, path, on_read=keep)
         if not made._is_known():
             cached = None if cache is None else cache.find(location)

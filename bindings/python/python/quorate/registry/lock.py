@@ -86,7 +86,7 @@ class Lock:
             claim.acquiring.release()
 
     def status(self) -> bool:
-        """True while the lock is held and the cluster hears from its session."""
+        """True while the registry is connected and the lock cannot have passed on."""
         semaphore = self._claim.here().semaphore
         return semaphore is not None and semaphore.is_acquired and semaphore.client.connected
 
@@ -143,14 +143,14 @@ class Lock:
         except (CancelledError, LockTimeout):
             pass
         finally:
-            if claim.semaphore is not None and claim.semaphore.is_acquired:
+            if claim.semaphore is not None and claim.semaphore.fence is not None:
                 _claims_in_use.add(self._claim)
             claim.acquiring.release()
         return False
 
     def _semaphore(self, claim: Claim) -> Semaphore:
         session, known = self._zk.session(), claim.semaphore
-        if known is None or known.client is not session or not known.is_acquired:
+        if known is None or known.client is not session or known.fence is None:
             known = Semaphore(session, self._location, self._name, self._simultaneous)
             claim.semaphore = known
         return known

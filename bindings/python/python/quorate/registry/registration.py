@@ -1,7 +1,8 @@
 """Registrations: znodes that a program has asked for.
 
 An ``EphemeralNode`` defends its znode. A ``DataNode`` writes when it is told to, and accepts the
-changes of other clients.
+changes of other clients. A registry's registration that is switched off deletes its znode once, and
+then no longer follows it. A forked child follows a registration only after it has called it itself.
 """
 
 from __future__ import annotations
@@ -77,6 +78,10 @@ class RegistrationBase(Follower):
         self._data: Data = None
         self._encoded_data: bytes | None = None
         self._encode(data)
+        #: The process that has made or last changed this object.
+        self._pid = os.getpid()
+        #: Set by a registry. Runs, under the lock, when this object no longer follows its znode.
+        self._on_end: Callable[[RegistrationBase], None] | None = None
 
     def get(self) -> dict[str, Any]:
         """The znode as ``Watcher.get`` shows it, without children."""
@@ -123,6 +128,10 @@ class RegistrationBase(Follower):
         return self._reader
 
     @property
+    def _has_ended(self) -> bool:
+        return not self._state
+
+    @property
     def _decoded_data(self) -> dict[str, Any] | None:
         return funcs.decode(self._encoded_data)
 
@@ -159,6 +168,12 @@ class RegistrationBase(Follower):
 
     def _catch_up(self, session: Session) -> None:
         """Leaves the znode as it is."""
+
+    def _end(self, session: Session) -> None:
+        self._zk.unfollow(self)
+        session._remove_watcher(self.location, self.wake, False)
+        if self._on_end is not None:
+            self._on_end(self)
 
     def _store(self, session: Session, has_data: bool, force: bool) -> None:
         session.sync()  # a read that lags could show the wanted data after it was replaced
@@ -210,13 +225,15 @@ class EphemeralNode(RegistrationBase):
 
     While another session owns the path, this object writes only when the program changes it, and
     takes the path when it becomes free. So two processes never fight over one path.
+
+    An object that the program has made itself keeps its path free of persistent znodes from
+    ``stop`` until ``retire``, as nd_service_registry's does.
     """
 
     def __init__(
         self, zk: ZookeeperClient, path: str, data: Data = None, state: bool = True
     ) -> None:
         super().__init__(zk, path, data, state, ephemeral=True)
-        self._pid = os.getpid()
         #: True from a change by the program until it is written.
         self._is_asked = True
         self._settled_in: int | None = None
@@ -228,23 +245,30 @@ class EphemeralNode(RegistrationBase):
     def _change(self, state: bool | None, has_data: bool, data: Data, force: bool = False) -> None:
         self._zk.notice_fork()
         with self._lock.here():
-            self._leave_parent()
+            if self._pid != os.getpid():
+                self._pid, self._is_asked = os.getpid(), False
+                self._encode(self._data)
             if has_data and not _holds(self._encoded_data, data):
                 self._encode(data)
                 self._is_asked = self._is_asked or self._state
             if state is not None and state != self._state:
                 self._state, self._is_asked = state, True
+            if not self._has_ended:
+                self._zk.follow(self)
         self.failure = self.catch_up()
 
-    def _leave_parent(self) -> None:
-        if self._pid != os.getpid():
-            self._pid, self._is_asked = os.getpid(), False
-            self._encode(self._data)
+    @property
+    def _has_ended(self) -> bool:
+        return self._on_end is not None and not (self._state or self._is_asked)
 
     def _catch_up(self, session: Session) -> None:
-        self._leave_parent()
-        self._race(session, self._mend)
+        if self._pid != os.getpid():
+            return self._zk.unfollow(self)
+        if not self._has_ended:
+            self._race(session, self._mend)
         self._is_asked, self._settled_in = False, session.id
+        if self._has_ended:
+            self._end(session)
 
     def _mend(self, session: Session) -> None:
         write = self._next_write(session, self._read(session))
@@ -302,14 +326,22 @@ class DataNode(RegistrationBase):
         super().__init__(zk, path, data, state)
         #: The session that last saw the znode, and the birth of its topmost ancestor then.
         self._sighting: tuple[int, tuple[int, int] | None] | None = None
-        zk.follow(self)
         self._change(self._state, False, None, force=True)
 
     def _change(self, state: bool | None, has_data: bool, data: Data, force: bool = False) -> None:
-        super()._change(state, has_data, data, force)
+        self._zk.notice_fork()
+        with self._lock.here():
+            self._pid = os.getpid()
+            super()._change(state, has_data, data, force)
+            if self._state:
+                self._zk.follow(self)
+            else:
+                self._zk.unfollow(self)
         self.catch_up()
 
     def _catch_up(self, session: Session) -> None:
+        if self._pid != os.getpid():
+            return self._zk.unfollow(self)
         found = self._read(session) if self._state else None
         if found is None and self._state and self._is_tree_new(session):
             with suppress(NodeExistsError):
@@ -322,6 +354,7 @@ class DataNode(RegistrationBase):
         else:
             self._state, self._sighting = False, None
             self._encode(None)
+            self._end(session)
 
     def _is_tree_new(self, session: Session) -> bool:
         """Tells a lost tree from a deletion that a client made while this process was away."""

@@ -7,12 +7,17 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ..zookeeper import NoNodeError, Session, ZnodeStat
+from ..zookeeper import NoAuthError, NoNodeError, Session, WatchedEvent, ZnodeStat
 from . import funcs
+from ._children import Children, Values
 from ._connection import INTERRUPTIONS, Connection, Follower
 from ._threads import Broadcast
 
 Callback = Callable[[dict[str, Any]], object]
+
+#: Each child's data costs a read and a watch. With more children than this, a watcher reads their
+#: data only after the program has asked for some.
+_EAGER_CHILDREN_MAX = 1000
 
 
 class _View(NamedTuple):
@@ -22,25 +27,37 @@ class _View(NamedTuple):
     stat: ZnodeStat | None
     #: None while nothing is known about the znode.
     children: tuple[str, ...] | None
+    #: None if the data of the children was not read.
+    values: Values | None = None
 
     @staticmethod
     def of(shown: Mapping[str, Any]) -> _View:
-        data, children = shown["data"], shown["children"]
-        value = None if data is None else json.dumps(data).encode()
-        return _View(value, shown["stat"], None if children is None else tuple(children))
+        children, known = shown["children"], shown.get("children_data")
+        if isinstance(children, Mapping):
+            known = children
+        values = {name: _stored(data) for name, data in (known or {}).items()}
+        if isinstance(children, Children):
+            values = dict(children._known())
+        names = None if children is None else tuple(children)
+        return _View(_stored(shown["data"]), shown["stat"], names, values)
 
-    def show(self, path: str) -> dict[str, Any]:
-        children = None if self.children is None else list(self.children)
+    def show(self, path: str, load: Callable[[], Values] | None = None) -> dict[str, Any]:
+        values = load if self.values is None else self.values
+        children = None if self.children is None else Children(self.children, values)
         data = funcs.decode(self.value)
         return {"path": path, "stat": self.stat, "data": data, "children": children}
 
 
+def _stored(data: object) -> bytes | None:
+    return None if data is None else json.dumps(data).encode()
+
+
 _UNKNOWN = _View(None, None, None)
-_MISSING = _View(None, None, ())
+_MISSING = _View(None, None, (), {})
 
 
 class Watcher(Follower):
-    """Follows the data of a znode, which need not exist, and the names of its children."""
+    """Follows the data of a znode, which need not exist, and the names and data of its children."""
 
     def __init__(
         self,
@@ -57,7 +74,13 @@ class Watcher(Follower):
         self._watch_children = watch_children
         self._is_active = True
         self._view = _UNKNOWN
-        self._views = Broadcast(_UNKNOWN, lambda view: view.show(path), zk.callbacks, backlog=1)
+        self._views = Broadcast(_UNKNOWN, self._show, zk.callbacks, backlog=1)
+        #: The children's values that have a watch in ``_values_session``.
+        self._values: dict[str, bytes | None] = {}
+        self._values_session: Session | None = None
+        #: The names of the children that have changed since. Other threads add to it.
+        self._changed: set[str] = set()
+        self._wants_values = False
         self._wanted = self._seen = object()
         zk.follow(self)
         failure = self.catch_up()
@@ -70,7 +93,7 @@ class Watcher(Follower):
     def get(self) -> dict[str, Any]:
         """The newest known ``path``, ``data``, ``stat`` and sorted ``children``."""
         self._refresh()
-        return self._view.show(self._path)
+        return self._show(self._view)
 
     def add_callback(self, callback: Callback) -> None:
         """Calls ``callback`` with the result of ``get``, now and after each change."""
@@ -94,6 +117,24 @@ class Watcher(Follower):
     def outdate(self) -> None:
         self._wanted = object()
 
+    def note_write(self, location: str) -> None:
+        folder, _, name = location.rpartition("/")
+        if self._watch_children and (folder or "/") == self.location:
+            self._changed.add(name)
+        self.outdate()
+
+    def _show(self, view: _View) -> dict[str, Any]:
+        return view.show(self._path, self._load_values)
+
+    def _load_values(self) -> Values:
+        self._wants_values = True
+        self.catch_up()
+        return self._view.values or {}
+
+    def _on_child(self, event: WatchedEvent) -> None:
+        self._changed.add(event.path.rpartition("/")[2])
+        self.wake()
+
     def _is_known(self) -> bool:
         return self._view is not _UNKNOWN
 
@@ -115,7 +156,7 @@ class Watcher(Follower):
                 with suppress(NoNodeError):  # deleted between the two reads
                     view = self._look(session)
             if self._on_read and view != self._view:
-                self._on_read(view.show(self._path))
+                self._on_read(self._show(view))
             self._take(view)
         finally:
             self._seen = wanted  # after a failure the worker tries again, not each `get`
@@ -126,10 +167,33 @@ class Watcher(Follower):
             return _MISSING
         value, stat = found
         if not self._watch_children:
-            return _View(value, stat, ())
+            return _View(value, stat, (), {})
         names, later = session.get_children(self.location, self.wake, include_data=True)
         # If the value has changed between the reads, its watch has fired already.
-        return _View(value, later if later.mzxid == stat.mzxid else stat, tuple(sorted(names)))
+        stat = later if later.mzxid == stat.mzxid else stat
+        values = self._read_values(session, names)
+        return _View(value, stat, tuple(sorted(names if values is None else values)), values)
+
+    def _read_values(self, session: Session, names: list[str]) -> Values | None:
+        """Reads only the children that are new or have changed. Leaves out the deleted ones."""
+        if session is not self._values_session:
+            self._values, self._values_session = {}, session
+        while self._changed:
+            self._values.pop(self._changed.pop(), None)
+        if len(names) > _EAGER_CHILDREN_MAX and not self._wants_values:
+            self._values = {}
+            return None
+        known = self._values = {name: self._values[name] for name in names if name in self._values}
+        for name in names:
+            if name not in known:
+                try:
+                    path = f"{self.location.rstrip('/')}/{name}"
+                    known[name] = session.get(path, self._on_child)[0]
+                except NoAuthError:
+                    known[name] = None
+                except NoNodeError:
+                    pass  # the watch of the names has fired
+        return dict(known)
 
     def _take(self, view: _View) -> None:
         self._view = view
