@@ -3,13 +3,13 @@
 ``ROOT/names/NAME`` holds a registration as JSON. A name that shared objects offer holds no data and
 has one ephemeral child for each offer. An offer sets the name's znode as it creates its child, so
 the znode's version orders offers and registrations. Each operation begins with ``sync``, so it sees
-every change that any name server has acknowledged. Only ZooKeeper's standard operations are used.
+every change that any name server has acknowledged. Only ZooKeeper's standard operations are needed;
+a listing uses ``subtree`` where the server has it.
 """
 
 from __future__ import annotations
 
 import json
-import threading
 import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping
@@ -19,7 +19,7 @@ from urllib.parse import quote, unquote
 
 from .. import zookeeper as zk
 from .._database import Database
-from .._errors import Error, ParameterError
+from .._errors import ClosedError, Error, ParameterError
 from ._errors import NamingError
 
 T = TypeVar("T")
@@ -29,6 +29,9 @@ NAME_SERVER = "Pyro.NameServer"
 MAX_NAME_BYTES = 1024
 MAX_ENTRY_BYTES = 16 << 10
 MAX_NAMES = 100_000
+
+#: One read of all names costs about as much as single reads of this share of them.
+_SUBTREE_SHARE = 0.125
 
 _RACES = (zk.NoNodeError, zk.NodeExistsError, zk.BadVersionError, zk.NotEmptyError)
 _INTERRUPTIONS = (zk.WriteInDoubtError, zk.SessionExpiredError, zk.ConnectionLoss, OSError)
@@ -94,7 +97,7 @@ def escape(name: str) -> str:
 
 
 class Directory:
-    """The names below ``root``, through a session that is replaced when it is lost."""
+    """The names below ``root``, through one session after another."""
 
     def __init__(
         self,
@@ -107,47 +110,38 @@ class Directory:
             raise TypeError(f"give a Database or ZooKeeper's hosts, not {type(source).__name__}")
         if not root.startswith("/"):
             raise ParameterError(f"root is {root!r}; give a path such as '/pyro'")
-        self._source, self._options, self._max_names = source, dict(options), max_names
+        self._max_names = max_names
         self._root = root.rstrip("/")
         self._names = f"{self._root}/names"
         self._patience = float(options.get("request_limit", 15))
         is_private = bool(options.get("auth_data"))
         self._acl = [zk.ACL(zk.Permissions.ALL, zk.Id("auth", ""))] if is_private else None
-        self._lock, self._is_closed = threading.Lock(), False
-        self._session = self._open()
+        self._is_closed = False
+        #: Apache's servers lack ``subtree``: they refuse it, and end the connection.
+        self._has_subtree, self._is_remote = True, isinstance(source, str)
+        self._client = zk.Client(source, **options)
         try:
             self._run(lambda session: session.ensure_path(self._names, self._acl))
         except BaseException:
             self.close()
             raise
 
-    def _open(self) -> zk.Session:
-        if isinstance(self._source, str):
-            return zk.connect(self._source, **self._options)
-        return self._source.session(**self._options)
-
     def session(self) -> zk.Session:
-        """The present session, or a new one."""
-        if self._session.state == zk.State.LOST:
-            if not self._lock.acquire(timeout=self._patience):
-                raise zk.ConnectionLoss("no session could be opened")
-            try:
-                if self._session.state == zk.State.LOST and not self._is_closed:
-                    self._session = self._open()
-            finally:
-                self._lock.release()
-        return self._session
+        """The present session, or the next one. Raises ``ClosedError`` after the database's end."""
+        session = self._client._present()
+        if isinstance(failure := self._client.failure, ClosedError):
+            raise ClosedError(*failure.args)
+        return session
 
     @property
     def is_connected(self) -> bool:
         """False while the cluster seems to be out of reach."""
-        return self._session.connected
+        return self._client.connected
 
     def close(self) -> None:
         """Ends the session, and its offer."""
         self._is_closed = True
-        with self._lock:
-            self._session.close()
+        self._client.close()
 
     def _run(self, work: Callable[[zk.Session], T]) -> T:
         """Runs ``work`` on the newest state, and again after a race or an interruption."""
@@ -213,8 +207,37 @@ class Directory:
     def find_all(self, names: Iterable[str]) -> dict[str, Found]:
         """Those of the names that have an entry."""
         paths = {name: self._path(name) for name in names}
-        read = self._run(lambda it: {name: self._read(it, path) for name, path in paths.items()})
-        return {name: found for name, found in read.items() if found and found.entries}
+
+        def read(session: zk.Session) -> dict[str, Found | None]:
+            whole = self._read_whole(session, len(paths))
+            if whole is None:
+                return {name: self._read(session, path) for name, path in paths.items()}
+            return {name: whole.get(path) for name, path in paths.items()}
+
+        return {name: found for name, found in self._run(read).items() if found and found.entries}
+
+    def _read_whole(self, session: zk.Session, wanted: int) -> dict[str, Found] | None:
+        """All names by path, in one request. None if single reads are cheaper, or the only way."""
+        parent = session.exists(self._names) if self._has_subtree and wanted > 1 else None
+        if parent is None or wanted < parent.numChildren * _SUBTREE_SHARE:
+            return None
+        try:
+            znodes = session.subtree(self._names).znodes
+        except (zk.UnimplementedError, zk.ConnectionLoss):
+            # A server that closes the connection without an answer must not be asked for ever.
+            self._has_subtree = not self._is_remote
+            return None
+        except (zk.MarshallingError, zk.NoAuthError):  # above 64 MiB, or partly unreadable
+            return None
+        whole: dict[str, Found] = {}
+        for path, (data, stat, _) in znodes.items():  # parents come first
+            above = path.rpartition("/")[0]
+            if above == self._names:
+                is_offered = stat.numChildren > 0
+                whole[path] = Found([] if is_offered else _decode(data), is_offered, stat.version)
+            elif above in whole:
+                whole[above].entries.extend(_decode(data))
+        return whole
 
     def register(self, name: str, uri: str, metadata: frozenset[str], is_safe: bool) -> None:
         """Sets a name. With ``is_safe``, one of any number of concurrent registrations succeeds."""
@@ -300,9 +323,9 @@ class Directory:
 
     def withdraw(self, child: str) -> None:
         """Removes an offer, and the name's znode after the last one, if the cluster is in reach."""
-        session, path = self._session, child.rpartition("/")[0]
+        session, path = self._client.session, child.rpartition("/")[0]
         with suppress(Error):
-            if session.connected:
+            if session is not None and session.connected:
                 session.delete(child)
                 data, stat = session.get(path)
                 if not data:
