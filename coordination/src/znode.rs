@@ -48,7 +48,7 @@ pub enum Lifetime {
     Ttl(i64),
     /// A container until a client sets its data or its ACL; from then on the znode stays. Recipes
     /// create their paths so, since a program may store something there. Until then reads show
-    /// [`Lifetime::Container`], which is all that other servers make of it. It cannot be sequential.
+    /// [`Lifetime::Container`], which is all that other servers make of it. It is never numbered.
     Provisional,
 }
 

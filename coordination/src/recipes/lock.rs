@@ -5,8 +5,8 @@
 //! the contenders that may go ahead. A read that lags is safe: it shows the contender's own znode,
 //! and therefore every earlier znode that still exists.
 //!
-//! A lock and a semaphore on one path would not exclude each other. Each lists the path after it has
-//! created its own znode, so at least the later one sees the other, and fails.
+//! A lock and a semaphore on one path would not exclude each other. Each lists the path after it
+//! has created its own znode, so at least the later one sees the other, and fails.
 
 use std::time::Duration;
 

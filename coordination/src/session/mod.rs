@@ -197,8 +197,8 @@ impl Session {
         self.0.abandon();
     }
 
-    /// A clone whose operations fail while the session is suspended, and wait for an answer for at
-    /// most `limit`. The holder of a lock uses it so that no request outlasts its [`Lease`].
+    /// A clone that fails while the session is suspended, and waits at most `limit` for an answer.
+    /// The holder of a lock uses it so that no request outlasts its [`Lease`].
     #[must_use]
     pub fn hurried(&self, limit: Duration) -> Self {
         Self(Arc::clone(&self.0), WhenSuspended::FailWithin(limit))

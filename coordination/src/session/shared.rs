@@ -127,7 +127,7 @@ impl Shared {
 
     /// Ends a session that the program has not closed, and that has not expired.
     pub(super) fn fail(&self, status: &mut Status, error: &Error) {
-        // A session that never opened has a caller who gets the error.
+        // If the session never opened, its caller gets the error.
         if !status.state.has_ended() && !status.is_closing && status.has_connected {
             tracing::warn!(
                 %error,

@@ -113,7 +113,7 @@ pub(super) enum End {
 /// The writer bounds a queue by the sum of the weights of its items.
 ///
 /// Readers wait for long, so the locks are those of `std`. `parking_lot` lists its waiting threads
-/// in one table, whose entries dangle in a forked child that opens a session of its own.
+/// in one table, and those entries dangle in a forked child that opens a session of its own.
 pub(super) struct Queue<T> {
     pub(super) path: Arc<str>,
     items: Mutex<Items<T>>,
