@@ -25,7 +25,6 @@ mod keeper;
 mod losers;
 mod pace;
 mod path;
-mod reading;
 mod recovery;
 mod refused;
 mod renewal;

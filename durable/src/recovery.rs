@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use quorate_engine::{Applier, Database, DatabaseParams, EvolveError, Index, dictionary_digest};
-use quorate_log::{Disk, Folder, Log, LogError, Recovered};
+use quorate_log::{Disk, Folder, Home, Log, LogError, ReadFolder, Recovered};
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
@@ -81,7 +81,7 @@ pub fn open_read_only(
     durability: &Durability,
 ) -> Result<(Database, Keeper), DurableError> {
     let folder = &durability.folder;
-    std::fs::metadata(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
+    Home::existing(&folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
     let loaded = load(name, dictionary, params, durability, Disks::read(folder)?);
     let Loaded { path, database, files, .. } = loaded.map_err(|why| in_folder(why, durability))?;
     Ok((database, Keeper::refusing(path, files.log)))
@@ -97,6 +97,20 @@ fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
 }
 
 impl Disks {
+    /// Opens the disks in a folder for reading. They discard all writes, and a missing one is
+    /// empty. No process can open the folder for writing until they are dropped.
+    ///
+    /// # Errors
+    ///
+    /// [`DurableError::Folder`].
+    pub fn read(folder: &std::path::Path) -> Result<Disks, DurableError> {
+        let [log, a, b] = PARTS.map(|part| -> Result<Arc<dyn Disk>, DurableError> {
+            let opened = ReadFolder::open(&folder.join(part));
+            Ok(Arc::new(opened.map_err(DurableError::of_folder(folder, part))?))
+        });
+        Ok(Disks { log: log?, checkpoints: [a?, b?] })
+    }
+
     /// Opens the disks in the folder of `durability`. They are locked by this process until they
     /// are dropped.
     ///

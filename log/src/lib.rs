@@ -38,6 +38,7 @@ mod home;
 mod log;
 mod new_file;
 mod pieces;
+mod read_folder;
 mod recovery;
 mod remains;
 mod state;
@@ -50,6 +51,7 @@ pub use home::Home;
 pub use log::{Entry, Log, Params};
 pub use new_file::NewFile;
 pub use pieces::Pieces;
+pub use read_folder::ReadFolder;
 pub use recovery::{Entries, Recovered};
 pub use remains::Untouched;
 

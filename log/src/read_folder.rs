@@ -1,46 +1,33 @@
-//! Opening the folder of a database for reading: nothing in it is created, changed or repaired.
+//! Opening a folder for reading: nothing in it is created, changed or repaired.
 //!
-//! Opening a log finishes interrupted writes, and begins a log where there is none. The disks here
-//! discard such writes and open every file read-only. So a folder can be read on a read-only disk,
+//! Opening a log finishes interrupted writes, and begins a log where there is none. The disk here
+//! discards such writes and opens every file read-only. So a folder can be read on a read-only disk,
 //! and by root, without a trace. Readers share the folder's lock, which keeps a writer out.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
-use quorate_log::{Disk, File};
 
-use crate::DurableError;
-use crate::recovery::{Disks, PARTS};
+use crate::{Disk, File};
 
-impl Disks {
-    /// Opens the disks in a folder for reading. They discard all writes, and a missing one is
-    /// empty. No process can open the folder for writing until they are dropped.
-    ///
-    /// # Errors
-    ///
-    /// [`DurableError::Folder`].
-    pub fn read(folder: &Path) -> Result<Disks, DurableError> {
-        let [log, a, b] = PARTS.map(|part| -> Result<Arc<dyn Disk>, DurableError> {
-            let opened = ReadFolder::open(&folder.join(part));
-            Ok(Arc::new(opened.map_err(DurableError::of_folder(folder, part))?))
-        });
-        Ok(Disks { log: log?, checkpoints: [a?, b?] })
-    }
-}
-
+/// A folder as a [`Disk`] that discards all writes. A missing folder is empty.
 #[derive(Debug)]
-struct ReadFolder {
+pub struct ReadFolder {
     path: PathBuf,
     /// `None` if the folder has no lock file, so that no process has it open.
     _lock: Option<Flock<fs::File>>,
 }
 
 impl ReadFolder {
-    fn open(path: &Path) -> io::Result<ReadFolder> {
+    /// Opens the folder. No process can open it for writing until this is dropped.
+    ///
+    /// # Errors
+    ///
+    /// File system errors; `WouldBlock` if the folder is open for writing.
+    pub fn open(path: &Path) -> io::Result<ReadFolder> {
         let lock = |file| Flock::lock(file, FlockArg::LockSharedNonblock).map_err(|(_, why)| why);
         let lock = if_there(fs::File::open(path.join("lock")))?.map(lock).transpose()?;
         Ok(ReadFolder { path: path.to_owned(), _lock: lock })
