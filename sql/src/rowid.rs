@@ -86,9 +86,9 @@ impl Context {
             LastRow::Known(rowid) => Ok(rowid),
             LastRow::Awaited(handle) => self.early_autoid(handle)?.ok_or_else(|| {
                 Error::refused(
-                    "last_insert_rowid() is not known: the last inserted row was taken back, or its \
-                     table has no integer key and the commit gives its rowid; nothing was changed, \
-                     declare an INTEGER PRIMARY KEY or commit first",
+                    "last_insert_rowid() is not known: the last inserted row was taken back, or \
+                     its table has no integer key and the commit gives its rowid; nothing was \
+                     changed, declare an INTEGER PRIMARY KEY or commit first",
                 )
             }),
         }

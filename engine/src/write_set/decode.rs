@@ -232,7 +232,7 @@ fn counter(
     Ok(Counter { class: class.id, least, reserved })
 }
 
-/// Checks that the write set is a reservation, or writes records and has just the counters for them.
+/// Checks that the write set is a reservation, or writes records and has just their counters.
 fn check_counters(
     from: &Reader<'_>,
     dictionary: &Dictionary,

@@ -22,7 +22,8 @@ fn autoincrement_gives_the_answers_of_sqlite() {
         INSERT INTO invoice (name) VALUES ('i') RETURNING id;
         INSERT INTO invoice VALUES (100, 'j'), (NULL, 'k'), (50, 'l'), (NULL, 'm') RETURNING id;
         INSERT INTO invoice VALUES (50, 'x');
-        INSERT OR IGNORE INTO invoice VALUES (50, 'x'); INSERT OR REPLACE INTO invoice VALUES (50, 'n');
+        INSERT OR IGNORE INTO invoice VALUES (50, 'x');
+        INSERT OR REPLACE INTO invoice VALUES (50, 'n');
         BEGIN; INSERT INTO invoice (name) VALUES ('o');
         INSERT INTO invoice VALUES (103, 'p') ON CONFLICT (id) DO UPDATE SET name = excluded.name;
         INSERT INTO invoice VALUES (7, 'q'); SELECT last_insert_rowid(); COMMIT;
