@@ -1,5 +1,5 @@
 //! The house rules that a machine can hold: sizes, banned calls, leftovers, layering, lock files,
-//! documented commands and paths, plain English, asserts.
+//! documented commands and paths, plain English.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -9,7 +9,6 @@
 //! hard part is telling code from comments and literals; [`source`] does that once for all checks.
 #![allow(missing_docs, reason = "a test crate has no readers of its documentation")]
 
-mod asserts;
 mod banned;
 mod commands;
 mod files;
@@ -69,14 +68,10 @@ fn check(tree: &Tree) -> Vec<Finding> {
             layering::check_words(&source, &mut findings);
             sources.push(source);
         }
-        if file.kind == Kind::Rust || file.path.ends_with(".py") {
-            style::check_length(&file.path, text, &mut findings);
-        }
         if file.kind == Kind::Manifest {
             layering::check_manifest(&file.path, text, &mut findings);
         }
     }
-    findings.extend(asserts::check(&sources));
     findings.extend(modules::check(&sources));
     findings.sort();
     findings

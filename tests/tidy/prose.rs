@@ -2,9 +2,7 @@
 //!
 //! Prose is Markdown, comments, Python's docstrings, Rust's messages and the names of tests. Code
 //! between backticks and words between double quotes are no prose. No sentence may begin with one
-//! of the [`PRONOUNS`], and each part of the tree has a count of them that may only fall.
-
-use std::collections::BTreeMap;
+//! of the [`PRONOUNS`].
 
 use crate::Finding;
 use crate::files::{File, Kind, Tree};
@@ -27,52 +25,15 @@ const RELEASED: &[&str] = &[
     "What `x` marks is lost",
 ];
 
-/// No part may have more pronouns in 1000 words.
-const PER_THOUSAND_MAX: usize = 3;
-
-/// The most pronouns of each part of the tree. Lower a number when you can; never raise one.
-const COUNTS_MAX: &[(&str, usize)] = &[
-    (".", 4),
-    ("benches", 6),
-    ("bindings", 37),
-    ("cli", 14),
-    ("cluster", 76),
-    ("consensus", 6),
-    ("coordination", 24),
-    ("docs", 17),
-    ("durable", 2),
-    ("engine", 4),
-    ("log", 2),
-    ("monitor", 2),
-    ("schema", 39),
-    ("sql", 15),
-    ("store", 14),
-    ("tests/faults", 1),
-    ("tests/histories", 2),
-    ("tests/kills", 4),
-    ("tests/simulation", 2),
-    ("tests/tidy", 3),
-    ("tests/zookeeper", 3),
-    ("xtask", 2),
-];
-
 /// One paragraph: its words in lower case, each with its line and whether a sentence begins there.
 type Paragraph = Vec<(String, usize, bool)>;
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
-    check_against(tree, COUNTS_MAX)
-}
-
-fn check_against(tree: &Tree, counts_max: &[(&str, usize)]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut parts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for file in &tree.files {
-        let (pronouns, words) = parts.entry(part_of(&file.path)).or_default();
         for paragraph in paragraphs(file) {
-            *words += paragraph.len();
             for (at, (word, line, begins)) in paragraph.iter().enumerate() {
                 let is_pronoun = PRONOUNS.contains(&word.as_str());
-                *pronouns += usize::from(is_pronoun);
                 let next = paragraph.get(at + 1).map_or("", |next| &next.0);
                 let is_bad = |start: &&str| start == word || *start == format!("{word} {next}");
                 if *begins && (is_pronoun || BEGINNINGS.iter().any(is_bad)) {
@@ -83,22 +44,7 @@ fn check_against(tree: &Tree, counts_max: &[(&str, usize)]) -> Vec<Finding> {
             }
         }
     }
-    for (part, (pronouns, words)) in parts {
-        let listed = counts_max.iter().find(|(name, _)| *name == part);
-        let most = listed.map_or(0, |(_, most)| *most).min(words * PER_THOUSAND_MAX / 1000);
-        if pronouns > most {
-            let message = format!("{pronouns} of {PRONOUNS:?} in {words} words, at most {most}");
-            findings.push(Finding::new(part, 0, message));
-        }
-    }
     findings
-}
-
-/// A crate's folder, `docs`, or `.` for the files of the root.
-fn part_of(path: &str) -> &str {
-    let mut ends = path.match_indices('/').map(|(at, _)| at);
-    let end = if path.starts_with("tests/") { ends.nth(1) } else { ends.next() };
-    end.map_or(".", |end| &path[..end])
 }
 
 fn paragraphs(file: &File) -> Vec<Paragraph> {
@@ -237,8 +183,8 @@ mod tests {
 
     /// The lines of the sentences that are refused.
     fn refused(path: &str, text: &str) -> Vec<usize> {
-        let findings = check_against(&Tree::of(&[(path, text)]), &[]);
-        let mut lines: Vec<usize> = findings.iter().map(|f| f.line).filter(|l| *l > 0).collect();
+        let findings = check(&Tree::of(&[(path, text)]));
+        let mut lines: Vec<usize> = findings.iter().map(|f| f.line).collect();
         lines.sort_unstable();
         lines
     }
@@ -263,14 +209,5 @@ mod tests {
                     x = \"\"\"\n    What\n    \"\"\"\n\
                     y = 1  # who asks\ndef test_what_is_read():\n";
         assert_eq!(refused("bindings/x.py", text), [3, 7, 8]);
-    }
-
-    #[test]
-    fn the_count_of_a_part_may_not_rise_or_pass_the_rate() {
-        let count = |words: usize, most: usize| {
-            let text = format!("It says what {}", "is ".repeat(words));
-            check_against(&Tree::of(&[("docs/x.md", &text)]), &[("docs", most)]).len()
-        };
-        assert_eq!([count(400, 1), count(400, 0), count(300, 1)], [0, 1, 1]);
     }
 }

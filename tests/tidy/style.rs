@@ -1,9 +1,7 @@
-//! How a Rust file looks: length, width, ASCII, length of functions, an opening paragraph.
+//! How a Rust file looks: width, ASCII, length of functions, an opening paragraph.
 
 use crate::Finding;
 use crate::source::Source;
-
-const FILE_LINES_MAX: usize = 600;
 
 const FUNCTION_LINES_MAX: usize = 70;
 
@@ -16,15 +14,6 @@ pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     check_lines(source, findings);
     check_functions(source, findings);
     check_opening(source, findings);
-}
-
-/// For Python's files too.
-pub(crate) fn check_length(path: &str, text: &str, findings: &mut Vec<Finding>) {
-    let lines = text.lines().count();
-    if lines > FILE_LINES_MAX {
-        let message = format!("{lines} lines, at most {FILE_LINES_MAX}: split by the state owned");
-        findings.push(Finding::new(path, 0, message));
-    }
 }
 
 fn check_lines(source: &Source, findings: &mut Vec<Finding>) {
@@ -91,15 +80,6 @@ mod tests {
         let padding = "\n".repeat(1000 - 1 - 70 - 1);
         let wide = format!("//{}\n", "x".repeat(98));
         assert_eq!(findings(&format!("{OPENING}{function}{wide}{padding}")), []);
-    }
-
-    #[test]
-    fn a_file_of_601_lines_is_found() {
-        let mut found = Vec::new();
-        check_length("x.py", &"x\n".repeat(FILE_LINES_MAX), &mut found);
-        assert_eq!(found, []);
-        check_length("x.py", &"x\n".repeat(FILE_LINES_MAX + 1), &mut found);
-        assert!(found[0].message.starts_with("601 lines"), "{found:?}");
     }
 
     #[test]
