@@ -27,7 +27,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"QLB1");
 const ANEW: u32 = 1;
 
 /// The location of a batch, which its checksums cover.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
     /// The number in the file's name.
     pub(crate) file: u32,
@@ -102,6 +102,18 @@ impl Header {
         is_sound.then_some(header)
     }
 
+    /// True if this block, which has no valid header, looks like the damaged start of a batch that
+    /// follows batch `newest`. Old data in a reused file hardly does.
+    pub(crate) fn resembles(block: &[u8; BLOCK_BYTES], newest: u64) -> bool {
+        let is = |at: usize, value: u64| block[at..at + 8] == value.to_le_bytes();
+        let signs = [block.starts_with(&MAGIC.to_le_bytes()), is(8, newest + 1), is(16, newest)];
+        // A zeroed header is followed by a small term, and by a length.
+        let (header, body) = block.split_at(HEADER_BYTES);
+        let is_zeroed =
+            header == [0; HEADER_BYTES] && body[4..8] == [0; 4] && body[8..12] != [0; 4];
+        is_zeroed || signs.into_iter().filter(|sign| *sign).count() >= 2
+    }
+
     /// True if `body` is the body that was written with this header.
     pub(crate) fn fits(&self, key: u64, place: Place, body: &[u8]) -> bool {
         body.len() == self.body_bytes as usize
@@ -109,7 +121,7 @@ impl Header {
     }
 }
 
-fn seed(key: u64, place: Place) -> u32 {
+pub(crate) fn seed(key: u64, place: Place) -> u32 {
     let start = crc32c_append(0, &key.to_le_bytes());
     let start = crc32c_append(start, &place.file.to_le_bytes());
     crc32c_append(start, &place.offset.to_le_bytes())

@@ -21,7 +21,8 @@
 //! where ([`LogError::Damaged`]). One case looks the same as writes torn by a power cut: damage
 //! from some point up to the very end. [`Log::mark`] records how far the log was synced, so such
 //! damage is detected if it begins before the newest mark. Call it about once a second, and when
-//! there is nothing else to write.
+//! there is nothing else to write. Later damage cuts the log, which [`Recovered::was_cut`] reports:
+//! always with [`Params::marks_end`], otherwise only if a lost batch is still recognisable.
 //!
 //! A temporary disk error (no room, an unreachable disk, too many open files) does not end the log:
 //! the operation is refused, or kept and retried, see [`LogError::passes`]. After a failed sync the
@@ -31,6 +32,7 @@
 
 mod batch;
 mod disk;
+mod end;
 mod error;
 mod folder;
 mod handle;

@@ -17,8 +17,9 @@ use std::io;
 use std::sync::Arc;
 
 use crate::LogError;
-use crate::batch::{ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, put_entry, seal};
+use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, put_entry, seal};
 use crate::disk::{self, Disk, File};
+use crate::end;
 use crate::error::is_stale;
 use crate::recovery::{Chain, Entries, Recovered, Span, add, recover};
 use crate::state::{self, Marks, StateFile};
@@ -32,6 +33,9 @@ pub struct Params {
     pub file_bytes: u64,
     /// The most that all files may take, bytes; default none. Beyond it, [`LogError::Full`].
     pub total_bytes: Option<u64>,
+    /// Writes an end mark after each batch, so that [`Recovered::was_cut`] reports every loss of
+    /// synced batches; default false. It costs one more block in each write, and no sync.
+    pub marks_end: bool,
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<crate::Bug>,
@@ -42,6 +46,7 @@ impl Default for Params {
         Params {
             file_bytes: 64 << 20,
             total_bytes: None,
+            marks_end: false,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         }
@@ -91,6 +96,8 @@ pub struct Log {
     needed: u64,
     /// The file handles are stale; the files must be reopened by name.
     is_stale: bool,
+    /// The disk still shows that the log was cut.
+    is_cut: bool,
     has_ended: bool,
 }
 
@@ -175,6 +182,7 @@ impl Log {
         let recovered = Recovered { state: state.bytes.clone(), was_cut };
         let (unsure, synced) = (std::mem::take(&mut chain.unsure), chain.synced);
         let mut log = Log::of(disk, params, state, files, chain)?;
+        log.is_cut = was_cut;
         #[cfg(feature = "planted-bugs")]
         if params.bug == Some(crate::Bug::FoundUnstored) {
             return Ok((log, recovered));
@@ -193,7 +201,7 @@ impl Log {
             let file = &mut self.files.get_mut(&place.file).expect("it was read from there").file;
             file.write(place.offset, &bytes).map_err(LogError::disk("rewriting a recovered batch"))
         });
-        match written.and_then(|()| self.sync_files()) {
+        match written.and_then(|()| self.mark_end()).and_then(|()| self.sync_files()) {
             Ok(()) => Ok(()),
             // A full disk must not prevent reading the log.
             Err(LogError::Full { .. }) => {
@@ -260,6 +268,7 @@ impl Log {
             unsynced: Unsynced::default(),
             needed,
             is_stale: false,
+            is_cut: false,
             has_ended: false,
         })
     }
@@ -313,7 +322,49 @@ impl Log {
     }
 
     fn marks(&self) -> Marks {
-        Marks { synced: self.synced, needed: self.needed, ..self.state.marks }
+        let has_end = self.params.marks_end;
+        Marks { synced: self.synced, needed: self.needed, has_end, ..self.state.marks }
+    }
+
+    /// Makes the present end of a log that was cut its regular end, so that the next opening no
+    /// longer reports the cut. Needs [`Params::marks_end`]. Blocks for a sync.
+    ///
+    /// # Errors
+    ///
+    /// As [`Log::sync`].
+    pub fn accept_cut(&mut self) -> Result<(), LogError> {
+        self.forget_cut();
+        self.sync()
+    }
+
+    /// The next write or sync restores the end marks.
+    fn forget_cut(&mut self) {
+        if std::mem::take(&mut self.is_cut) && self.params.marks_end {
+            self.unsynced.tear();
+        }
+    }
+
+    /// Writes end marks wherever the next batch may begin, unless their absence is evidence.
+    fn mark_end(&mut self) -> Result<(), LogError> {
+        for place in end::places(self.end, self.state.marks.file) {
+            // A state file that is older than the batches can name a file that is in use.
+            let is_free = |used: &Used| used.newest < self.needed.max(1);
+            let is_free =
+                Some(place) == self.end || self.files.get(&place.file).is_some_and(is_free);
+            if is_free && !self.is_cut {
+                self.mark_end_at(place)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn mark_end_at(&mut self, place: Place) -> Result<(), LogError> {
+        let used = self.files.get_mut(&place.file).expect("a place in a file of the log");
+        if !self.params.marks_end || place.offset + BLOCK_BYTES as u64 > used.bytes {
+            return Ok(());
+        }
+        used.is_dirty = true;
+        end::write(&mut *used.file, self.state.key, place, self.next - 1)
     }
 
     fn write(&mut self, first: u64, entries: &[Entry<'_>], anew: bool) -> Result<(), LogError> {
@@ -329,6 +380,7 @@ impl Log {
         let length = bytes.len().next_multiple_of(4096);
         // A restart discards the earlier batches, which may be torn: this one must not name them.
         let is_void = anew && self.unsynced.is_torn();
+        self.forget_cut();
         let place = self.make_way(length as u64, is_void);
         let place = self.noting(place)?;
         let header = Header {
@@ -344,6 +396,9 @@ impl Log {
         let used = bytes.len();
         let header = seal(self.state.key, place, header, &mut bytes);
         self.next = header.sequence + 1; // never reused, even if this write fails
+        let end = Place { offset: place.offset + bytes.len() as u64, ..place };
+        let marked = self.mark_end_at(end);
+        self.noting(marked)?;
         let file = self.files.get_mut(&place.file).expect("there is room in a file there is");
         let written = match put(&mut *file.file, place.offset, &bytes, used) {
             Ok(()) => Ok(()),
@@ -352,7 +407,7 @@ impl Log {
         };
         (file.newest, file.is_dirty) = (header.sequence, true);
         self.newest = header.sequence;
-        self.end = Some(Place { offset: place.offset + bytes.len() as u64, ..place });
+        self.end = Some(end);
         let span = Span { sequence: self.newest, place, first, entries: entries.len() as u64 };
         assert!(add(&mut self.spans, span, anew), "gaps are refused before");
         if is_void {
@@ -404,6 +459,9 @@ impl Log {
     }
 
     fn write_again(&mut self) -> Result<(), LogError> {
+        if self.unsynced.is_torn() {
+            self.mark_end()?;
+        }
         let Log { unsynced, files, state, .. } = self;
         unsynced.write_again(|batch| {
             let used = files.get_mut(&batch.place.file).expect("a file that is needed stays");
@@ -439,6 +497,12 @@ impl Log {
             Some(file) => file,
             None => self.add_file(bytes)?,
         };
+        if self.params.marks_end {
+            // Recovery expects an end mark there as soon as the state file names the file.
+            self.mark_end_at(Place { file, offset: 0 })?;
+            let used = self.files.get_mut(&file).expect("it was just chosen");
+            used.file.sync().map_err(LogError::disk("syncing a file"))?;
+        }
         // The mark lets recovery notice if the whole file is lost.
         (self.state.marks.file, self.state.marks.file_bytes) = (file, self.files[&file].bytes);
         self.save_marks()?;

@@ -10,12 +10,14 @@
 //!
 //! Each batch also names the newest batch that was on stable storage when it was written. If the
 //! chain ends before the newest batch named in this way, synced data is gone: the log is damaged.
+//! Newer batches may have been synced too, so their loss is reported: the log *was cut*.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::LogError;
 use crate::batch::{BLOCK_BYTES, HEADER_BYTES, Header, Place, entry_at};
 use crate::disk::File;
+use crate::end;
 use crate::error::may_be_damage;
 use crate::log::{Log, Params};
 use crate::state::Marks;
@@ -25,8 +27,9 @@ use crate::state::Marks;
 pub struct Recovered {
     /// The newest state that was saved; empty if none ever was.
     pub state: Vec<u8>,
-    /// True if an incomplete write after the last entry was cut off. That write was never synced,
-    /// unless it was the newest of all and was damaged later.
+    /// True if a broken write after the last entry was cut off. It was either never finished, or
+    /// synced and damaged later: the two look alike. Each opening reports it, until the log is
+    /// written to or [`Log::accept_cut`] is called.
     pub was_cut: bool,
 }
 
@@ -61,6 +64,10 @@ struct Batches {
     whole: BTreeMap<u64, Found>,
     /// Batches with a valid header and an invalid body.
     broken: BTreeMap<u64, Found>,
+    /// The end marks, each with the highest sequence that it accounts for.
+    ends: BTreeMap<Place, u64>,
+    /// The ends of the files, where no batch can begin.
+    file_ends: Vec<Place>,
 }
 
 /// The live part of a log.
@@ -131,6 +138,7 @@ impl Batches {
         while at + BLOCK_BYTES <= bytes.len() {
             let place = Place { file: number, offset: at as u64 };
             let Some(header) = Header::decode(key, place, &bytes[at..]) else {
+                self.ends.extend(end::decode(key, place, &bytes[at..]).map(|mark| (place, mark)));
                 at += BLOCK_BYTES;
                 continue;
             };
@@ -146,6 +154,18 @@ impl Batches {
                 at += BLOCK_BYTES;
             }
         }
+        self.file_ends.push(Place { file: number, offset: at as u64 });
+    }
+
+    /// True if a batch may have been written after the end of this chain.
+    fn was_cut(&self, chain: &Chain, marks: Marks) -> bool {
+        let mut known = chain.newest;
+        let places = end::places(chain.end, marks.file).filter(|_| marks.has_end);
+        for place in places.filter(|place| !self.file_ends.contains(place)) {
+            let Some(highest) = self.ends.get(&place) else { return true };
+            known = known.max(*highest);
+        }
+        chain.highest > known
     }
 
     /// The newest batch with a whole chain, and the first one that is missing of a newer chain.
@@ -199,7 +219,24 @@ pub(crate) fn recover(
     if newest < synced && !is_damage_cut(params) {
         return Err(batches.damaged(missing, newest, &chain));
     }
-    Ok((chain, missing.is_some() || batches.broken.keys().any(|broken| *broken > newest)))
+    let was_cut = batches.was_cut(&chain, marks)
+        || !marks.has_end && ends_in_broken_header(key, files, &chain, marks);
+    Ok((chain, was_cut))
+}
+
+/// Without end marks, a batch with a damaged header can only be guessed at.
+fn ends_in_broken_header(
+    key: u64,
+    files: &BTreeMap<u32, Box<dyn File>>,
+    chain: &Chain,
+    marks: Marks,
+) -> bool {
+    end::places(chain.end, marks.file).any(|place| {
+        let mut block = [0; BLOCK_BYTES];
+        files.get(&place.file).is_some_and(|file| file.read(place.offset, &mut block).is_ok())
+            && Header::decode(key, place, &block).is_none()
+            && Header::resembles(&block, chain.newest)
+    })
 }
 
 /// All unbroken chains of a possibly damaged log, newest first. Each but the last begins after a

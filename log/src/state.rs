@@ -22,6 +22,10 @@ const COPIES: u64 = 2;
 const HEADER_BYTES: usize = 60;
 const MAGIC: [u8; 4] = *b"QLS1";
 
+/// [`Marks::has_end`] is this bit of the file's number. Releases without end marks ignore the bit,
+/// and clear it when they open the log.
+const HAS_END: u64 = 1 << 32;
+
 #[derive(Debug)]
 pub(crate) struct StateFile {
     file: Box<dyn File>,
@@ -46,6 +50,8 @@ pub(crate) struct Marks {
     pub(crate) file: u32,
     /// The length of that file.
     pub(crate) file_bytes: u64,
+    /// The log is written with end marks (`end.rs`).
+    pub(crate) has_end: bool,
 }
 
 impl StateFile {
@@ -144,8 +150,9 @@ fn encode(state: &Copy) -> Vec<u8> {
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     block.extend_from_slice(&MAGIC);
     block.extend_from_slice(&[0; 4]);
-    let Marks { synced, needed, file, file_bytes } = state.marks;
-    for long in [state.sequence, state.key, synced, needed, file.into(), file_bytes] {
+    let Marks { synced, needed, file, file_bytes, has_end } = state.marks;
+    let file = u64::from(file) | if has_end { HAS_END } else { 0 };
+    for long in [state.sequence, state.key, synced, needed, file, file_bytes] {
         block.extend_from_slice(&long.to_le_bytes());
     }
     block.extend_from_slice(&(state.bytes.len() as u32).to_le_bytes());
@@ -173,8 +180,10 @@ fn decode(block: &[u8]) -> Option<Copy> {
     let mut longs = longs.as_chunks::<8>().0.iter().map(|long| u64::from_le_bytes(*long));
     let mut next = || longs.next();
     let (sequence, key) = (next()?, next()?);
-    let (synced, needed, file, file_bytes) = (next()?, next()?, next()? as u32, next()?);
+    let (synced, needed, file, file_bytes) = (next()?, next()?, next()?, next()?);
+    let marks =
+        Marks { synced, needed, file: file as u32, file_bytes, has_end: file & HAS_END != 0 };
     let (length, rest) = rest.split_first_chunk::<4>()?;
     let bytes = rest.get(..u32::from_le_bytes(*length) as usize)?.to_vec();
-    Some(Copy { sequence, key, marks: Marks { synced, needed, file, file_bytes }, bytes })
+    Some(Copy { sequence, key, marks, bytes })
 }

@@ -22,8 +22,8 @@ fn run(seed: u64, params: Params, acts: u64) -> Counts {
 fn synced_entries_survive_and_nothing_else_appears() {
     let mut all = Counts::default();
     for seed in 0..400 {
-        let params =
-            Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() };
+        let file_bytes = 4096 * [4, 16, 64][seed as usize % 3];
+        let params = Params { file_bytes, marks_end: seed % 2 == 1, ..Params::default() };
         let counts = run(seed, params, 400);
         all.power_cuts += counts.power_cuts;
         all.cut_short += counts.cut_short;

@@ -276,13 +276,38 @@ impl Simulated {
     /// Changes a byte of a file, or some blocks; returns a description.
     pub fn damage(&self, chance: &mut Chance) -> String {
         let mut machine = self.machine();
-        let number = chance.below(machine.files.len() as u64) as usize;
-        let (name, content) = machine.files.iter_mut().nth(number).unwrap();
+        let mut files: Vec<_> = machine.files.iter_mut().collect();
+        files.retain(|(_, content)| !content.on_disk.is_empty());
+        let (name, content) = files.swap_remove(chance.below(files.len() as u64) as usize);
         let at = chance.below(content.on_disk.len() as u64) as usize;
         let blocks = [0, 1, 4096, 40_000][chance.below(4) as usize];
         let end = (at + blocks + 1).min(content.on_disk.len());
         content.on_disk[at..end].iter_mut().for_each(|byte| *byte ^= 0x5A);
         format!("{name} at {at}, {} bytes", end - at)
+    }
+
+    /// Damages the newest batch of a log in one of [`END_DAMAGES`] ways; returns a description, or
+    /// `None` if there is no batch. All writes count as synced afterwards.
+    pub fn damage_end(&self, way: u64, chance: &mut Chance) -> Option<String> {
+        let mut what = None;
+        self.edit(|files| {
+            let Some((name, at, used)) = newest_batch(files) else { return };
+            let file = files.get_mut(&name).unwrap();
+            let (end, length) = ((at + used).min(file.len()), file.len());
+            let bit = 1 << chance.below(8);
+            match way {
+                0 => file[at + chance.below(HEADER as u64) as usize] ^= bit,
+                1 => file[at + HEADER + chance.below((end - at - HEADER) as u64) as usize] ^= bit,
+                2 => file[at..at + HEADER].fill(0),
+                3 => file[at..end.next_multiple_of(PAGE).min(length)].fill(0),
+                4 => file[at..].fill(0),
+                5 => file[at.saturating_sub(2 * PAGE)..].fill(0xFF),
+                6 => file.truncate(at),
+                _ => drop(files.remove(&name)),
+            }
+            what = Some(format!("{name} at {at}, in way {way}"));
+        });
+        what
     }
 
     /// Cuts a file short.
@@ -302,6 +327,26 @@ impl Simulated {
         machine.files.remove(&name);
         name
     }
+}
+
+/// The number of ways of [`Simulated::damage_end`].
+pub const END_DAMAGES: u64 = 8;
+
+/// The length of a batch's header, in bytes.
+const HEADER: usize = 56;
+
+/// The file, the offset and the length without padding of the batch with the highest sequence.
+fn newest_batch(files: &BTreeMap<String, Vec<u8>>) -> Option<(String, usize, usize)> {
+    let mut batches = Vec::new();
+    for (name, bytes) in files {
+        let blocks = bytes.chunks_exact(PAGE).enumerate();
+        for (number, block) in blocks.filter(|(_, block)| block.starts_with(b"QLB1")) {
+            let sequence = u64::from_le_bytes(block[8..16].try_into().unwrap());
+            let body = u32::from_le_bytes(block[48..52].try_into().unwrap()).max(1);
+            batches.push((sequence, (name.clone(), number * PAGE, HEADER + body as usize)));
+        }
+    }
+    batches.into_iter().max().map(|(_, batch)| batch)
 }
 
 impl Disk for Simulated {

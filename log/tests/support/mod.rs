@@ -1,5 +1,5 @@
 //! A log on a simulated disk beside a model: every state that the log was ever in.
-#![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
+#![allow(dead_code, unreachable_pub, unused_imports, reason = "each test uses some of it")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use quorate_log::{Entry, Log, LogError, Params};
 
 mod disk;
 
-pub use disk::{Chance, Passing, Simulated, Trouble};
+pub use disk::{Chance, END_DAMAGES, Passing, Simulated, Trouble};
 
 /// Terms and bytes by log index.
 pub type Entries = BTreeMap<u64, (u64, Vec<u8>)>;
