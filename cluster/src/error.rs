@@ -288,7 +288,7 @@ pub enum RejectReason {
         cluster_id: u128,
     },
     /// It belongs to another epoch of the cluster.
-    #[error("it is in epoch {epoch} of the cluster; restart the older one without state")]
+    #[error("it is in epoch {epoch} of the cluster; the older one takes the state of the newer")]
     OtherEpoch {
         /// The other side's epoch.
         epoch: Epoch,
@@ -476,10 +476,25 @@ pub enum ClusterError {
     #[error(
         "the state of this node behind index {index} differs from that of a quorum of the nodes, \
          by a fault of its memory or of its program; it left the cluster, and what it holds can be \
-         read but may be wrong; restart it without state, then it takes the others'"
+         read but may be wrong; restart it without state, then it takes the others' (a node on \
+         disk drops its state by itself)"
     )]
     Diverged {
         /// The log index at which the nodes compared. The cause lies before it, usually not far.
+        index: Index,
+    },
+    /// The cluster has committed other transactions in the place of some that this node committed.
+    /// That takes a lost or rolled-back disk beyond the cases that the cluster can detect.
+    #[error(
+        "node {leader} leads a history that contradicts commits of this node up to index {index}: \
+         the other nodes have lost acknowledged commits; this node left the cluster, and its data \
+         and folder are unchanged and may be the only copy of them; make a backup if it is still \
+         open, keep its folder, and open it with a new one to take the others' state"
+    )]
+    Contradicted {
+        /// The node that leads the other history.
+        leader: NodeId,
+        /// The newest log index of this node. The histories differ at or before it.
         index: Index,
     },
     /// This node can store nothing more.

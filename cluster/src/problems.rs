@@ -172,6 +172,9 @@ impl ClusterStatus {
 
     /// `recover` can lose commits, so it is named only where it may be the way out.
     fn want_of_quorum(&self) -> String {
+        if let (Phase::Ended, Some((_, why))) = (self.phase, self.waiting_for.first()) {
+            return format!("node {} has left its cluster, and waits for {why}", self.node_id);
+        }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);
         let step = match self.members.iter().find(is_ready) {

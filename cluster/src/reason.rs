@@ -117,7 +117,7 @@ impl fmt::Display for QuorumReason {
                 "the state of this node behind index {index} is not that of {}, and no quorum has \
                  the same, so that nothing may be built on it; reconnect nodes that are cut off, \
                  or find out which node is right, stop the others, recover the cluster from it \
-                 and start the others without state",
+                 and start the others again",
                 Nodes(others)
             ),
             Self::Guest { why } => f.write_str(why),

@@ -181,6 +181,15 @@ pub enum Output {
         /// The first removed entry.
         from: EntryIndex,
     },
+    /// The leader has committed another entry than this node has. That takes disks that lost
+    /// promises. The append was dropped, and the driver must stop the node: it may hold the only
+    /// copy of committed entries.
+    Contradicted {
+        /// The leader.
+        by: Identity,
+        /// The logs differ here, and may differ earlier.
+        at: EntryIndex,
+    },
     /// The newest configuration in the log changed, by an append, a truncation or an image. It is
     /// in force from now on, committed or not.
     ConfigInForce {

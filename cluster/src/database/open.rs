@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::NodeId;
 use quorate_durable::{Backup, Durability, DurableError, RestoreError};
-use quorate_engine::DatabaseParams;
+use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
 
 use super::Database;
@@ -17,6 +17,7 @@ use crate::disk;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::{Alone, Procedures};
+use crate::replica::Stored;
 use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::{Past, Storage};
@@ -212,16 +213,17 @@ impl Database {
             source: io::Error::other(error.to_string()),
         })?;
         let storage = durability.map(disk::open).transpose()?;
+        let past = storage.as_ref().map_or(Past::None, Storage::past);
+        let (backup, repeated) = match (past, backup) {
+            (Past::Same { .. }, Some(backup)) => (None, Some(state_of(backup, name, &params)?)),
+            (Past::Doubtful | Past::Lost, Some(_)) => return Err(RestoreError::NotEmpty.into()),
+            (_, backup) => (backup, None),
+        };
         birth.has_backup = backup.is_some();
-        match storage.as_ref().map(Storage::past) {
-            None | Some(Past::None) => {}
-            Some(_) if birth.has_backup => return Err(RestoreError::NotEmpty.into()),
+        if let Some((incarnation, _)) = past.resumed() {
             // The ids of its transactions must differ from those of all earlier runs, including
             // runs that the folder does not know of because it was restored from a copy.
-            Some(Past::Same { incarnation, .. }) => {
-                (birth.incarnation, birth.run) = (incarnation, birth.nonce as u32);
-            }
-            Some(Past::Doubtful | Past::Lost) => {}
+            (birth.incarnation, birth.run) = (incarnation, birth.nonce as u32);
         }
         let bound = runtime::bind(checked, params.max_connections, birth);
         let (transport, shared) = bound.map_err(|source| cannot_bind(checked, source))?;
@@ -235,7 +237,10 @@ impl Database {
         let disk = match storage.zip(durability) {
             None => None,
             Some((mut storage, durability)) => {
-                let stored = storage.load(birth.incarnation, &applier)?;
+                let stored = match repeated {
+                    None => storage.load(birth.incarnation, &applier)?,
+                    Some(state) => Some(load_if_at(state, &mut storage, birth, &applier)?),
+                };
                 Some(Kept { storage, mode: durability.mode, stored })
             }
         };
@@ -261,6 +266,32 @@ impl Database {
         let node = Arc::new(Node::new(shared, runtime));
         Ok(Self { engine, node: Some(node), keeper: None, procedures, route })
     }
+}
+
+/// The log index and the state hash to which a backup restores.
+fn state_of(
+    backup: Backup<'_>,
+    name: &str,
+    params: &DatabaseParams,
+) -> Result<(Index, u128), OpenError> {
+    let dictionary = backup.dictionary().clone();
+    let applier = quorate_engine::Database::open(name, dictionary, params.clone())?.applier();
+    Ok((backup.load(&applier)?, applier.state_hash()))
+}
+
+/// Loads a folder that holds exactly the state of a backup. An earlier restore got that far before
+/// its process ended, and this one goes on from there.
+fn load_if_at(
+    state: (Index, u128),
+    storage: &mut Storage,
+    birth: Birth,
+    applier: &Applier,
+) -> Result<Stored, OpenError> {
+    let is_it = |stored: &Stored| {
+        stored.has_image_only() && (applier.applied(), applier.state_hash()) == state
+    };
+    let stored = storage.peek(applier).ok().filter(is_it).ok_or(RestoreError::NotEmpty)?;
+    Ok(storage.resume(birth.incarnation, stored)?)
 }
 
 fn own_address(checked: &Checked) -> (NodeId, String) {

@@ -5,9 +5,13 @@
 //! promise at a time, and drops it when the proposer's link breaks. With all promises in hand the
 //! proposer *is* a member, and announces that. A node that finds its own identity in a member's
 //! genesis starts too. That is safe however late it happens: the identity is in the configuration,
-//! and it cannot have forgotten anything, because it never had state. A node that restarts
-//! meanwhile has a new identity, finds members, and joins them. A cluster cannot form with fewer
-//! nodes, nor with a node that lost the state on its disk.
+//! and it cannot have forgotten anything, because it never had state. A cluster cannot form
+//! with fewer nodes, nor with a node that lost the state on its disk.
+//!
+//! Nodes may be killed at any step. A node with a disk stores its identity before it promises, and
+//! the proposer stores the beginning before it announces it. So after a restart either all nodes
+//! are blank and form anew, or the genesis names them and they start. A node without a disk has a
+//! new identity then, finds members, and joins them.
 //!
 //! A cluster can begin from a backup that one node holds. That node waits until all others are
 //! linked and blank, and then forms the cluster alone; the others join it. It does not report
@@ -19,11 +23,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
+use quorate_consensus::{EntryIndex, Identity, Member as ConfigMember, NodeId, Ticks};
 
+use super::api::Output;
 use super::message::{DeclineReason, Genesis, PeerMessage, Standing};
 use super::node::Node;
 use super::sample::sample;
+use super::stored::Persist;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
 
@@ -148,10 +154,13 @@ impl Blank {
             PeerMessage::Standing(Standing::Member(genesis, epoch)) => {
                 let identity = node.identity();
                 let named = genesis.members.iter().any(|member| member.identity == identity);
-                if named && epoch == Epoch::default() {
+                if !named || epoch != Epoch::default() {
+                    Next::Join(genesis, epoch)
+                } else if genesis.dictionary == node.applier.dictionary_digest() {
                     Next::Start(genesis)
                 } else {
-                    Next::Join(genesis, epoch)
+                    // The node was restarted with another schema since its promise.
+                    Next::Fail(other_dictionary(from, genesis.dictionary))
                 }
             }
             _ => Next::Stay,
@@ -181,7 +190,9 @@ impl Blank {
             return Next::Stay;
         }
         let cluster_id = genesis.cluster_id;
-        self.promise = Some((from, genesis));
+        if self.promise.replace((from, genesis)).is_none() {
+            persist_identity(node);
+        }
         node.send(from, PeerMessage::Promised { cluster_id });
         Next::Stay
     }
@@ -213,6 +224,16 @@ impl Blank {
             debug_assert!(node.links.contains_key(id), "the promise of {id} outlived its link");
         }
     }
+}
+
+/// Stores this node's identity before any later output is carried out.
+fn persist_identity(node: &mut Node) {
+    if !node.settings.is_durable {
+        return;
+    }
+    node.persisting += 1;
+    let persist = Persist::plain(node.persisting, EntryIndex(0));
+    node.output(Output::Persist(Persist { must_wait: true, ..persist }));
 }
 
 /// Two nodes that would form a cluster have different schemas, and neither takes precedence.

@@ -59,6 +59,15 @@ impl Replica {
             return self.end(Err(ClusterError::NoQuorum));
         }
         self.give_up_pending(false);
+        self.take_new_identity();
+        if epoch != self.node.epoch {
+            self.node.event(ClusterEvent::EpochChanged(epoch));
+        }
+        self.join(genesis, epoch);
+    }
+
+    /// Becomes a new incarnation, without links.
+    pub(super) fn take_new_identity(&mut self) {
         self.rebirths += 1;
         self.node.schema_settled = false;
         let own = self.node.identity().node;
@@ -72,10 +81,6 @@ impl Replica {
         }
         self.begin_plainly();
         self.node.output(Output::Reborn { identity });
-        if epoch != self.node.epoch {
-            self.node.event(ClusterEvent::EpochChanged(epoch));
-        }
-        self.join(genesis, epoch);
     }
 
     /// Begins a new epoch with this node alone: its state becomes the cluster's.

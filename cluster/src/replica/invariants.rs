@@ -20,7 +20,7 @@ impl Replica {
             Stage::Member(member) => return member.assert_invariants(node),
             Stage::Blank(blank) => {
                 blank.assert_invariants(node);
-                debug_assert_eq!(self.rebirths, 0, "a reborn node became blank");
+                debug_assert!(!was_member, "a member became blank");
                 debug_assert_eq!(node.epoch, Epoch::default(), "a blank node has an epoch");
             }
             Stage::Joining(joining) => joining.assert_invariants(node),

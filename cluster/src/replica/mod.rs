@@ -86,6 +86,8 @@ pub struct Replica {
     cluster_id_seed: u128,
     /// How often the node gave up its identity and joined as a new incarnation.
     rebirths: u32,
+    /// The error with which the node ended, if the cluster contradicted its commits.
+    contradiction: Option<ClusterError>,
 }
 
 enum Stage {
@@ -118,6 +120,7 @@ impl Replica {
             stage: Stage::Blank(Box::default()),
             cluster_id_seed,
             rebirths: 0,
+            contradiction: None,
         }
     }
 
@@ -126,6 +129,17 @@ impl Replica {
     pub fn with_backup(mut self) -> Self {
         assert!(matches!(self.stage, Stage::Blank(_)), "a node with state has no use for a backup");
         self.stage = Stage::Blank(Box::new(Blank::with_backup()));
+        self
+    }
+
+    /// Marks a node that has just started as one that promised to form a cluster before its
+    /// restart, under the same identity. `run` processes had that identity before this one.
+    #[must_use]
+    pub fn with_promise(mut self, run: u32) -> Self {
+        assert!(matches!(self.stage, Stage::Blank(_)), "a node with state has kept its promise");
+        let (end, memory) = (EntryIndex(0), Memory::default());
+        self.node.witness = Witness::restored(&self.node.settings, run, end, memory);
+        self.come_back();
         self
     }
 
@@ -339,18 +353,21 @@ impl Replica {
         let link = Link { identity: peer, standing: None, provenance, disk_trouble: None };
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
-        let standing = match &self.stage {
-            Stage::Blank(blank) => blank.standing(),
-            Stage::Ended => Standing::Blank,
-            Stage::Joining(joining) => Standing::Joining { cluster_id: joining.genesis.cluster_id },
-            Stage::Member(member) => member.standing(&self.node),
-        };
-        self.node.send(peer, PeerMessage::Standing(standing));
+        self.node.send(peer, PeerMessage::Standing(self.standing()));
         if self.node.disk_trouble.is_some() {
             self.node.send(peer, PeerMessage::DiskTrouble(self.node.disk_trouble.clone()));
         }
         if let Stage::Member(member) = &mut self.stage {
             member.link_up(&mut self.node, peer);
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        match &self.stage {
+            Stage::Blank(blank) => blank.standing(),
+            Stage::Ended => Standing::Blank,
+            Stage::Joining(joining) => Standing::Joining { cluster_id: joining.genesis.cluster_id },
+            Stage::Member(member) => member.standing(&self.node),
         }
     }
 
@@ -487,6 +504,9 @@ impl Replica {
             member.end_operator_requests(&mut self.node, &AdminError::Stopped);
         }
         self.stage = Stage::Ended;
+        if let Err(error @ ClusterError::Contradicted { .. }) = &result {
+            self.contradiction = Some(error.clone());
+        }
         for sequence in self.node.pending.sequences() {
             let id = self.node.transaction_id(sequence);
             let asked = self.node.pending.was_asked(sequence);

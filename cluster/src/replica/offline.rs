@@ -14,6 +14,17 @@ use super::stored::Stored;
 use super::window::{Item, items};
 
 impl Stored {
+    /// True if the log after the image holds nothing but news of members.
+    pub(crate) fn has_image_only(&self) -> bool {
+        let is_news = |item: &Item<'_>| {
+            matches!(item, Item::Stopped(_) | Item::Departed(_) | Item::Returned(_))
+        };
+        self.log.entries.iter().all(|entry| match &entry.body {
+            Body::Window { payload, .. } => items(payload).is_ok_and(|all| all.iter().all(is_news)),
+            Body::Noop | Body::Config(_) => true,
+        })
+    }
+
     /// Applies all entries, committed or not, to the image that the applier has installed.
     pub(crate) fn apply_log(&self, applier: &Applier, own: &Dictionary) -> Result<(), Malformed> {
         let mut lineage = self.head.lineage.clone();

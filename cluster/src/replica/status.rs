@@ -129,8 +129,11 @@ impl Replica {
 
     /// The witnesses that this node waits for while its disk is in question.
     fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
-        let why =
-            "the disk of this node was put back to an earlier state, or its files were copied";
+        let why = if self.node.witness.is_only_cut() {
+            "the log of this node ends in a broken write, which may have held acknowledged commits"
+        } else {
+            "the disk of this node was put back to an earlier state, or its files were copied"
+        };
         let silent = self.silent_witnesses();
         if silent.is_empty() {
             return vec![(self.node_id(), format!("a leader of the others, as {why}"))];
@@ -164,7 +167,11 @@ impl Replica {
             Stage::Joining(joining) => {
                 reasons.push((own, self.waits_for_state(joining)));
             }
-            Stage::Member(_) | Stage::Ended => {}
+            Stage::Ended => {
+                let reason = self.contradiction.as_ref().map(|why| format!("an operator: {why}"));
+                reasons.extend(reason.map(|reason| (own, reason)));
+            }
+            Stage::Member(_) => {}
         }
         if self.node.witness.is_in_question() {
             return self.waits_for_witnesses();
@@ -176,7 +183,8 @@ impl Replica {
             for node in nodes.map(|(node, _)| node).filter(absent) {
                 let reason = if self.node.witness.is_aside(node) {
                     "connected, but its disk was put back to an earlier state, or its files were \
-                     copied: it waits until enough others are there"
+                     copied, or its log ends in a broken write: it waits until enough others are \
+                     there"
                 } else {
                     "not connected, and its rank may be needed"
                 };

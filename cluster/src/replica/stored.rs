@@ -16,9 +16,13 @@ use super::witness::Memory;
 
 /// A write to stable storage, answered by [`Input::Persisted`](super::Input::Persisted). A crash
 /// may lose any suffix of the unanswered writes.
+///
+/// Before its first beginning, a node's only write is its identity, when it promises to form a
+/// cluster. That write has no other content.
 #[derive(Clone, Debug)]
 pub struct Persist {
-    /// Counts from 1 without gaps in one run of a replica.
+    /// Counts from 1 without gaps in one run of a replica. A write that only raises `commit`
+    /// repeats the sequence before it, since nothing waits for it.
     pub sequence: u64,
     /// The node's log restarts after this checkpoint. Once it is stored, everything stored earlier
     /// is void.
@@ -32,6 +36,20 @@ pub struct Persist {
     pub entries: Vec<Entry>,
     /// Entries up to here are committed. Once this write is stored, the stored log holds them.
     pub commit: EntryIndex,
+}
+
+impl Persist {
+    /// A write without entries, term or beginning.
+    pub(super) fn plain(sequence: u64, commit: EntryIndex) -> Self {
+        Self {
+            sequence,
+            beginning: None,
+            must_wait: false,
+            hard: None,
+            entries: Vec::new(),
+            commit,
+        }
+    }
 }
 
 /// All replicated state of a node after one entry of its log.

@@ -74,6 +74,7 @@ impl Runtime {
         match result {
             Ok(()) => Ending::Closed,
             Err(ClusterError::Diverged { .. }) => Ending::Wrong,
+            Err(ClusterError::Contradicted { .. }) => Ending::Contradicted,
             Err(ClusterError::Disk { .. } | ClusterError::Panicked) => Ending::None,
             Err(_) => Ending::Closed,
         }

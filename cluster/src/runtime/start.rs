@@ -33,7 +33,7 @@ use crate::params::Checked;
 use crate::phase::Phase;
 use crate::procedure::Procedures;
 use crate::replica::{Input, Replica, ReplicaSettings, Stored};
-use crate::storage::Storage;
+use crate::storage::{Past, Storage};
 use crate::transport::Transport;
 
 /// How often a canceller is checked, ms.
@@ -97,13 +97,16 @@ fn begin(
     applier: Applier,
     dictionary: Arc<Dictionary>,
     birth: Birth,
-    stored: Option<Stored>,
+    (past, stored): (Option<Past>, Option<Stored>),
 ) -> Replica {
     let seed = birth.cluster_id_seed;
     if let Some(stored) = stored {
         return Replica::restored(settings, applier, dictionary, seed, 0, stored);
     }
-    let replica = Replica::new(settings, applier, dictionary, seed, 0);
+    let mut replica = Replica::new(settings, applier, dictionary, seed, 0);
+    if let Some(Past::Promised { run, .. }) = past {
+        replica = replica.with_promise(run);
+    }
     if birth.has_backup { replica.with_backup() } else { replica }
 }
 
@@ -130,7 +133,7 @@ impl Runtime {
             keeper = Some(Keeper::start(disk.storage, disk.mode, Arc::clone(&shared))?);
         }
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
-        let replica = begin(settings, applier.clone(), dictionary, birth, stored);
+        let replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         transport.say_segment(applier.segment_size_bytes());
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,
@@ -203,8 +206,9 @@ impl Runtime {
             let due = [linked_by, unknown_until].into_iter().flatten();
             self.turn(due.fold(look.min(patience.speaks_at), Ticks::min))?;
             if let Some(result) = self.finished.take() {
-                result?;
-                return Err(ClusterError::Ended);
+                let error = result.err().unwrap_or(ClusterError::Ended);
+                self.end(Err(error.clone())); // the disk records the reason
+                return Err(error);
             }
             self.heed_refusal(&mut unknown_until)?;
             let status = self.replica.status();

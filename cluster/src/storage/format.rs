@@ -53,9 +53,12 @@ pub enum Ending {
     Doubtful,
     /// Its state differs from that of the other nodes, and must not be used again.
     Wrong,
+    /// It has commits that the other nodes have lost. The disk can be read, but not changed.
+    Contradicted,
 }
 
-const ENDINGS: [Ending; 4] = [Ending::None, Ending::Closed, Ending::Doubtful, Ending::Wrong];
+const ENDINGS: [Ending; 5] =
+    [Ending::None, Ending::Closed, Ending::Doubtful, Ending::Wrong, Ending::Contradicted];
 
 impl Life {
     /// The state of a node that has stored nothing yet.

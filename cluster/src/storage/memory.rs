@@ -6,8 +6,9 @@
 //!     per node: node 4, incarnation 16, run 4, tag 4, held 8, came back with less 1
 //! ```
 //!
-//! The *place* is the file system's identity of the file itself. Each process writes it anew, so a
-//! copy of the file, wherever it is put, holds the place of another file.
+//! *In question* is 0, 1, or 2 if a cut log is the only reason.
+//!
+//! Each process writes the file anew, and its *place* reveals a copy (see `placed`).
 //!
 //! A file that cannot be read may have said that the node is in question, or may be a copy. So the
 //! node is in question then.
@@ -19,6 +20,7 @@ use quorate_log::Disk;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 use tracing::warn;
 
+use super::placed;
 use crate::replica::{Memory, Seen};
 
 const NAME: &str = "seen";
@@ -35,13 +37,9 @@ const SEEN_BYTES: usize = 4 + 16 + 4 + 4 + 8 + 1;
 ///
 /// Those of the file system.
 pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
-    let file = match disk.open(NAME) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Memory::default()),
-        file => file?,
-    };
-    let mut bytes = vec![0; usize::try_from(file.bytes()?).unwrap_or(usize::MAX)];
-    file.read(0, &mut bytes)?;
-    let (place, mut memory) = match decode(Reader::new(&bytes)) {
+    let Some(found) = placed::read(disk, NAME)? else { return Ok(Memory::default()) };
+    let decoded = found.and_then(|found| Ok((found.is_copy, decode(&found.content)?)));
+    let (is_copy, mut memory) = match decoded {
         Ok(decoded) => decoded,
         Err(error) => {
             warn!(%error, "the memory of other nodes cannot be read");
@@ -49,8 +47,9 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
             return Ok(Memory { incarnation, is_in_question: true, ..Memory::default() });
         }
     };
-    memory.is_in_question |= !file.is_at(place)?;
+    memory.is_in_question |= is_copy;
     memory.is_in_question &= memory.incarnation.0 == incarnation;
+    memory.is_only_cut &= memory.is_in_question && !is_copy;
     Ok(memory)
 }
 
@@ -60,18 +59,14 @@ pub(super) fn read(disk: &dyn Disk, incarnation: u128) -> io::Result<Memory> {
 ///
 /// Errors of the file system; the previous memory is then still stored.
 pub(super) fn write(disk: &dyn Disk, memory: &Memory) -> io::Result<()> {
-    let bytes = encode(memory);
-    let mut file = disk.create(NAME, &bytes, bytes.len() as u64)?;
-    let place = file.place()?; // 0 stays there if the process is killed before the next line
-    file.write(0, &place.to_le_bytes())?;
-    file.sync()
+    placed::write(disk, NAME, &encode(memory))
 }
 
 fn encode(memory: &Memory) -> Vec<u8> {
     let mut writer = Writer::new();
     writer.u8(VERSION);
     writer.u128(memory.incarnation.0);
-    writer.u8(u8::from(memory.is_in_question));
+    writer.u8(if memory.is_in_question { 1 + u8::from(memory.is_only_cut) } else { 0 });
     writer.u32(memory.seen.len() as u32);
     for (node, seen) in &memory.seen {
         writer.u32(node.0);
@@ -81,27 +76,18 @@ fn encode(memory: &Memory) -> Vec<u8> {
         writer.u64(seen.held.0);
         writer.u8(u8::from(seen.is_older));
     }
-    let rest = writer.finish();
-    let mut writer = Writer::new();
-    writer.u128(0); // the place, which is not known yet
-    writer.u32(crc32c::crc32c(&rest));
-    writer.raw(&rest);
     writer.finish()
 }
 
-fn decode(mut reader: Reader<'_>) -> Result<(u128, Memory), Malformed> {
-    let (place, checksum) = (reader.u128()?, reader.u32()?);
-    let rest = reader.raw(reader.remaining())?;
-    if checksum != crc32c::crc32c(rest) {
-        return Err(reader.malformed("damaged"));
-    }
-    let mut reader = Reader::new(rest);
+fn decode(bytes: &[u8]) -> Result<Memory, Malformed> {
+    let mut reader = Reader::new(bytes);
     if reader.u8()? != VERSION {
         return Err(reader.malformed("of a newer release"));
     }
     let incarnation = Incarnation(reader.u128()?);
-    let is_in_question = reader.u8()? != 0;
-    let mut memory = Memory { incarnation, is_in_question, ..Memory::default() };
+    let doubt = reader.u8()?;
+    let (is_in_question, is_only_cut) = (doubt != 0, doubt == 2);
+    let mut memory = Memory { incarnation, is_in_question, is_only_cut, ..Memory::default() };
     for _ in 0..reader.count(SEEN_BYTES)? {
         let node = NodeId(reader.u32()?);
         let seen = Seen {
@@ -114,7 +100,7 @@ fn decode(mut reader: Reader<'_>) -> Result<(u128, Memory), Malformed> {
         memory.seen.insert(node, seen);
     }
     reader.finish()?;
-    Ok((place, memory))
+    Ok(memory)
 }
 
 #[cfg(test)]
@@ -138,7 +124,7 @@ mod tests {
             is_older: run == 3,
         };
         let seen = [(NodeId(0), seen(3)), (NodeId(31), seen(4))].into();
-        let memory = Memory { incarnation: Incarnation(5), is_in_question: false, seen };
+        let memory = Memory { incarnation: Incarnation(5), seen, ..Memory::default() };
         let folder = Folder::open(&here).unwrap();
         assert_eq!(read(&folder, 5).unwrap(), Memory::default());
         write(&folder, &memory).unwrap();

@@ -24,6 +24,8 @@ mod doubt;
 mod format;
 mod memory;
 mod opening;
+mod placed;
+mod promise;
 mod slot;
 
 use std::collections::VecDeque;
@@ -68,6 +70,8 @@ pub enum StorageBug {
     SyncForgotten,
     /// A node that did not wait for its disk is the same after a power cut.
     PowerCutIgnored,
+    /// The broken end of a log is taken for a write that never finished.
+    CutIgnored,
 }
 
 /// The state in which earlier processes left a node.
@@ -75,7 +79,15 @@ pub enum StorageBug {
 pub enum Past {
     /// Nothing is stored.
     None,
-    /// The node has all that it ever promised, and is the same as before.
+    /// The node has promised to form a cluster, and has no state yet. It is the same as before.
+    Promised {
+        /// Its incarnation.
+        incarnation: u128,
+        /// How many processes ran as this incarnation before.
+        run: u32,
+    },
+    /// The node is the same as before. If its disk may lack something that it promised, its
+    /// [`Memory`] puts it in question.
     Same {
         /// Its incarnation.
         incarnation: u128,
@@ -87,6 +99,18 @@ pub enum Past {
     Doubtful,
     /// The node had a state, which is lost: it may take a cluster's, and must not begin a cluster.
     Lost,
+}
+
+impl Past {
+    /// The incarnation and run with which the node goes on; `None` if it is a new incarnation.
+    pub fn resumed(self) -> Option<(u128, u32)> {
+        match self {
+            Past::Promised { incarnation, run } | Past::Same { incarnation, run } => {
+                Some((incarnation, run))
+            }
+            Past::None | Past::Doubtful | Past::Lost => None,
+        }
+    }
 }
 
 /// A node's disk, as long as one process has it; see the module.
@@ -114,6 +138,10 @@ pub struct Storage {
     is_unsure: bool,
     /// The note of a failed sync is on disk; see [`doubt`].
     has_doubt: bool,
+    /// The log was cut, and only the log itself shows that: see [`Storage::note_cut`].
+    is_cut: bool,
+    /// The note of a promise is on disk; see [`promise`].
+    has_promise: bool,
     /// The newest commit that is stored with its entries, and was not noted yet.
     commit: EntryIndex,
     /// The memory that [`Storage::remember`] was given last, and whether it is on disk.
@@ -129,6 +157,11 @@ impl Storage {
         self.past
     }
 
+    /// True if the log was found cut, and has not been used since.
+    pub fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
     /// Stores everything in the queue, in order, and empties it. With `is_sync`, blocks until all
     /// of it is on stable storage. Returns the newest sequence stored.
     ///
@@ -138,6 +171,7 @@ impl Storage {
     /// it were not stored, and entries taken out of it may not be. After any other error the
     /// content of the disk is unknown, and the node must end.
     pub fn store(&mut self, queue: &mut VecDeque<Persist>) -> Result<Option<u64>, LogError> {
+        self.note_cut()?;
         // A beginning makes everything queued before it void, even if there was no room for that.
         if let Some(beginning) = queue.iter().rposition(|persist| persist.beginning.is_some()) {
             queue.drain(..beginning);
@@ -146,6 +180,11 @@ impl Storage {
             let sequence = match &first.beginning {
                 Some(beginning) => {
                     self.begin(first.sequence, beginning, first.hard)?;
+                    queue.pop_front().expect("it was looked at").sequence
+                }
+                None if self.life.generation == 0 => {
+                    promise::write(&*self.disk, self.life.incarnation, self.life.run)?;
+                    self.has_promise = true;
                     queue.pop_front().expect("it was looked at").sequence
                 }
                 None => self.store_some(queue)?,
@@ -159,6 +198,21 @@ impl Storage {
             self.sync()?;
         }
         Ok(self.written.take())
+    }
+
+    /// Moves the evidence of a cut from the log, where the next write destroys it, to the memory.
+    fn note_cut(&mut self) -> Result<(), LogError> {
+        if !self.is_cut {
+            return Ok(());
+        }
+        if self.memory.is_in_question && !self.is_memory_stored {
+            let stored = memory::write(&*self.disk, &self.memory);
+            stored.map_err(LogError::disk("noting that the log was cut"))?;
+            self.is_memory_stored = true;
+        }
+        self.log.accept_cut()?;
+        self.is_cut = false;
+        Ok(())
     }
 
     /// True if [`Storage::store`] is to be called although nothing new is to be stored.
@@ -250,6 +304,8 @@ impl Storage {
         // A new incarnation is not in question, even if the one before was.
         self.memory.is_in_question &= before == self.life.incarnation;
         self.store_memory();
+        // The state outranks the note, so a note that stays does no harm.
+        self.has_promise = self.has_promise && promise::clear(&*self.disk).is_err();
         // The other checkpoint slot must get this state too.
         self.grown_bytes = self.grown_bytes.max(self.params.checkpoint_bytes);
         Ok(())
@@ -258,12 +314,11 @@ impl Storage {
     /// Stores the node's memory of others, and of itself.
     pub fn remember(&mut self, memory: Memory) {
         // Until the new incarnation's state is stored, the disk holds the previous incarnation's.
-        let is_in_question = if memory.incarnation.0 == self.life.incarnation {
-            memory.is_in_question
-        } else {
-            self.memory.is_in_question
-        };
-        (self.memory, self.is_memory_new) = (Memory { is_in_question, ..memory }, true);
+        let is_stored = memory.incarnation.0 == self.life.incarnation;
+        let &Memory { is_in_question, is_only_cut, .. } =
+            if is_stored { &memory } else { &self.memory };
+        self.memory = Memory { is_in_question, is_only_cut, ..memory };
+        self.is_memory_new = true;
         if self.life.generation > 0 {
             self.store_memory();
         }

@@ -5,6 +5,10 @@
 //! damaged. It must then be a new incarnation ([`Past::Doubtful`]), which holds old state and joins
 //! like any new node.
 //!
+//! A broken write at the end of the log may be torn by a power cut, or synced, acknowledged and
+//! damaged since. The node keeps its incarnation then, because a power cut can do that to all nodes
+//! at once. But it is in question until its witnesses have answered.
+//!
 //! A damaged log is put aside rather than repaired from peers. The node then returns as every new
 //! incarnation does, so only one way back has to be tested.
 
@@ -13,7 +17,7 @@ use std::sync::Arc;
 use quorate_consensus::{EntryIndex, HardState, Term};
 use quorate_durable::{Disks, DurableError, is_of_database};
 use quorate_engine::Applier;
-use quorate_log::{Disk, Log, LogError};
+use quorate_log::{Disk, Log, LogError, Params};
 use quorate_schema::bytes::Malformed;
 use tracing::warn;
 
@@ -21,7 +25,7 @@ use tracing::warn;
 use super::StorageBug;
 use super::format::{Ending, Label, Life, decode_entry};
 use super::slot::{Slot, open_slots};
-use super::{Past, Storage, StorageParams, doubt, memory};
+use super::{Past, Storage, StorageParams, doubt, memory, promise};
 use crate::replica::{Memory, Stored};
 
 impl Storage {
@@ -35,20 +39,33 @@ impl Storage {
     /// if something else is in that folder.
     pub fn open(disks: Disks, params: StorageParams) -> Result<Storage, DurableError> {
         let disk = Arc::clone(&disks.log);
-        let (log, recovered) = Log::open(disks.log, params.log)?;
+        let open = || Log::open(Arc::clone(&disk), log_params(&params));
+        let found = Log::is_there(&*disk)?.then(open).transpose()?;
         let slots = open_slots(disks.checkpoints, params.log)?;
+        // The log is made before any checkpoint, so it was lost.
+        if found.is_none() && slots.iter().any(|slot| slot.label.is_some()) {
+            return Err(LogError::Damaged { file: "state".into(), offset: 0, last_good: 0 }.into());
+        }
+        let (log, recovered) = found.map_or_else(open, Ok)?;
         if recovered.state.is_empty() {
-            return Ok(Storage::new((log, disk), slots, params, None));
+            let promised = promise::read(&*disk)?;
+            let mut storage = Storage::new((log, disk), slots, params, None);
+            if let Some((incarnation, run)) = promised {
+                storage.past = Past::Promised { incarnation, run: run.saturating_add(1) };
+                storage.has_promise = true;
+            }
+            return Ok(storage);
         }
         let life = Life::decode(&recovered.state);
         let mut life = life.map_err(|_| match is_of_database(&recovered.state) {
             true => DurableError::OfDatabase,
             false => DurableError::Newer,
         })?;
-        if doubt::is_noted(&*disk)? && life.ending != Ending::Wrong {
+        if doubt::is_noted(&*disk)? && matches!(life.ending, Ending::None | Ending::Closed) {
             life.ending = Ending::Doubtful;
         }
-        Ok(Storage::new((log, disk), slots, params, Some(life)))
+        let is_cut = recovered.was_cut;
+        Ok(Storage { is_cut, ..Storage::new((log, disk), slots, params, Some(life)) })
     }
 
     /// Opens the checkpoints of a node whose log was damaged, with a new log that records the
@@ -59,7 +76,7 @@ impl Storage {
     /// If the system failed.
     pub fn open_damaged(disks: Disks, params: StorageParams) -> Result<Storage, DurableError> {
         let disk = Arc::clone(&disks.log);
-        let log = Log::open_or_begin(disks.log, params.log)?;
+        let log = Log::open_or_begin(disks.log, log_params(&params))?;
         let slots = open_slots(disks.checkpoints, params.log)?;
         let newest = slots.iter().filter_map(|slot| slot.label).max();
         let life = Life {
@@ -84,7 +101,9 @@ impl Storage {
             Some(life) if !is_whole(&log, &slots, life.generation) => Past::Lost,
             Some(Life { incarnation, run, boot, is_sync, ending, .. }) => {
                 let is_same_boot = *boot == params.boot && *boot != 0;
-                let has_all = *is_sync || is_same_boot || *ending == Ending::Closed;
+                let has_all = *is_sync
+                    || is_same_boot
+                    || matches!(ending, Ending::Closed | Ending::Contradicted);
                 #[cfg(feature = "planted-bugs")]
                 let has_all = has_all || params.bug == Some(StorageBug::PowerCutIgnored);
                 if has_all && *ending != Ending::Doubtful {
@@ -109,6 +128,8 @@ impl Storage {
             imaged: None,
             is_unsure: false,
             has_doubt: false,
+            is_cut: false,
+            has_promise: false,
             commit: EntryIndex(0),
             memory: Memory::default(),
             is_memory_stored: true,
@@ -121,23 +142,53 @@ impl Storage {
     ///
     /// # Errors
     ///
-    /// [`DurableError`]: nothing was changed on disk.
+    /// [`DurableError`]: nothing on disk is lost. A contradicted node is always refused.
     pub fn load(
         &mut self,
         incarnation: u128,
         applier: &Applier,
     ) -> Result<Option<Stored>, DurableError> {
-        if matches!(self.past, Past::None | Past::Lost) {
-            return Ok(None);
+        self.refuse_contradicted()?;
+        match self.past {
+            Past::None => self.life.incarnation = incarnation,
+            Past::Promised { run, .. } => {
+                // Witnesses take a run number that they have seen before for an old disk.
+                (self.life.incarnation, self.life.run) = (incarnation, run);
+                promise::write(&*self.disk, incarnation, run)?;
+            }
+            Past::Lost => {}
+            Past::Same { .. } | Past::Doubtful => {
+                let stored = self.peek(applier)?;
+                return self.resume(incarnation, stored).map(Some);
+            }
         }
+        Ok(None)
+    }
+
+    fn refuse_contradicted(&self) -> Result<(), DurableError> {
+        if self.life.ending != Ending::Contradicted {
+            return Ok(());
+        }
+        let why = "this node stopped because the cluster contradicted its commits, and this folder \
+                   may be their only copy; nothing was changed; keep the folder, which \
+                   StoppedNode::read can read, and open the node with a new one";
+        Err(DurableError::Unfit { why: why.to_owned() })
+    }
+
+    /// The second half of [`Storage::load`], for the state that [`Storage::peek`] returned.
+    pub(crate) fn resume(
+        &mut self,
+        incarnation: u128,
+        mut stored: Stored,
+    ) -> Result<Stored, DurableError> {
+        self.refuse_contradicted()?;
         // Entries that were written and not waited for count from now on.
         self.log.sync()?;
         let known = memory::read(&*self.disk, self.life.incarnation);
         self.memory = known.map_err(LogError::disk("reading the memory of other nodes"))?;
-        let mut stored = self.install_newest(applier)?;
         let is_same = matches!(self.past, Past::Same { .. });
-        self.read_entries(&mut stored)?;
         let end = stored.log.entries.last().map_or(stored.last, |entry| entry.index);
+        self.doubt_the_end(end);
         let (hard, commit) = (self.life.hard, self.life.commit.min(end).max(stored.last));
         // A new incarnation has not voted yet.
         let hard = if is_same { hard } else { HardState { vote: None, ..hard } };
@@ -161,12 +212,32 @@ impl Storage {
             doubt::note(&*self.disk, false)
                 .map_err(LogError::disk("noting that the log is whole"))?;
         }
-        Ok(Some(stored))
+        match self.note_cut() {
+            Err(error) if !error.passes() => Err(error.into()),
+            _ => Ok(stored), // the first write tries again
+        }
+    }
+
+    /// Puts the node in question if its log, which ends at `end`, may have been longer.
+    fn doubt_the_end(&mut self, end: EntryIndex) {
+        #[cfg(feature = "planted-bugs")]
+        if self.params.bug == Some(StorageBug::CutIgnored) {
+            return;
+        }
+        if self.is_cut {
+            warn!(
+                last_entry = end.0,
+                "the log ends in a broken write, which was cut off: a power cut tore it, or it was \
+                 damaged later and may have held acknowledged commits"
+            );
+            self.memory.is_only_cut |= !self.memory.is_in_question;
+            self.memory.is_in_question = true;
+        }
     }
 
     /// Puts the stored state into an empty database, and notes nothing on disk.
     pub(crate) fn peek(&mut self, applier: &Applier) -> Result<Stored, DurableError> {
-        if matches!(self.past, Past::None | Past::Lost) {
+        if !matches!(self.past, Past::Same { .. } | Past::Doubtful) {
             let why = "the node has no state; read the folder of another node".to_owned();
             return Err(DurableError::Unfit { why });
         }
@@ -235,6 +306,12 @@ impl Storage {
         self.begins_anew |= self.log.range().1 <= stored.last.0;
         Ok(())
     }
+}
+
+/// A node must notice every loss at the end of its log. A checkpoint needs no end marks: its label
+/// is saved after all its pieces.
+fn log_params(params: &StorageParams) -> Params {
+    Params { marks_end: true, ..params.log }
 }
 
 /// True if there is a checkpoint from which the log goes on.

@@ -1,5 +1,7 @@
 //! Replicas on disks that forget and fail, and clusters that end in every way and begin again.
 
+mod ends;
+mod forming;
 mod full_disks;
 mod reopening;
 mod seeded;
@@ -8,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::support::mini::disk::Chance;
-use crate::support::mini::{Machine, Mini, settings};
+use crate::support::mini::{Machine, Mini, ready, settings};
 use quorate_cluster::replica::{Input, PeerMessage, Request};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_cluster::{AdminAnswer, AdminRequest};
@@ -31,6 +33,25 @@ fn has_leader_within(mini: &mut Mini, ms: u64) -> bool {
     (0..ms).any(|_| {
         mini.run(1);
         mini.leader().is_some()
+    })
+}
+
+/// Connects these nodes, and again whenever one asks for that or has a new identity, until all of
+/// them are ready.
+fn is_ready_within(mini: &mut Mini, nodes: &[usize], ms: u64) -> bool {
+    let mut known = vec![None; mini.nodes.len()];
+    (0..ms).any(|_| {
+        mini.settle();
+        for &node in nodes {
+            let identity = Some(mini.nodes[node].identity);
+            let is_new = std::mem::replace(&mut known[node], identity) != identity;
+            if std::mem::take(&mut mini.nodes[node].wants_links) || is_new {
+                let others = nodes.iter().filter(|other| **other != node);
+                others.for_each(|other| mini.meet(node, *other));
+            }
+        }
+        mini.run(1);
+        nodes.iter().all(|node| ready(mini, *node))
     })
 }
 

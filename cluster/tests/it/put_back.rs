@@ -16,7 +16,7 @@ use crate::support::mini::{Machine, Mini, ready, settings};
 use crate::support::{Node, add, amount, eventually, params, text};
 
 /// Copies a folder, as `cp -r` does, in the place of the one that is there.
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
@@ -34,7 +34,7 @@ fn put_back(disks: &Disks, copied: &Path, node: u32) {
 }
 
 /// Restores a folder like an image of the whole disk: nothing shows that the files were replaced.
-fn put_back_unseen(disks: &Disks, copied: &Path, node: u32) {
+pub(crate) fn put_back_unseen(disks: &Disks, copied: &Path, node: u32) {
     put_back(disks, copied, node);
     fs::remove_file(disks.path(node).join("log/seen")).unwrap();
 }

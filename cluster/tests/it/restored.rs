@@ -3,10 +3,13 @@
 use std::path::Path;
 use std::thread;
 
+use crate::support::disks::kill;
 use crate::support::{
     Node, add, add_times, all_have, amount, dictionary, free_addresses, params, stop,
 };
-use quorate_cluster::{Backup, ClusterError, Database, Durability, OpenError, Options};
+use quorate_cluster::{
+    Backup, Canceller, ClusterError, Database, Durability, OpenError, Options, RestoreError,
+};
 
 fn options(addresses: &[String], id: u32, folder: Option<&Path>) -> Options {
     let options = Options::default().cluster(params(addresses, &vec![1; addresses.len()], id));
@@ -70,4 +73,34 @@ fn no_cluster_begins_beside_another() {
     let error = refused.unwrap_err();
     assert!(matches!(error, OpenError::Cluster(ClusterError::Running { .. })), "{error}");
     assert_eq!(amount(&nodes[0].db, "shared"), Some(7));
+}
+
+/// The nodes are killed once the restoring node has stored the backup, before or after the others.
+#[test]
+fn a_restore_can_be_repeated_until_something_is_committed() {
+    let (backup, addresses, folder) = (backup(), free_addresses(3), tempfile::tempdir().unwrap());
+    let restore = |backup: &[u8]| {
+        let options = options(&addresses, 1, Some(folder.path()));
+        Database::restore("test", Backup::read(backup).unwrap(), options).map(drop)
+    };
+    // The others end as soon as the restoring node is open, mostly without the state.
+    let canceller = Canceller::default();
+    thread::scope(|scope| {
+        for id in [0, 2] {
+            let params = params(&addresses, &[1; 3], id).with_canceller(&canceller);
+            let options = options(&addresses, id, Some(folder.path())).cluster(params);
+            scope.spawn(|| drop(Database::open("test", dictionary(), options)));
+        }
+        restore(&backup).unwrap();
+        canceller.cancel();
+    });
+    let mut other = Vec::new();
+    Database::open("test", dictionary(), Options::default()).unwrap().backup(&mut other).unwrap();
+    assert!(matches!(restore(&other), Err(OpenError::Restore(RestoreError::NotEmpty))));
+    open(&addresses, Some(folder.path()), Some(&backup)).into_iter().for_each(kill);
+    let nodes = open(&addresses, Some(folder.path()), Some(&backup));
+    all_have(&nodes, 42);
+    add_times(&nodes[1], 1);
+    stop(nodes);
+    assert!(matches!(restore(&backup), Err(OpenError::Restore(RestoreError::NotEmpty))));
 }

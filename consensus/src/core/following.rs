@@ -53,6 +53,10 @@ impl Core {
         if !self.accept_leader(from) {
             return;
         }
+        if let Some(at) = self.contradiction((previous, previous_term), &entries, commit) {
+            out.push(Output::Contradicted { by: from, at });
+            return;
+        }
         match self.fit(previous, previous_term, &entries) {
             Fit::Impossible => {}
             Fit::Mismatch => {
@@ -125,6 +129,24 @@ impl Core {
             self.election_at = self.patient_at();
         }
         true
+    }
+
+    /// The first place of an append at which both sides have committed an entry, and not the same.
+    /// The leader's other entries prove nothing: it may be deposed without knowing it.
+    fn contradiction(
+        &self,
+        previous: (EntryIndex, Term),
+        entries: &[Entry],
+        leader_commit: EntryIndex,
+    ) -> Option<EntryIndex> {
+        let places = std::iter::once(previous).chain(entries.iter().map(|it| (it.index, it.term)));
+        let differs = |&(index, term): &(EntryIndex, Term)| match self.log.term_at(index) {
+            Some(own) => own != term,
+            // Terms never fall, so no forgotten entry had a later term than the base.
+            None => Some(term) > self.log.term_at(self.log.base()),
+        };
+        let both = self.commit.min(leader_commit);
+        places.take_while(|(index, _)| *index <= both).find(differs).map(|(index, _)| index)
     }
 
     /// Compares an append with this node's log. Entries up to the base are committed, and so are

@@ -52,11 +52,13 @@ pub enum Planted {
     ConflictToldAtOnce,
     /// A disk that was rolled back to an earlier state goes unnoticed.
     OlderDiskAccepted,
+    /// Damage to the newest synced writes is taken for a write that never finished.
+    CutIgnored,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 24] = [
+    pub const ALL: [(Planted, u64); 25] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -81,6 +83,7 @@ impl Planted {
         (Planted::ReadyTooEarly, 200),
         (Planted::ConflictToldAtOnce, 200),
         (Planted::OlderDiskAccepted, 500),
+        (Planted::CutIgnored, 500),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -92,6 +95,7 @@ impl Planted {
                 | Planted::PowerCutIgnored
                 | Planted::ReadyTooEarly
                 | Planted::OlderDiskAccepted
+                | Planted::CutIgnored
         )
     }
 

@@ -4,7 +4,8 @@
 //! part of the unsynced writes survives. So any number of nodes may fail at once and come back, and
 //! nothing acknowledged may be missing. Two faults may lose a node's promises: damage to its files,
 //! and a power cut on a node that does not wait for its disk. As in a cluster without disks, these
-//! strike only a node that the others can do without.
+//! strike only a node that the others can do without. Damage spares no write, however new, and one
+//! kind of it aims at the newest, where it looks like a write that a power cut tore.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use crate::world::{Event, World};
 #[path = "../../../log/tests/support/disk.rs"]
 mod disk;
 
-use disk::{Chance, Passing, Simulated, Trouble};
+use disk::{Chance, END_DAMAGES, Passing, Simulated, Trouble};
 
 /// The disks of one node.
 #[derive(Default)]
@@ -62,6 +63,8 @@ pub(crate) enum Loss {
     Power,
     /// The machine loses power, and some data on disk is damaged.
     Damage,
+    /// The machine loses power, and the newest write of its log is damaged, synced or not.
+    End,
 }
 
 impl Machine {
@@ -124,13 +127,10 @@ impl Machine {
         Ok((Keeping::new(storage), damage))
     }
 
-    /// Ends the process in the middle of its pending writes. True if the file `seen` is damaged.
-    fn lose(&mut self, keeping: &mut Keeping, loss: Loss, rng: &mut Rng) -> bool {
-        if loss == Loss::Damage {
-            self.heal();
-            // Damage to data synced within the last second looks like torn writes.
-            let marked = keeping.storage.sync().and_then(|()| keeping.storage.mark());
-            marked.expect("a disk without a fault");
+    /// Ends the process in the middle of its pending writes. Describes any damage.
+    fn lose(&mut self, keeping: &mut Keeping, loss: Loss, rng: &mut Rng) -> Vec<String> {
+        if loss == Loss::End && rng.below(4) > 0 {
+            keeping.queue.clear(); // the newest write is then likely to be acknowledged
         }
         let operations = rng.below(12);
         self.all().iter().for_each(|disk| disk.fail_after(Some(operations)));
@@ -146,15 +146,22 @@ impl Machine {
         if loss != Loss::Killed {
             self.boots += 1;
         }
-        let mut hits_seen = false;
-        if loss == Loss::Damage {
-            match rng.below(8) {
-                0 => *self = Machine { boots: self.boots, ..Machine::default() }, // another disk
-                1 => self.all().iter().for_each(|disk| hits_seen |= damage(disk, &mut chance)),
-                which => hits_seen = damage(self.all()[which as usize % 3], &mut chance),
+        match (loss, rng.below(8)) {
+            (Loss::Killed | Loss::Power, _) => Vec::new(),
+            (Loss::End, _) => {
+                self.log.damage_end(rng.below(END_DAMAGES), &mut chance).into_iter().collect()
+            }
+            (Loss::Damage, 0) => {
+                *self = Machine { boots: self.boots, ..Machine::default() };
+                vec!["another disk".to_owned()]
+            }
+            (Loss::Damage, 1) => {
+                self.all().iter().filter_map(|disk| damage(disk, &mut chance)).collect()
+            }
+            (Loss::Damage, which) => {
+                damage(self.all()[which as usize % 3], &mut chance).into_iter().collect()
             }
         }
-        hits_seen
     }
 }
 
@@ -163,13 +170,14 @@ fn storage_bug(bug: Option<Planted>) -> Option<StorageBug> {
     match bug {
         Some(Planted::SyncForgotten) => Some(StorageBug::SyncForgotten),
         Some(Planted::PowerCutIgnored) => Some(StorageBug::PowerCutIgnored),
+        Some(Planted::CutIgnored) => Some(StorageBug::CutIgnored),
         _ => None,
     }
 }
 
-/// Damages some file; true if that is `seen`.
-fn damage(disk: &Simulated, chance: &mut Chance) -> bool {
-    disk.bytes() > 0 && disk.damage(chance).starts_with("seen at ")
+/// Damages some file, if there is one.
+fn damage(disk: &Simulated, chance: &mut Chance) -> Option<String> {
+    (disk.bytes() > 0).then(|| disk.damage(chance))
 }
 
 impl Keeping {
@@ -212,6 +220,7 @@ impl World {
         self.note(|| format!("node {node} was {past:?}: {damage}"));
         match past {
             Past::Same { .. } => self.report.disks.came_back_same += 1,
+            Past::Promised { .. } => self.report.disks.came_back_promised += 1,
             Past::Doubtful => self.report.disks.came_back_new += 1,
             Past::None if is_first => {}
             Past::Lost | Past::None => self.report.disks.came_back_bare += 1,
@@ -388,10 +397,10 @@ impl World {
         let node = self.node_of(slot);
         let Some(process) = &mut self.nodes[slot] else { return };
         let Some(mut keeping) = process.keeping.take() else { return };
-        if self.machines[node].lose(&mut keeping, loss, &mut self.rng) {
-            self.note(|| format!("the file `seen` of {slot} is damaged"));
-            self.copies.note_unsure(slot);
+        for damage in self.machines[node].lose(&mut keeping, loss, &mut self.rng) {
+            self.note(|| format!("a disk of {slot} is damaged: {damage}"));
         }
+        self.report.disks.damaged_ends += u64::from(loss == Loss::End);
         self.report.disks.power_cuts += u64::from(loss == Loss::Power);
         self.report.disks.damaged += u64::from(loss == Loss::Damage);
     }
@@ -400,19 +409,38 @@ impl World {
     pub(crate) fn loss_of(&mut self, slot: usize) -> Option<Loss> {
         let can_lose = self.can_lose(slot);
         let has_disk = self.nodes[slot].as_ref().is_some_and(|process| process.keeping.is_some());
-        if !has_disk || !self.formed {
+        if !has_disk {
             return can_lose.then_some(Loss::Power);
         }
         Some(match self.rng.below(6) {
-            0 if can_lose => Loss::Damage,
+            0 if can_lose && self.formed => Loss::Damage,
             1..=3 if can_lose || self.mix.is_sync => Loss::Power,
             _ => Loss::Killed,
         })
     }
 
+    /// Damages the newest write of a node that the others can do without.
+    pub(crate) fn damage_end(&mut self) {
+        let Some(slot) = self.victim() else { return };
+        if !self.formed || !self.has_disk(slot) || !self.can_lose(slot) {
+            return;
+        }
+        self.crash(slot, Loss::End);
+        // The lost write is missed most while the node with its other copy is away.
+        let ends = self.nodes.iter().enumerate().filter_map(|(slot, process)| {
+            let (last, term) = process.as_ref()?.replica.core()?.last();
+            Some((term, last, slot))
+        });
+        if let Some((.., newest)) = ends.max()
+            && self.rng.below(2) == 0
+        {
+            self.isolate(newest);
+        }
+    }
+
     /// All nodes with disks lose their power at once.
     pub(crate) fn cut_power(&mut self) {
-        if !self.formed || !self.mix.is_sync {
+        if !self.mix.is_sync {
             return;
         }
         self.note(|| "the power is cut everywhere".to_string());

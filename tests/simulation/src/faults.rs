@@ -37,10 +37,12 @@ pub(crate) enum Fault {
     Blackout,
     /// A disk is copied, or put back as it was.
     PutBack,
+    /// The newest write of a log is damaged.
+    DamagedEnd,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 12] = [
+    pub(crate) const ALL: [Fault; 13] = [
         Fault::Crash,
         Fault::Partition,
         Fault::Cut,
@@ -53,6 +55,7 @@ impl Fault {
         Fault::Operator,
         Fault::Blackout,
         Fault::PutBack,
+        Fault::DamagedEnd,
     ];
 }
 
@@ -75,6 +78,7 @@ impl World {
             Fault::Operator => self.mix.operate_every_ms,
             Fault::Blackout => self.mix.blackout_every_ms,
             Fault::PutBack => self.mix.put_back_every_ms,
+            Fault::DamagedEnd => self.mix.damaged_end_every_ms,
         }
     }
 
@@ -95,6 +99,7 @@ impl World {
             Fault::Operator => self.operate()?,
             Fault::Blackout => self.cut_power(),
             Fault::PutBack => self.copy_or_put_back(),
+            Fault::DamagedEnd => self.damage_end(),
         }
         self.plan_fault(fault);
         Ok(())

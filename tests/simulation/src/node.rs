@@ -90,7 +90,7 @@ impl Process {
         mut keeping: Option<Keeping>,
     ) -> Result<Self, String> {
         let past = keeping.as_ref().map(Keeping::past);
-        let run = if matches!(past, Some(Past::Same { .. })) { seed as u32 } else { 0 };
+        let run = if past.and_then(Past::resumed).is_some() { seed as u32 } else { 0 };
         let path = Arc::new(Capture::default());
         path.set_origin(origin_of(identity, run));
         let params = database_params(bug);
@@ -106,10 +106,13 @@ impl Process {
             Some(keeping) => keeping.load(identity.incarnation.0, &applier)?,
             None => None,
         };
-        let replica = match stored {
+        let mut replica = match stored {
             None => Replica::new(settings, applier, dictionary, seed, local),
             Some(stored) => Replica::restored(settings, applier, dictionary, seed, local, stored),
         };
+        if let Some(Past::Promised { run, .. }) = past {
+            replica = replica.with_promise(run);
+        }
         let procedures = Arc::new(crate::calls::procedures());
         let replica = replica.with_procedures(Arc::clone(&procedures));
         Ok(Self {

@@ -100,6 +100,8 @@ pub struct Mix {
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or put back; 0 for never.
     pub put_back_every_ms: u64,
+    /// Mean time between two logs whose newest write is damaged, ms; 0 for never.
+    pub damaged_end_every_ms: u64,
     /// Nodes without a disk, by bit.
     pub diskless: u64,
     /// How many of a million writes meet a disk that fails or is full.
@@ -183,6 +185,7 @@ impl Mix {
             sync_ms: 0,
             blackout_every_ms: 0,
             put_back_every_ms: 0,
+            damaged_end_every_ms: 0,
             diskless: 0,
             disk_trouble: 0,
         };
@@ -217,6 +220,7 @@ impl Mix {
         self.diskless = if rng.below(4) == 0 { rng.below(1 << 7) } else { 0 };
         self.disk_trouble = *rng.pick(&[0, 0, 1_000, 20_000]);
         self.put_back_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 800) };
+        self.damaged_end_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 1_500) };
         self.recovers = false;
         // A disk belongs to one process, and must not be inherited by another node.
         self.double_every_ms = 0;

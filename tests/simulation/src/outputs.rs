@@ -1,7 +1,7 @@
 //! Carries out the outputs of replicas, and checks their answers.
 
 use quorate_cluster::ClusterError;
-use quorate_cluster::replica::{Output, PeerMessage};
+use quorate_cluster::replica::{Output, PeerMessage, Trust};
 use quorate_cluster::wire::Stamp;
 use quorate_engine::{Acknowledged, CommitError, Index, Outcome, TransactionId};
 
@@ -94,7 +94,13 @@ impl World {
                 }
                 return self.remember(slot, memory);
             }
-            Output::Provenance(provenance) => process.provenance = provenance,
+            Output::Provenance(provenance) => {
+                process.provenance = provenance;
+                if provenance.trust == Trust::InQuestion {
+                    self.report.disks.in_question += 1;
+                    self.copies.note_unsure(slot);
+                }
+            }
             _ => {}
         }
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) struct Copies {
     put_back: Option<usize>,
     /// How many more starts of that node the others can catch, while only they know.
     starts_left: Option<u64>,
-    /// The slots of nodes that had their file `seen` damaged, and are not ready again.
+    /// The slots of nodes that are or will be in question, and are not ready again.
     unsure: BTreeSet<usize>,
 }
 
@@ -48,7 +48,7 @@ impl Copies {
         }
     }
 
-    /// Damage hit the file by which this node tells whether its disk was put back.
+    /// This node has lost a promise, or cannot tell that it has not.
     pub(crate) fn note_unsure(&mut self, slot: usize) {
         self.unsure.insert(slot);
     }
@@ -105,7 +105,7 @@ impl World {
         }
     }
 
-    fn has_disk(&self, slot: usize) -> bool {
+    pub(crate) fn has_disk(&self, slot: usize) -> bool {
         self.nodes[slot].as_ref().is_some_and(|process| process.keeping.is_some())
     }
 

@@ -23,6 +23,12 @@ pub struct Disks {
     pub full: u64,
     /// Disks that were damaged.
     pub damaged: u64,
+    /// Logs whose newest write was damaged.
+    pub damaged_ends: u64,
+    /// Nodes that came into question.
+    pub in_question: u64,
+    /// Nodes that came back between their promise to form the cluster and their first state.
+    pub came_back_promised: u64,
     /// Nodes that came back as the same incarnation, as a new one with old state, and with nothing.
     pub came_back_same: u64,
     /// See [`Disks::came_back_same`].
@@ -261,7 +267,7 @@ impl Report {
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
             "came_back_bare" if has_disks => 1,
-            "put_back" if has_disks => 20,
+            "put_back" | "damaged_ends" | "in_question" if has_disks => 20,
             "put_back_unseen" if has_disks => 2,
             // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
@@ -396,6 +402,9 @@ impl Disks {
             ("failed_disks", &mut self.failed_disks),
             ("full", &mut self.full),
             ("damaged", &mut self.damaged),
+            ("damaged_ends", &mut self.damaged_ends),
+            ("in_question", &mut self.in_question),
+            ("came_back_promised", &mut self.came_back_promised),
             ("came_back_same", &mut self.came_back_same),
             ("came_back_new", &mut self.came_back_new),
             ("came_back_bare", &mut self.came_back_bare),

@@ -273,7 +273,10 @@ impl Member {
 
     /// True once a quorum has a different state: nothing is answered any more.
     pub(super) fn has_diverged(&self) -> bool {
-        matches!(self.end, Some(Err(ClusterError::Diverged { .. })))
+        matches!(
+            self.end,
+            Some(Err(ClusterError::Diverged { .. } | ClusterError::Contradicted { .. }))
+        )
     }
 }
 

@@ -16,6 +16,7 @@ use super::leading::Leading;
 use super::requests::Done;
 use super::transfer::Hold;
 use crate::error::ClusterError;
+use crate::event::ClusterEvent;
 
 /// Sizes of the applied entries that the core still keeps, to bound its memory.
 #[derive(Debug, Default)]
@@ -59,6 +60,11 @@ impl Member {
             CoreOutput::Commit { upto, early } => self.apply(node, upto, early),
             CoreOutput::Role { .. } => self.role_changed(node),
             CoreOutput::Truncated { .. } => node.counters.truncations += 1,
+            CoreOutput::Contradicted { by, .. } => {
+                node.event(ClusterEvent::Diverged(node.identity().node));
+                let (leader, index) = (by.node, node.applier.applied());
+                self.end = Some(Err(ClusterError::Contradicted { leader, index }));
+            }
             CoreOutput::NeedImage { to } => self.start_image(node, to),
             CoreOutput::ReadReady { token, index } => self.read_ready(node, token, index),
             CoreOutput::ReadRefused { token, .. } => self.read_refused(token),

@@ -152,6 +152,9 @@ impl Member {
         let StoredLog { hard, entries, commit } = stored.unwrap_or_else(new);
         // A process before this one may have led any term until now.
         let last_led = if is_new { Term(0) } else { hard.term };
+        // The others may have gone on since an earlier process promised to form the cluster.
+        let is_late = last == EntryIndex(0) && node.witness.has_run_before();
+        let has_arrived = is_origin && !is_late || node.settings.planted(ReplicaBug::ReadyTooEarly);
         let start = Start { hard, last, last_term, config: config.clone(), entries, commit };
         let core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
         let mut member = Self {
@@ -170,7 +173,7 @@ impl Member {
             joiners: BTreeMap::new(),
             transfers: Transfers::default(),
             farewell: Farewell::new(stopped),
-            arrival: Arrival::new(is_origin || node.settings.planted(ReplicaBug::ReadyTooEarly)),
+            arrival: Arrival::new(has_arrived),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),

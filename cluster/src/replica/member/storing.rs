@@ -106,6 +106,14 @@ impl Member {
         }));
     }
 
+    /// Tells an idle disk how far its log is committed. Otherwise it learns that only with the next
+    /// entry, and after a restart the newest commit could be replaced without notice.
+    pub(in super::super) fn persist_commit(&self, node: &mut Node) {
+        if node.settings.is_durable && node.persisted == node.persisting {
+            node.output(Output::Persist(Persist::plain(node.persisting, self.core.commit())));
+        }
+    }
+
     /// More of the requested writes are stored.
     pub(in super::super) fn persisted(&mut self, node: &mut Node) {
         let sequence = node.persisted.saturating_sub(self.persisted_before);

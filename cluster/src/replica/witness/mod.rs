@@ -11,12 +11,13 @@
 //!   before any of its messages count.
 //! * The witnesses that know more may be away. But copied files can be told from the originals, so
 //!   a node that finds copies asks on its own. So does a node that cannot read its [`Memory`].
+//! * A node whose log ends in a broken write asks too: it may have acknowledged that write.
 //!
 //! ```text
 //!             a peer knows more          enough witnesses have answered
 //!   Plain ------------------------> InQuestion -----------------------------------> Cleared
-//!     its files are copies ---------^   |
-//!                                       | a leader goes on without it
+//!     its files are copies, --------^   |
+//!     or its log was cut                | a leader goes on without it
 //!                                       +------------------------> a new incarnation, which joins
 //! ```
 //!
@@ -30,6 +31,11 @@
 //! two restrictions: it votes for no candidate with a log older than that one, and in no term that
 //! any of the peers knew. This is safe provided that no leader exists that might still count on the
 //! node's earlier acknowledgements.
+//!
+//! A power cut can cut the log of every node, and the cluster must come back by itself then, also
+//! if a node without a disk has lost its incarnation in it. So if a cut is the only doubt, a node
+//! that is back as another incarnation answers for its old one, whose log is gone. Only a real loss
+//! on both nodes, or of a whole quorum, can then lose a commit, which waiting cannot restore.
 //!
 //! A witness keeps its doubt until the node comes with a disk that has caught up. The claim of a
 //! cleared process is not enough: that process may be killed before its disk records any doubt. The
@@ -99,6 +105,8 @@ pub struct Memory {
     pub incarnation: Incarnation,
     /// This node is in question.
     pub is_in_question: bool,
+    /// If it is in question, the only reason is that its log ended in a broken write.
+    pub is_only_cut: bool,
     /// Its records of other nodes. Under its own id, `run` is the number of runs that it skipped.
     pub seen: BTreeMap<NodeId, Seen>,
 }
@@ -144,6 +152,8 @@ struct Aside {
 #[derive(Debug, Default)]
 pub(super) struct Witness {
     says: Provenance,
+    /// See [`Memory::is_only_cut`].
+    is_only_cut: bool,
     seen: BTreeMap<NodeId, Seen>,
     /// The records have changed since they were stored.
     is_unstored: bool,
@@ -151,7 +161,8 @@ pub(super) struct Witness {
     /// The configuration with which `seen` was compared last.
     config: Option<Config>,
     aside: BTreeMap<NodeId, Aside>,
-    /// While this node is in question: each peer's newest answer; `None` from the first release.
+    /// While this node is in question: each peer's newest answer; `None` from the first release,
+    /// and from a peer without state.
     answers: BTreeMap<Identity, Option<Testimony>>,
     asked_at: Ticks,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
@@ -185,7 +196,16 @@ impl Witness {
         let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
         let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
         let says = Provenance { run, tag: settings.run, end, trust };
-        Self { says, seen: memory.seen, ..Self::default() }
+        let is_only_cut = is_in_question && memory.is_only_cut;
+        Self { says, is_only_cut, seen: memory.seen, ..Self::default() }
+    }
+
+    pub(super) fn has_run_before(&self) -> bool {
+        self.says.run > 0
+    }
+
+    pub(super) fn is_only_cut(&self) -> bool {
+        self.is_only_cut
     }
 
     pub(super) fn is_in_question(&self) -> bool {
@@ -208,14 +228,28 @@ impl Witness {
     fn newest_log<'a>(&'a self, core: &'a Core) -> ((Term, EntryIndex), &'a Config) {
         let (last, last_term) = core.last();
         let mut newest = ((last_term, last), core.config());
-        for answer in self.answers.values().flatten() {
-            if let Testimony::Log { last, last_term, config, .. } = answer
+        for (who, answer) in &self.answers {
+            if let Some(Testimony::Log { last, last_term, config, .. }) = answer
                 && (*last_term, *last) > newest.0
+                && !(self.is_only_cut && is_successor(config, *who))
             {
                 newest = ((*last_term, *last), config);
             }
         }
         newest
+    }
+
+    /// Whether this member has answered, or a later incarnation that may answer for it.
+    fn has_word_of(&self, who: Identity) -> bool {
+        let answers_for = |other: &Identity| self.is_only_cut && other.node == who.node;
+        self.answers.contains_key(&who) || self.answers.keys().any(answers_for)
+    }
+
+    /// Whether the answers are enough for the node `own`, if this configuration is the newest.
+    fn has_answers_for(&self, config: &Config, own: Identity) -> bool {
+        let is_silent = |who: &Identity| *who != own && !self.has_word_of(*who);
+        let mut voters = config.identities().into_iter().filter(|who| config.rank_of(*who) > 0);
+        has_heard_enough(config, own, &self.answers) || !voters.any(|who| is_silent(&who))
     }
 
     /// Whether this peer once had more than it reports now, even if it is cleared.
@@ -269,6 +303,12 @@ impl Witness {
             debug_assert_ne!(id, node.identity().node, "a node set itself aside");
         }
     }
+}
+
+/// Whether `who` holds the log of an earlier incarnation of its node. It cannot be elected, so a
+/// node that voted for no older log would wait for ever.
+fn is_successor(config: &Config, who: Identity) -> bool {
+    !config.contains(who) && config.identities().iter().any(|member| member.node == who.node)
 }
 
 fn skipped_runs(seen: &BTreeMap<NodeId, Seen>, own: Identity) -> u32 {

@@ -5,10 +5,10 @@ use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, NodeId, Role, 
 use tracing::{info, warn};
 
 use super::super::api::Output;
-use super::super::message::PeerMessage;
+use super::super::message::{PeerMessage, Standing};
 use super::super::planted::ReplicaBug;
 use super::super::{Replica, Stage};
-use super::{Aside, Memory, Provenance, Seen, Testimony, Trust, has_heard_enough};
+use super::{Aside, Memory, Provenance, Seen, Testimony, Trust};
 
 /// How often a node in question asks, ms.
 const ASK_EVERY_MS: Ticks = 50;
@@ -105,7 +105,7 @@ impl Replica {
         let (_, config) = witness.newest_log(member.core());
         let is_silent = |who: &Identity| {
             let is_voter = *who != self.node.identity() && config.rank_of(*who) > 0;
-            is_voter && !witness.answers.contains_key(who)
+            is_voter && !witness.has_word_of(*who)
         };
         let silent = config.identities().into_iter().filter(is_silent);
         silent.map(|who| who.node).filter(|_| witness.is_in_question()).collect()
@@ -116,9 +116,9 @@ impl Replica {
         let says = self.node.witness.says;
         self.node.output(Output::Provenance(says));
         if self.node.witness.is_in_question() {
-            warn!(
-                "this node's files were copied: it takes no part until others know if it had more"
-            );
+            let why =
+                if self.node.witness.is_only_cut { "log was cut" } else { "files were copied" };
+            warn!("this node's {why}: it takes no part until others know if it had more");
             self.hold_back(true);
             self.look_at_testimonies(); // a single node has no witnesses to ask
         }
@@ -160,6 +160,12 @@ impl Replica {
                 }
             }
             _ if is_linked => return false,
+            PeerMessage::Standing(Standing::Blank | Standing::Joining { .. })
+                if self.node.witness.is_only_cut && self.node.witness.is_in_question() =>
+            {
+                self.node.witness.answers.entry(from).or_default();
+                self.look_at_testimonies();
+            }
             // The peer treats this connection as a link: it missed that it is in question, or it
             // asked before it was cleared.
             _ => match aside.and_then(|aside| aside.told_at) {
@@ -212,6 +218,7 @@ impl Replica {
         // A peer that got this report must not find less in the next handshake.
         witness.says.end = witness.says.end.max(holds);
         let says = witness.says;
+        member.persist_commit(&mut self.node);
         self.node.output(Output::Provenance(says));
         let links = self.node.links.values().filter(|link| link.provenance.is_some());
         for peer in links.map(|link| link.identity).collect::<Vec<_>>() {
@@ -259,9 +266,10 @@ impl Replica {
         let listed = |node: &NodeId| self.node.roster.get(*node).is_some();
         witness.seen.retain(|node, _| listed(node));
         let is_in_question = witness.is_in_question() || witness.is_catching_up;
-        let seen = witness.seen.clone();
+        let (is_only_cut, seen) = (is_in_question && witness.is_only_cut, witness.seen.clone());
         let incarnation = self.node.identity().incarnation;
-        self.node.output(Output::Remember(Memory { incarnation, is_in_question, seen }));
+        let memory = Memory { incarnation, is_in_question, is_only_cut, seen };
+        self.node.output(Output::Remember(memory));
     }
 
     /// Resets the provenance for a new incarnation, which has no past to doubt.
@@ -273,7 +281,7 @@ impl Replica {
         witness.aside.clear();
         witness.answers.clear();
         (witness.is_catching_up, witness.complete_with) = (false, None);
-        witness.is_doubt_on_disk = false;
+        (witness.is_doubt_on_disk, witness.is_only_cut) = (false, false);
         let says = witness.says;
         self.node.output(Output::Provenance(says));
     }
@@ -308,7 +316,10 @@ impl Replica {
     /// Answers a peer in question.
     fn testify(&mut self, peer: Identity) {
         debug_assert!(self.node.witness.is_aside(peer.node), "a testimony for linked {peer:?}");
-        let Stage::Member(member) = &self.stage else { return };
+        let Stage::Member(member) = &self.stage else {
+            // The standing says that this node has no log.
+            return self.node.output(Output::send(peer, PeerMessage::Standing(self.standing())));
+        };
         let core = member.core();
         let leads = core.role() == Role::Leader && core.has_committed_in_term();
         let testimony = if leads && core.connected_quorum() {
@@ -322,7 +333,9 @@ impl Replica {
     }
 
     fn hear_testimony(&mut self, from: Identity, testimony: &Testimony) {
-        let Stage::Member(member) = &self.stage else { return };
+        let Stage::Member(member) = &self.stage else {
+            return self.hear_testimony_without_state(from, testimony);
+        };
         match (testimony, self.node.witness.says.trust) {
             // This node has since received everything that it lacked. The witness may have been
             // away for long, and may no longer be a member: its old record must not stop the
@@ -331,6 +344,12 @@ impl Replica {
                 self.trust(Trust::Cleared);
             }
             (Testimony::HadMore, Trust::Plain) => self.come_into_question(from),
+            (Testimony::HadMore, Trust::InQuestion) if self.node.witness.is_only_cut => {
+                warn!(node = from.node.0, "this node had more, as another node knows");
+                let witness = &mut self.node.witness;
+                (witness.is_only_cut, witness.is_unstored) = (false, true);
+                self.remember();
+            }
             (Testimony::Replaced, Trust::InQuestion) => {
                 warn!("the cluster went on without this node, which takes its state anew");
                 let (genesis, epoch) = (member.genesis().clone(), self.node.epoch);
@@ -349,6 +368,20 @@ impl Replica {
         }
     }
 
+    /// A node that kept its identity for a promise may have had a state under it, if its disk was
+    /// put back to that moment. It has nothing to lose, so it becomes a new incarnation.
+    fn hear_testimony_without_state(&mut self, from: Identity, testimony: &Testimony) {
+        if *testimony != Testimony::HadMore || !self.node.witness.has_run_before() {
+            return;
+        }
+        warn!(node = from.node.0, "this node's disk was put back, as another node knows");
+        if let Stage::Joining(joining) = &self.stage {
+            return self.be_reborn(joining.genesis.clone(), self.node.epoch);
+        }
+        self.break_links();
+        self.take_new_identity();
+    }
+
     /// Clears this node once all peers that may have decided something together with it have
     /// answered.
     fn look_at_testimonies(&mut self) {
@@ -358,7 +391,7 @@ impl Replica {
             return;
         }
         let ((newest, config), mut newest_term) = (witness.newest_log(core), Term(0));
-        let mut are_enough = has_heard_enough(config, core.identity(), &witness.answers);
+        let mut are_enough = witness.has_answers_for(config, core.identity());
         for answer in witness.answers.values().flatten() {
             let Testimony::Log { term, is_led, .. } = answer else { continue };
             newest_term = newest_term.max(*term);
@@ -381,6 +414,7 @@ impl Replica {
             "this node's disk was put back to an earlier state, as another node knows: it takes no \
              part until the others are there"
         );
+        self.node.witness.is_only_cut = false;
         self.trust(Trust::InQuestion);
         self.hold_back(true);
     }

@@ -109,3 +109,39 @@ fn a_stale_suffix_is_neither_acknowledged_nor_committed() {
     });
     assert_eq!(acknowledged, Some((EntryIndex(1), 9)));
 }
+
+/// Node 1 has committed three entries of term 1, and forgotten those up to `base`.
+fn contradicted_at(base: u64, previous: (u64, u64), index: u64, commit: u64) -> Option<u64> {
+    let mut start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
+    start.entries = (1..=3).map(|index| noop(index, 1)).collect();
+    start.commit = EntryIndex(3);
+    let mut core = Core::new(Settings::default(), id(1), start, 0);
+    let mut out = Vec::new();
+    core.step(0, Input::Compact { upto: EntryIndex(base) }, &mut out);
+    let body = MessageBody::Append {
+        previous: EntryIndex(previous.0),
+        previous_term: Term(previous.1),
+        entries: vec![noop(index, 2)],
+        commit: EntryIndex(commit),
+        durable: EntryIndex(index),
+        round: 0,
+    };
+    let message = Message { term: Term(2), body };
+    core.step(0, Input::Receive { from: id(0), message }, &mut out);
+    let at = out.iter().find_map(|output| match output {
+        Output::Contradicted { at, .. } => Some(at.0),
+        _ => None,
+    });
+    let is_answered = out.iter().any(|output| matches!(output, Output::Send { .. }));
+    assert!(at.is_none() || !is_answered && core.last() == (EntryIndex(3), Term(1)), "{out:?}");
+    at
+}
+
+#[test]
+fn a_follower_reports_a_leader_that_committed_other_entries() {
+    assert_eq!(contradicted_at(0, (1, 1), 2, 2), Some(2));
+    assert_eq!(contradicted_at(0, (3, 2), 4, 4), Some(3));
+    assert_eq!(contradicted_at(3, (1, 1), 2, 2), Some(2), "an entry that is forgotten here");
+    assert_eq!(contradicted_at(0, (1, 1), 2, 1), None, "the leader has not committed it");
+    assert_eq!(contradicted_at(3, (3, 1), 4, 4), None, "the logs agree");
+}

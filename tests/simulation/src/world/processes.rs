@@ -62,18 +62,12 @@ impl World {
         let keeps = self.options.bug == Some(Planted::StaleIncarnation) && slot != twin;
         let life = if keeps { 1 } else { self.lives[slot] };
         // Later runs of this incarnation number their transactions from here on.
-        let mut incarnation = (u128::from(life) << 96) | ((slot as u128 + 1) << 40);
+        let new = (u128::from(life) << 96) | ((slot as u128 + 1) << 40);
         self.count_start(slot);
         let keeping = self.open_disk(slot)?;
-        let is_same = if let Some(Past::Same { incarnation: before, .. }) =
-            keeping.as_ref().map(Keeping::past)
-        {
-            incarnation = before;
-            true
-        } else {
-            false
-        };
-        let is_same = is_same && !self.copies.is_put_back(slot);
+        let resumed = keeping.as_ref().map(Keeping::past).and_then(Past::resumed);
+        let incarnation = resumed.map_or(new, |(before, _)| before);
+        let is_same = resumed.is_some() && !self.copies.is_put_back(slot);
         let identity = Identity::new(self.node_of(slot) as u32, incarnation);
         let seed = u128::from(self.rng.bits());
         let drift = self.mix.drift;
@@ -81,8 +75,9 @@ impl World {
         let clock = Clock::new(self.now, self.rng.below(1_000_000), rate);
         let (mix, bug, list) = (&self.mix, self.options.bug, self.operators.list());
         let clock = (self.now, clock);
-        // A process that starts again runs the next release of the program.
-        let is_next = self.lives[slot] > 1;
+        // A process that starts again runs the next release of the program, once the cluster has
+        // formed: nodes with different schemas refuse to form one.
+        let is_next = self.lives[slot] > 1 && (self.formed || !self.mix.disks);
         self.releases = self.releases.map(|release| release + usize::from(is_next));
         let dictionary = release_of(self.releases.unwrap_or(0));
         let mut process =

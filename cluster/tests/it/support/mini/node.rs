@@ -112,7 +112,7 @@ impl MiniNode {
         if let Some(storage) = &storage {
             settings.is_durable = true;
             settings.may_form = storage.past() != Past::Lost;
-            if let Past::Same { incarnation, run } = storage.past() {
+            if let Some((incarnation, run)) = storage.past().resumed() {
                 settings.identity.incarnation.0 = incarnation;
                 settings.run = run;
             }
@@ -130,10 +130,13 @@ impl MiniNode {
             .as_mut()
             .and_then(|storage| storage.load(identity.incarnation.0, &applier).unwrap());
         let dictionary = Arc::new(dictionary);
-        let replica = match stored {
+        let mut replica = match stored {
             None => Replica::new(settings, applier, dictionary, 77, 0),
             Some(stored) => Replica::restored(settings, applier, dictionary, 77, 0, stored),
         };
+        if let Some(Past::Promised { run, .. }) = storage.as_ref().map(Storage::past) {
+            replica = replica.with_promise(run);
+        }
         let procedures = Arc::default();
         let replica = replica.with_procedures(Arc::clone(&procedures));
         Self {

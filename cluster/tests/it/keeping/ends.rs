@@ -1,0 +1,199 @@
+//! Logs that end in a broken write: it may have been acknowledged, or merely torn.
+
+use std::fs;
+
+use super::{is_ready_within, machines};
+use crate::support::disks::{Disks, kill};
+use crate::support::mini::disk::{Chance, END_DAMAGES};
+use crate::support::mini::{Machine, Mini, settings};
+use crate::support::{add, amount, dictionary};
+use quorate_cluster::replica::{ReplicaSettings, Trust};
+use quorate_cluster::storage::Storage;
+use quorate_cluster::{ClusterError, Phase, StoppedNode};
+use quorate_consensus::Identity;
+use quorate_durable::DurableError;
+use quorate_engine::DatabaseParams;
+use quorate_log::LogError;
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+fn running(ranks: &[u32]) -> (Mini, Vec<Machine>) {
+    let disks = machines(ranks.len());
+    let mut mini = Mini::open(ranks, &disks, true);
+    assert!(is_ready_within(&mut mini, &ALL[..ranks.len()], 10_000));
+    mini.commit_when_ready("early");
+    (mini, disks)
+}
+
+/// Kills a node and starts it again. A damaged log is put aside, as `Database::open` does it.
+fn restart(mini: &mut Mini, node: usize, machine: &mut Machine) {
+    mini.nodes[node].storage = None;
+    let params = Machine::params(true, 1);
+    let storage = match Storage::open(machine.disks(), params) {
+        Err(DurableError::Log(LogError::Damaged { .. })) => {
+            machine.log = Default::default();
+            Storage::open_damaged(machine.disks(), params)
+        }
+        opened => opened,
+    };
+    let identity = Identity::new(node as u32, 777 + u128::from(mini.now()));
+    let ranks = vec![1; mini.nodes.len()];
+    mini.reboot(ReplicaSettings { identity, ..settings(node as u32, &ranks) }, storage.unwrap());
+}
+
+/// Nodes 0 and 1 acknowledge a commit while node 2 is cut off. Then node 1 is cut off too.
+fn acknowledged_by_two() -> (Mini, Vec<Machine>) {
+    let (mut mini, disks) = running(&[1; 3]);
+    [0, 1].into_iter().for_each(|node| mini.cut(node, 2));
+    mini.run(2_000);
+    mini.commit(1, "acknowledged");
+    mini.cut(0, 1);
+    (mini, disks)
+}
+
+fn assert_the_commit_survives(mini: &mut Mini, what: &str) {
+    assert!(!is_ready_within(mini, &[0, 2], 3_000), "{what}");
+    assert_eq!(mini.leader(), None, "{what}: a leader lacks an acknowledged commit");
+    assert!(is_ready_within(mini, &ALL, 20_000), "{what}");
+    mini.commit_when_ready("afterwards");
+    assert!(mini.nodes.iter().all(|node| node.knows("acknowledged")), "{what}");
+}
+
+#[test]
+fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started() {
+    for (way, starts) in (0..END_DAMAGES).flat_map(|way| [(way, 1), (way, 3)]) {
+        let (mut mini, mut disks) = acknowledged_by_two();
+        let what = disks[0].log.damage_end(way, &mut Chance(starts)).unwrap();
+        (0..starts).for_each(|_| restart(&mut mini, 0, &mut disks[0]));
+        assert_the_commit_survives(&mut mini, &what);
+    }
+}
+
+#[test]
+fn the_doubt_survives_a_start_on_a_disk_without_room_for_its_note() {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    disks[0].log.damage_end(3, &mut Chance(0)).unwrap();
+    disks[0].log.limit_files(Some(0));
+    restart(&mut mini, 0, &mut disks[0]);
+    assert!(!mini.store(0), "a write would destroy the evidence");
+    disks[0].log.heal();
+    restart(&mut mini, 0, &mut disks[0]);
+    assert_the_commit_survives(&mut mini, "a full disk");
+}
+
+#[test]
+fn damage_to_either_copy_of_the_state_loses_nothing() {
+    for copy in 0..2 {
+        let (mut mini, mut disks) = acknowledged_by_two();
+        let hard = mini.nodes[0].replica.core().unwrap().hard_state();
+        disks[0].log.edit(|files| files.get_mut("state").unwrap()[copy * 4096..][..4096].fill(0));
+        restart(&mut mini, 0, &mut disks[0]);
+        assert_eq!(mini.nodes[0].replica.core().unwrap().hard_state(), hard);
+        assert!(is_ready_within(&mut mini, &[0, 2], 10_000));
+        assert!(mini.nodes[2].knows("acknowledged"));
+    }
+}
+
+#[test]
+fn a_node_without_any_file_of_its_log_does_not_begin_empty() {
+    let (_, mut disks) = running(&[1]);
+    disks[0].log = Default::default();
+    for _ in 0..2 {
+        let opened = Storage::open(disks[0].disks(), Machine::params(true, 1));
+        assert!(matches!(opened, Err(DurableError::Log(LogError::Damaged { .. }))));
+    }
+}
+
+/// Each node has a write under way that no caller was told of.
+fn tear_all(mini: &mut Mini, disks: &mut [Machine]) {
+    mini.submit(0, "torn");
+    mini.settle();
+    for (node, disk) in disks.iter_mut().enumerate() {
+        disk.log.damage_end(node as u64 + 1, &mut Chance(0)).unwrap();
+        restart(mini, node, disk);
+    }
+}
+
+#[test]
+fn clusters_come_back_by_themselves_when_every_log_is_torn() {
+    for count in 1..=3 {
+        let (mut mini, mut disks) = running(&[1; 3][..count]);
+        for round in 0..2 {
+            tear_all(&mut mini, &mut disks);
+            assert!(is_ready_within(&mut mini, &ALL[..count], 20_000), "{count} nodes");
+            mini.commit_when_ready(&format!("round {round}"));
+            assert!(mini.nodes.iter().all(|node| node.knows("early")));
+        }
+        restart(&mut mini, 0, &mut disks[0]);
+        mini.run(1);
+        assert_eq!(mini.nodes[0].provenance.trust, Trust::Plain, "the doubt is over");
+    }
+}
+
+#[test]
+fn torn_logs_do_not_wait_for_an_incarnation_that_ended_with_the_power() {
+    let (mut mini, mut disks) = running(&[1; 3]);
+    tear_all(&mut mini, &mut disks);
+    mini.boot(ReplicaSettings { identity: Identity::new(2, 888), ..settings(2, &[1; 3]) });
+    assert!(is_ready_within(&mut mini, &ALL, 20_000));
+    assert!(mini.nodes.iter().all(|node| node.knows("early")));
+}
+
+#[test]
+fn a_node_that_was_idle_knows_its_newest_commit_after_a_restart() {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    mini.run(2_000);
+    mini.nodes[1].storage.as_mut().unwrap().mark().unwrap();
+    restart(&mut mini, 1, &mut disks[1]);
+    assert!(mini.nodes[1].knows("acknowledged"));
+}
+
+#[test]
+fn a_node_whose_commit_is_contradicted_stops_and_keeps_it() {
+    let (mut mini, disks) = running(&[1; 3]);
+    let checkpoints = [0, 1].map(|which| disks[0].checkpoints[which].copy());
+    let mut earlier = Machine { log: disks[0].log.copy(), checkpoints };
+    [0, 1].into_iter().for_each(|node| mini.cut(node, 2));
+    mini.run(2_000);
+    let index = mini.commit(1, "acknowledged");
+    // The whole disk goes back while its only witness is away, which no node can notice.
+    restart(&mut mini, 0, &mut earlier);
+    assert!(is_ready_within(&mut mini, &[0, 2], 10_000));
+    mini.commit(2, "later");
+    let leader = mini.leader().unwrap();
+    mini.link(1, leader);
+    mini.run_until("node 1 stops", |mini| mini.nodes[1].finished.is_some());
+    let leader = mini.nodes[leader].identity.node;
+    assert_eq!(mini.nodes[1].finished, Some(Err(ClusterError::Contradicted { leader, index })));
+    assert!(mini.nodes[1].knows("acknowledged") && !mini.nodes[1].knows("later"));
+    let status = mini.nodes[1].replica.status();
+    assert_eq!(status.phase, Phase::Ended);
+    assert!(status.waiting_for[0].1.contains("contradicts"), "{:?}", status.waiting_for);
+}
+
+/// Nodes 0 and 2 go on without a commit that only node 1 has kept.
+#[test]
+fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
+    let disks = Disks::new(3);
+    disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    let copied = disks.folder.path().join("copied");
+    crate::put_back::copy(&disks.path(0), &copied);
+    let nodes = disks.open_all(&[0, 1]);
+    add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
+    add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
+    nodes.into_iter().for_each(kill);
+    crate::put_back::put_back_unseen(&disks, &copied, 0);
+    // Node 1 must not be a witness, and the others must be in a later term than it is.
+    fs::remove_file(disks.path(1).join("log/seen")).unwrap();
+    for _ in 0..3 {
+        disks.open_all(&[0, 2]).into_iter().for_each(kill);
+    }
+    let nodes = disks.open_all(&[0, 2]);
+    add(&mut nodes[0].db.connect().unwrap(), "later", 1).unwrap();
+    let error = disks.open(1).err().unwrap().to_string();
+    assert!(error.contains("contradicts commits of this node"), "{error}");
+    let error = disks.open(1).err().unwrap().to_string();
+    assert!(error.contains("contradicted its commits"), "{error}");
+    let read = StoppedNode::read(&disks.path(1), dictionary(), DatabaseParams::default()).unwrap();
+    assert_eq!(amount(&read.database, "lost"), Some(2));
+}
