@@ -1,6 +1,8 @@
 //! Logs that end in a broken write: it may have been acknowledged, or merely torn.
 
 use std::fs;
+use std::path::Path;
+use std::sync::Arc;
 
 use super::{is_ready_within, machines};
 use crate::support::disks::{Disks, kill};
@@ -13,7 +15,7 @@ use quorate_cluster::{ClusterError, Phase, StoppedNode};
 use quorate_consensus::Identity;
 use quorate_durable::DurableError;
 use quorate_engine::DatabaseParams;
-use quorate_log::LogError;
+use quorate_log::{Folder, Log, LogError, Params};
 
 const ALL: [usize; 3] = [0, 1, 2];
 
@@ -171,6 +173,15 @@ fn a_node_whose_commit_is_contradicted_stops_and_keeps_it() {
     assert!(status.waiting_for[0].1.contains("contradicts"), "{:?}", status.waiting_for);
 }
 
+/// Puts a stopped node into a term that no node has used: entries are told apart by their terms.
+fn raise_term(folder: &Path) {
+    const TERM_AT: usize = 51; // see docs/formats.md
+    let disk = Arc::new(Folder::open(folder.join("log")).unwrap());
+    let (mut log, mut found) = Log::open(disk, Params::default()).unwrap();
+    found.state[TERM_AT..][..8].copy_from_slice(&1_000_u64.to_le_bytes());
+    log.save_state(&found.state).unwrap();
+}
+
 /// Nodes 0 and 2 go on without a commit that only node 1 has kept.
 #[test]
 fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
@@ -183,11 +194,8 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
     nodes.into_iter().for_each(kill);
     crate::put_back::put_back_unseen(&disks, &copied, 0);
-    // Node 1 must not be a witness, and the others must be in a later term than it is.
-    fs::remove_file(disks.path(1).join("log/seen")).unwrap();
-    for _ in 0..3 {
-        disks.open_all(&[0, 2]).into_iter().for_each(kill);
-    }
+    fs::remove_file(disks.path(1).join("log/seen")).unwrap(); // node 1 is no witness
+    raise_term(&disks.path(2));
     let nodes = disks.open_all(&[0, 2]);
     add(&mut nodes[0].db.connect().unwrap(), "later", 1).unwrap();
     let error = disks.open(1).err().unwrap().to_string();
