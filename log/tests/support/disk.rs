@@ -208,6 +208,13 @@ impl Simulated {
         }
     }
 
+    /// Cuts the power before any unsynced sector has left the system's cache.
+    pub fn lose_cache(&self) {
+        for content in self.machine().files.values_mut() {
+            (content.unsynced, content.forgotten) = (Vec::new(), Vec::new());
+        }
+    }
+
     /// Changes files as the test likes.
     pub fn edit(&self, edit: impl FnOnce(&mut BTreeMap<String, Vec<u8>>)) {
         let mut machine = self.machine();

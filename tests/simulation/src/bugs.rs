@@ -79,11 +79,11 @@ impl Planted {
         (Planted::OldEpochAccepted, 500),
         (Planted::SpeaksBeforeStored, 500),
         (Planted::SyncForgotten, 500),
-        (Planted::PowerCutIgnored, 500),
+        (Planted::PowerCutIgnored, 1_000),
         (Planted::ReadyTooEarly, 200),
         (Planted::ConflictToldAtOnce, 200),
         (Planted::OlderDiskAccepted, 500),
-        (Planted::CutIgnored, 500),
+        (Planted::CutIgnored, 1_000),
     ];
 
     /// Whether it shows only where nodes have disks.

@@ -61,6 +61,8 @@ pub(crate) enum Loss {
     Killed,
     /// The machine loses power: unsynced writes may or may not survive.
     Power,
+    /// The machine loses power, and all unsynced writes, which leaves no trace in the log.
+    Cache,
     /// The machine loses power, and some data on disk is damaged.
     Damage,
     /// The machine loses power, and the newest write of its log is damaged, synced or not.
@@ -139,7 +141,9 @@ impl Machine {
         let mut chance = Chance(rng.bits());
         for disk in self.all() {
             disk.heal();
-            if loss != Loss::Killed {
+            if loss == Loss::Cache {
+                disk.lose_cache();
+            } else if loss != Loss::Killed {
                 disk.lose_power(&mut chance);
             }
         }
@@ -147,7 +151,7 @@ impl Machine {
             self.boots += 1;
         }
         match (loss, rng.below(8)) {
-            (Loss::Killed | Loss::Power, _) => Vec::new(),
+            (Loss::Killed | Loss::Power | Loss::Cache, _) => Vec::new(),
             (Loss::End, _) => {
                 self.log.damage_end(rng.below(END_DAMAGES), &mut chance).into_iter().collect()
             }
@@ -401,7 +405,7 @@ impl World {
             self.note(|| format!("a disk of {slot} is damaged: {damage}"));
         }
         self.report.disks.damaged_ends += u64::from(loss == Loss::End);
-        self.report.disks.power_cuts += u64::from(loss == Loss::Power);
+        self.report.disks.power_cuts += u64::from(matches!(loss, Loss::Power | Loss::Cache));
         self.report.disks.damaged += u64::from(loss == Loss::Damage);
     }
 
@@ -419,13 +423,15 @@ impl World {
         })
     }
 
-    /// Damages the newest write of a node that the others can do without.
+    /// Takes the newest writes from a node that the others can do without: by damage, or by a
+    /// power cut if it does not wait for its disk.
     pub(crate) fn damage_end(&mut self) {
         let Some(slot) = self.victim() else { return };
         if !self.formed || !self.has_disk(slot) || !self.can_lose(slot) {
             return;
         }
-        self.crash(slot, Loss::End);
+        let is_cached = !self.mix.is_sync && self.rng.below(4) > 0;
+        self.crash(slot, if is_cached { Loss::Cache } else { Loss::End });
         // The lost write is missed most while the node with its other copy is away.
         let ends = self.nodes.iter().enumerate().filter_map(|(slot, process)| {
             let (last, term) = process.as_ref()?.replica.core()?.last();
