@@ -156,7 +156,6 @@ pub fn open_on(
         // The log is useless before the schema change, so both checkpoints must be newer.
         files.grown_bytes = durability.checkpoint_bytes;
     }
-    info!(name, index = applier.applied().0, cut = recovered.was_cut, "opened from disk");
     let keeper =
         Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), durability);
     let keeper = keeper.map_err(|error| {
@@ -220,7 +219,20 @@ fn load(
     let since = take_in(&database, &mut files, schema.as_ref())?;
     let now = Schema::new(database.dictionary(), since)
         .opened_by(&program, schema.as_ref().filter(|_| has_data));
+    log_opening(name, database.applier().applied(), recovered.was_cut);
     Ok(Loaded { path, database, files, recovered, schema, now })
+}
+
+fn log_opening(name: &str, index: Index, was_cut: bool) {
+    if was_cut {
+        warn!(
+            name,
+            last_index = index.0,
+            "the log ends in a broken write, which was cut off: a power cut tore it, or it was \
+             damaged later and may have held acknowledged commits"
+        );
+    }
+    info!(name, index = index.0, cut = was_cut, "opened from disk");
 }
 
 /// True if a log with this state belongs to a standalone database. Its state is a schema digest

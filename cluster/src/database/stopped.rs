@@ -66,7 +66,7 @@ impl StoppedNode {
         Ok(Self {
             cluster_id: head.genesis.cluster_id,
             position: (head.epoch.counter, term.0, index.0),
-            is_whole: matches!(storage.past(), Past::Same { .. }),
+            is_whole: matches!(storage.past(), Past::Same { .. }) && !storage.is_cut(),
             database,
         })
     }
