@@ -42,6 +42,8 @@ pub(crate) fn equal(dictionary: &Dictionary, ty: &Type, argument: Argument<'_>) 
         (Type::Unsigned(8), SqlValue::Real(number)) if number >= i64::MAX as f64 => {
             return Equal::Unknown;
         }
+        // The only number whose text can be the name of a member.
+        (Type::Enum(_), SqlValue::Real(f64::INFINITY)) => from_text(dictionary, ty, "Inf"),
         (Type::Float | Type::Double, value) => real(ty, &value),
         (Type::Binary(_) | Type::Blob, SqlValue::Blob(bytes)) => Some(Value::Bytes(bytes.into())),
         (_, SqlValue::Integer(number)) => integer(ty, number.into()),
@@ -51,6 +53,12 @@ pub(crate) fn equal(dictionary: &Dictionary, ty: &Type, argument: Argument<'_>) 
         _ => None,
     };
     key.map_or(Equal::None, Equal::One)
+}
+
+/// The number behind the text of a `uint8` from 2^63 on.
+pub(crate) fn wide_number(value: &SqlValue<'_>) -> Option<u64> {
+    let SqlValue::Text(text) = value else { return None };
+    text.parse().ok().filter(|number| *number > i64::MAX as u64)
 }
 
 impl Span {
@@ -69,6 +77,11 @@ impl Span {
         let value = compared(ty, argument);
         match (operator, &value) {
             (_, SqlValue::Null) => return false,
+            // The text of a great `uint8` is a number to SQLite, and less than any text.
+            (Operator::Above { .. }, _)
+                if has_numeric_text
+                    && matches!(ty, Type::Char(_) | Type::String)
+                    && wide_number(&value).is_some() => {}
             (Operator::Above { is_strict }, _) => {
                 self.low = bound(dictionary, ty, &value, is_strict)
             }
@@ -123,7 +136,7 @@ impl Span {
 fn compared<'a>(ty: &Type, argument: Argument<'a>) -> SqlValue<'a> {
     let value = argument.value();
     let SqlValue::Text(text) = &value else { return value };
-    let is_wide = *ty == Type::Unsigned(8) && text.parse().is_ok_and(|n: u64| n > i64::MAX as u64);
+    let is_wide = *ty == Type::Unsigned(8) && wide_number(&value).is_some();
     let is_number = matches!(ty, Type::Float | Type::Double) || integer_range(ty).is_some();
     if is_number && !is_wide {
         return argument.with_numeric_affinity();

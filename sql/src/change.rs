@@ -5,8 +5,10 @@
 //! * The INSERT of an UPSERT only proposes rows. Each one is inserted, or its conflict goes to
 //!   `UPDATE t SET ... WHERE _ref = ?`, with parameters in place of `excluded.column`.
 //! * `RETURNING x` is `SELECT x FROM t WHERE _written = 1`, on copies of the written rows.
+//!
+//! A column of `excluded` has no affinity in SQLite, so a parameter compares as it does.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use quorate::{Committed, Handle, Value};
@@ -28,13 +30,14 @@ pub(crate) struct Change {
     table: Rc<Table>,
     statement: Statement,
     on_violation: OnViolation,
+    is_joined: bool,
     omitted: Rc<[bool]>,
     upserts: Vec<Upsert>,
     returning: Option<Statement>,
 }
 
 struct Upsert {
-    /// The unique indexes whose conflicts it takes.
+    /// The unique indexes whose conflicts it takes, in the order in which it looks at them.
     indexes: Vec<usize>,
     /// Its parameters: those of the user, the reference to the row, each of `excluded`.
     update: Option<Statement>,
@@ -76,8 +79,9 @@ impl Session {
         let mut prepared = Prepared::new(StatementKind::Write, Action::Nothing);
         prepared.has_numeric_text = self.has_numeric_text(&facts) || dml.cut.is_some();
         prepared.description.parameters = statement.parameter_names();
-        let (upserts, returning) = (Vec::new(), None);
-        let mut change = Change { table, statement, on_violation, omitted, upserts, returning };
+        let (is_joined, upserts, returning) = (dml.is_joined, Vec::new(), None);
+        let mut change =
+            Change { table, statement, on_violation, is_joined, omitted, upserts, returning };
         if dml.cut.is_some() {
             match self.compile_clauses(sql, tokens, dml, &mut change) {
                 Ok(names) => prepared.description.parameters = names,
@@ -171,7 +175,10 @@ fn indexes_of(table: &Table, upsert: &shape::Upsert<'_>) -> Result<Vec<usize>, E
         };
         index.is_unique && upsert.target.as_ref().is_none_or(has_columns)
     };
-    let indexes: Vec<usize> = (0..table.indexes.len()).filter(is_meant).collect();
+    // If several rows are in the way, SQLite updates the row with the same rowid, else the row
+    // that the newest index finds.
+    let mut indexes: Vec<usize> = (0..table.indexes.len()).rev().filter(is_meant).collect();
+    indexes.sort_by_key(|at| table.numbered().is_none() || table.primary != Some(*at));
     if indexes.is_empty() && upsert.target.is_some() {
         let message = "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint";
         return Err(Error::new(ErrorKind::Statement, message));
@@ -256,13 +263,21 @@ impl Change {
             on_violation: self.on_violation,
             omitted: Rc::clone(&self.omitted),
             proposed: (!self.upserts.is_empty()).then(Vec::new),
+            joined: self.is_joined.then(BTreeMap::new),
             written: self.returning.is_some().then(Vec::new),
             blocked: (self.on_violation == OnViolation::Abort && self.upserts.is_empty())
                 .then(Vec::new),
             ..Writing::default()
         }));
-        let result = run_to_end(context, &mut self.statement, values);
-        let mut result = result.and_then(|_| self.upsert_all(context, values));
+        let mut result = match run_to_end(context, &mut self.statement, values) {
+            Ok(_) if self.is_joined => self.update_joined(context),
+            Ok(_) => self.upsert_all(context, values),
+            // The rows before the violation come first, and stay under OR FAIL.
+            Err(error) if error.kind() == ErrorKind::Constraint => {
+                self.upsert_all(context, values).and(Err(error))
+            }
+            Err(error) => Err(error),
+        };
         result = result.and_then(|()| self.move_keys(context));
         let writing = context.writing.take().unwrap_or_default();
         let mut changed = Changed {
@@ -312,6 +327,17 @@ impl Change {
         let (open, table) = (context.use_open()?, &*self.table);
         let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
         with_writing(context, |writing| writing.update_blocked(target))
+    }
+
+    fn update_joined(&self, context: &Context) -> Result<(), Error> {
+        let (open, table) = (context.use_open()?, &*self.table);
+        let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
+        let joined = with_writing(context, |writing| writing.joined.take()).unwrap_or_default();
+        for (step, (rowid, assignments)) in joined.into_iter().enumerate() {
+            context.interrupt.at_step(step)?;
+            with_writing(context, |writing| writing.update_row(target, rowid, assignments))?;
+        }
+        Ok(())
     }
 
     fn upsert_all(&mut self, context: &Context, values: &[SqlValue<'_>]) -> Result<(), Error> {

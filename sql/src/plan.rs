@@ -1,7 +1,12 @@
 //! The choice of an index for the conditions and the order that SQLite offers.
 //!
-//! SQLite checks every condition again on each row, but for a point by integers. So a plan may give
-//! too many rows, but never too few, and it must keep an order that it promises.
+//! A plan may give too many rows, but never too few, and it must keep an order that it promises.
+//!
+//! * Every condition that a plan relies on is one of its arguments, even `IS NULL`, which has no
+//!   value. Only so does SQLite learn where the plan is valid: a condition of a LEFT JOIN must not
+//!   select the rows of the left table.
+//! * SQLite checks every condition again on each row, but for the key of a point by integers.
+//! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks those equalities too.
 
 use std::rc::Rc;
 
@@ -16,6 +21,7 @@ pub(crate) enum Operator {
     In,
     /// `IS`, which finds NULL too.
     Is,
+    /// Its argument is NULL.
     IsNull,
     Above {
         is_strict: bool,
@@ -49,13 +55,16 @@ pub(crate) struct Request {
     pub(crate) has_collate: bool,
 }
 
-/// A way to read a table. Its arguments are those of `access`, then one for each of `matched`.
+/// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
+/// those that only `wide` needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) access: Access,
     /// Columns with an equality that `access` does not use. SQLite builds no index of its own on a
     /// virtual table, so a join would take quadratic time: the cursor builds a hash table instead.
     pub(crate) matched: Vec<usize>,
+    /// The equalities on `uint8` columns: the position of each argument, and its column.
+    pub(crate) wide: Vec<(usize, usize)>,
     /// The order that the plan promises.
     pub(crate) order: Vec<(usize, bool)>,
 }
@@ -91,16 +100,21 @@ pub(crate) struct Choice {
     pub(crate) arguments: Vec<(usize, bool)>,
     pub(crate) rows: f64,
     pub(crate) cost: f64,
-    /// At most one row comes.
+    /// At most one row comes. An UPDATE or DELETE then looks at the first row only.
     pub(crate) is_single: bool,
-    /// The row passes the conditions of the arguments for sure, so SQLite need not check them.
-    pub(crate) is_sure: bool,
+    /// The row passes the conditions of this many first arguments, so SQLite need not check them.
+    pub(crate) sure_arguments: usize,
 }
 
 /// The size assumed for every table. The engine counts records only under the lock of commits.
 const ROWS: f64 = 1e6;
 /// The cost of finding the start in an index, in rows.
 const SEEK: f64 = 10.0;
+/// SQLite tells `IN` from `=` for this many conditions. It runs a later `IN` as a loop.
+const REPORTED_LISTS: usize = 32;
+/// The share of the cost that is left by one more equality. At equal cost SQLite would take the
+/// plan that needs fewer other tables.
+const GAIN: f64 = 0.75;
 
 pub(crate) fn choose(table: &Table, request: &Request) -> Choice {
     let on_hidden = |column: usize| {
@@ -113,7 +127,7 @@ pub(crate) fn choose(table: &Table, request: &Request) -> Choice {
     let usable: Vec<&Condition> =
         request.conditions.iter().filter(|c| is_usable(table, request, c)).collect();
     if let Some(condition) = on_hidden(table.columns.len()) {
-        let mut choice = Choice::new(Access::Reference, &[condition], 1.0, 1.0);
+        let mut choice = Choice::new(Access::Reference, &[condition], 1.0, SEEK / 2.0);
         choice.match_wide_numbers(table, &usable);
         return Choice { is_single: true, ..choice };
     }
@@ -134,13 +148,17 @@ pub(crate) fn choose(table: &Table, request: &Request) -> Choice {
 
 fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
     let Some(column) = table.columns.get(condition.column) else { return false };
-    let has_collation = condition.collation.eq_ignore_ascii_case(column.collation());
+    let has_collation =
+        !compares_text(column) || condition.collation.eq_ignore_ascii_case(column.collation());
     // NaN and a pending autoid read as NULL, and are not null in an index.
     let has_true_nulls = !column.is_real() && column.ty != Type::Autoid;
     !column.is_json()
         && match condition.operator {
-            Operator::Equal => has_collation,
-            Operator::In => has_collation && (!request.has_collate || !reads_as_text(column)),
+            Operator::Equal => {
+                has_collation
+                    && (condition.position < REPORTED_LISTS || !differs_in_loop(column, request))
+            }
+            Operator::In => has_collation && !(request.has_collate && compares_text(column)),
             Operator::Is => has_collation && has_true_nulls,
             Operator::IsNull => has_true_nulls,
             Operator::Above { .. } | Operator::Below { .. } => has_collation && column.is_ordered(),
@@ -150,6 +168,17 @@ fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
 
 fn reads_as_text(column: &TableColumn) -> bool {
     column.is_text() || matches!(column.ty, Type::Enum(_) | Type::Ref(_))
+}
+
+/// False if no collation has a say. SQLite compares the text of a great `uint8` as a number.
+fn compares_text(column: &TableColumn) -> bool {
+    reads_as_text(column) || matches!(column.ty, Type::Date | Type::Time | Type::DateTime)
+}
+
+/// True if SQLite may compare the column wrongly when it loops over the values of an `IN` itself:
+/// it then forgets the affinity and the collation of the right side.
+fn differs_in_loop(column: &TableColumn, request: &Request) -> bool {
+    reads_as_text(column) || request.has_collate && compares_text(column)
 }
 
 fn without_index(table: &Table, request: &Request) -> Choice {
@@ -223,7 +252,9 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
     let is_exact = |column: &TableColumn| !column.is_text() && column.ty != Type::Unsigned(8);
     choice.is_single = is_point && index.parts.iter().all(|part| is_exact(&table.columns[part.0]));
     let is_signed = |part: &(usize, bool)| matches!(table.columns[part.0].ty, Type::Signed(_));
-    choice.is_sure = is_point && index.parts.iter().all(is_signed);
+    if is_point && index.parts.iter().all(is_signed) {
+        choice.sure_arguments = index.parts.len();
+    }
     Some(choice)
 }
 
@@ -255,19 +286,33 @@ fn direction(
 
 impl Choice {
     fn new(access: Access, used: &[&Condition], rows: f64, cost: f64) -> Choice {
-        let with_value = used.iter().filter(|c| c.operator != Operator::IsNull);
-        let arguments = with_value.map(|c| (c.position, c.operator == Operator::In)).collect();
-        let plan = Plan { access, matched: Vec::new(), order: Vec::new() };
-        Choice { plan, arguments, rows, cost, is_single: false, is_sure: false }
+        let arguments = used.iter().map(|c| (c.position, c.operator == Operator::In)).collect();
+        let plan = Plan { access, matched: Vec::new(), wide: Vec::new(), order: Vec::new() };
+        Choice { plan, arguments, rows, cost, is_single: false, sure_arguments: 0 }
     }
 
-    /// SQLite compares a `uint8` from 2^63 on rounded, so the cursor must see each such equality.
+    /// True if the plan would give wrong rows, should one of its equalities be a field of a row
+    /// value before `IN`. SQLite offers such a field as it offers `=`.
+    pub(crate) fn fears_row_values(&self, table: &Table, request: &Request) -> bool {
+        let is_used = |c: &&Condition| self.arguments.contains(&(c.position, false));
+        let equalities = request.conditions.iter().filter(|c| c.operator == Operator::Equal);
+        equalities.filter(is_used).any(|condition| match table.columns.get(condition.column) {
+            Some(column) => differs_in_loop(column, request),
+            None => request.has_collate,
+        })
+    }
+
     fn match_wide_numbers(&mut self, table: &Table, usable: &[&Condition]) {
-        for condition in usable.iter().filter(|c| c.operator == Operator::Equal) {
-            let is_used = self.arguments.iter().any(|(at, _)| *at == condition.position);
-            if !is_used && table.columns[condition.column].ty == Type::Unsigned(8) {
-                self.plan.matched.push(condition.column);
+        let is_wide = |c: &&&Condition| {
+            matches!(c.operator, Operator::Equal | Operator::Is)
+                && table.columns[c.column].ty == Type::Unsigned(8)
+        };
+        for condition in usable.iter().filter(is_wide) {
+            let used = self.arguments.iter().position(|(at, _)| *at == condition.position);
+            self.plan.wide.push((used.unwrap_or(self.arguments.len()), condition.column));
+            if used.is_none() {
                 self.arguments.push((condition.position, false));
+                self.cost *= GAIN;
             }
         }
     }
@@ -288,8 +333,7 @@ impl Choice {
         if !self.plan.matched.is_empty() && self.rows > 1000.0 {
             (self.rows, self.cost) = (self.rows / 1000.0, self.cost / 100.0);
         }
-        // At equal cost SQLite would take the plan without the column of the join.
-        let gain = 0.75_f64.powi(self.plan.matched.len() as i32);
+        let gain = GAIN.powi(self.plan.matched.len() as i32);
         (self.rows, self.cost) = (self.rows * gain, self.cost * gain);
     }
 }
@@ -317,6 +361,17 @@ impl Plan {
             text.extend([if at == 0 { " hashed by " } else { ", " }, &table.columns[*column].name]);
         }
         text
+    }
+}
+
+impl Access {
+    /// How many of the plan's arguments it takes.
+    pub(crate) fn arguments(&self) -> usize {
+        match self {
+            Access::Scan | Access::Groups => 0,
+            Access::Reference | Access::Written => 1,
+            Access::Index(access) => access.equal.len() + access.limits.len(),
+        }
     }
 }
 

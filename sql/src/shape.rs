@@ -3,6 +3,8 @@
 //! SQLite tells a virtual table neither which columns an INSERT names, nor does it run
 //! `ON CONFLICT` or `RETURNING` there. Expressions are never parsed here: they go back to SQLite.
 
+pub(crate) mod row_values;
+
 use quorate::Isolation;
 
 use crate::tokens::{Token, Tokens};
@@ -34,6 +36,8 @@ pub(crate) enum OnViolation {
 #[derive(Debug, Default)]
 pub(crate) struct Dml<'t> {
     pub(crate) is_insert: bool,
+    /// An UPDATE with `FROM`.
+    pub(crate) is_joined: bool,
     pub(crate) on_violation: OnViolation,
     pub(crate) alias: Option<String>,
     /// The columns that an INSERT names; none if it gives all.
@@ -192,6 +196,10 @@ pub(crate) fn dml<'t>(tokens: &'t [Token<'t>]) -> Result<Option<Dml<'t>>, Error>
         (dml.is_insert, dml.on_violation) = (true, on_violation(&mut reader));
     } else if reader.take("UPDATE") {
         dml.on_violation = on_violation(&mut reader);
+        let is_from = |pair: &[Token<'_>]| {
+            pair[1].depth == 0 && pair[1].is("FROM") && !pair[0].is("DISTINCT")
+        };
+        dml.is_joined = reader.0.windows(2).any(is_from);
     } else if !reader.take("DELETE") {
         return Ok(None);
     }

@@ -5,6 +5,7 @@
 #![allow(unsafe_code)] // calls to a C library
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int};
 use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
@@ -14,6 +15,7 @@ use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, ffi};
 
 use crate::context::Context;
+use crate::shape::row_values;
 use crate::{Error, ErrorKind, Session, SqlValue};
 
 // SAFETY: a session is not `Send` by itself for its `Rc`s, the pointers of SQLite, and cursors that
@@ -54,12 +56,20 @@ const _: () = {
     is_send::<(Connection, quorate::Connection, quorate::Transaction<'static>)>();
 };
 
+thread_local! {
+    /// Set by the planner, which SQLite calls on the thread that compiles, for a plan that must not
+    /// be offered the fields of a row value.
+    pub(crate) static FEARS_ROW_VALUES: Cell<bool> = const { Cell::new(false) };
+}
+
 /// A compiled statement.
 pub(crate) struct Statement {
     /// Valid until this is dropped.
     raw: NonNull<ffi::sqlite3_stmt>,
     connection: Rc<Connection>,
     pub(crate) parameters: usize,
+    /// The names of the columns in the user's text, if another text was compiled.
+    names: Vec<String>,
 }
 
 /// A column of a statement's result.
@@ -71,8 +81,19 @@ pub(crate) struct ResultColumn {
 }
 
 impl Statement {
-    /// Compiles the first statement of `sql`.
+    /// Compiles the first statement of `sql`; a second time if [`row_values`] must be hidden.
     pub(crate) fn new(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
+        FEARS_ROW_VALUES.set(false);
+        let statement = Statement::verbatim(connection, sql)?;
+        let Some(text) = row_values::hidden(sql, FEARS_ROW_VALUES.get()) else {
+            return Ok(statement);
+        };
+        let mut hidden = Statement::verbatim(connection, &text).map_err(|error| error.at(None))?;
+        hidden.names = statement.columns().into_iter().map(|column| column.name).collect();
+        Ok(hidden)
+    }
+
+    fn verbatim(connection: &Rc<Connection>, sql: &str) -> Result<Statement, Error> {
         let wrong = |message| Error::new(ErrorKind::Statement, message);
         let length = c_int::try_from(sql.len()).map_err(|_| wrong("the statement is too long"))?;
         let (mut raw, text) = (ptr::null_mut(), sql.as_ptr().cast());
@@ -89,7 +110,7 @@ impl Statement {
         let raw = NonNull::new(raw).ok_or_else(|| wrong("incomplete input"))?;
         // SAFETY: the statement was just made.
         let parameters = unsafe { ffi::sqlite3_bind_parameter_count(raw.as_ptr()) } as usize;
-        Ok(Statement { raw, connection: Rc::clone(connection), parameters })
+        Ok(Statement { raw, connection: Rc::clone(connection), parameters, names: Vec::new() })
     }
 
     /// Binds a copy of the value to the parameter at a position from 0.
@@ -182,8 +203,9 @@ impl Statement {
                 let table = ask(ffi::sqlite3_column_table_name)?;
                 Some((schema, table, ask(ffi::sqlite3_column_origin_name)?))
             };
+            let name = self.names.get(at as usize).cloned();
             ResultColumn {
-                name: ask(ffi::sqlite3_column_name).unwrap_or_default(),
+                name: name.or_else(|| ask(ffi::sqlite3_column_name)).unwrap_or_default(),
                 declared_type: ask(ffi::sqlite3_column_decltype),
                 origin: origin(),
             }

@@ -13,12 +13,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::{mem, ptr, slice};
 
+use quorate::schema::Type;
 use rusqlite::{Connection, ffi};
 
 use crate::context::Context;
 use crate::plan::{self, Choice, Condition, Operator, Request};
 use crate::rowid::unless_refused;
-use crate::sqlite::{Argument, parts, text};
+use crate::sqlite::{Argument, FEARS_ROW_VALUES, parts, text};
 use crate::tables::{Table, Tables};
 use crate::walk::{Cursor, Search, Walk};
 use crate::write::{self, Target};
@@ -199,9 +200,13 @@ unsafe extern "C" fn best_index(
     let binding = unsafe { &(*table.cast::<VirtualTable>()).binding };
     binding.run(|| {
         // SAFETY: `info` is that of this call.
-        unsafe {
-            answer(info, &binding.table, plan::choose(&binding.table, &request(info, binding)))
-        };
+        let request = unsafe { request(info, binding) };
+        let choice = plan::choose(&binding.table, &request);
+        if choice.fears_row_values(&binding.table, &request) {
+            FEARS_ROW_VALUES.set(true);
+        }
+        // SAFETY: as above, and the choice answers its request.
+        unsafe { answer(info, &binding.table, choice) };
         Ok(())
     })
 }
@@ -218,7 +223,7 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
     };
     // The rowid has the number -1. It stands for a column only if that always has the same value.
     let table = &binding.table;
-    let is_rowid = |at: &usize| matches!(table.columns[*at].ty, quorate::schema::Type::Signed(_));
+    let is_rowid = |at: &usize| matches!(table.columns[*at].ty, Type::Signed(_));
     let rowid = table.row_key.filter(is_rowid).unwrap_or(usize::MAX);
     let column = |number: c_int| usize::try_from(number).unwrap_or(rowid);
     let mut conditions = Vec::new();
@@ -260,9 +265,9 @@ unsafe fn answer(info: *mut ffi::sqlite3_index_info, table: &Table, choice: Choi
     // SAFETY: each position is one of the constraints, and each of those has a usage. SQLite frees
     // the text, which comes from its own allocator.
     unsafe {
-        for (number, (position, is_list)) in (1..).zip(choice.arguments) {
+        for (at, (position, is_list)) in choice.arguments.into_iter().enumerate() {
             let usage = &mut *(*info).aConstraintUsage.add(position);
-            (usage.argvIndex, usage.omit) = (number, u8::from(choice.is_sure));
+            (usage.argvIndex, usage.omit) = (at as c_int + 1, u8::from(at < choice.sure_arguments));
             if is_list {
                 ffi::sqlite3_vtab_in(info, position as c_int, 1);
             }
@@ -368,6 +373,10 @@ unsafe extern "C" fn column(
                 SqlValue::Integer(number) => ffi::sqlite3_result_int64(result, number),
                 SqlValue::Real(number) => ffi::sqlite3_result_double(result, number),
                 SqlValue::Text(text) => {
+                    let ty = binding.table.columns.get(column as usize).map(|column| &column.ty);
+                    if matches!(ty, Some(Type::Unsigned(_))) {
+                        binding.context.has_numeric_text.set(true);
+                    }
                     let (start, length) = parts(text.as_bytes());
                     ffi::sqlite3_result_text64(result, start, length, copy, ffi::SQLITE_UTF8 as u8);
                 }

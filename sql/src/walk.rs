@@ -47,7 +47,7 @@ pub(crate) struct Walk<'t> {
 /// One call of SQLite to start a walk.
 pub(crate) struct Search<'s, 't> {
     pub(crate) context: &'s Context,
-    pub(crate) table: &'s Table,
+    pub(crate) table: &'s Rc<Table>,
     pub(crate) transaction: &'t Transaction<'t>,
     pub(crate) plan: &'s Rc<Plan>,
     pub(crate) arguments: &'s [Argument<'s>],
@@ -76,7 +76,9 @@ impl<'t> Walk<'t> {
             self.written = Some((Rc::clone(&search.context.written.borrow()), 0));
             return Ok(());
         }
-        match if search.plan.matched.is_empty() { search.hits()? } else { self.matching(search)? } {
+        let plan = search.plan;
+        let hits = if plan.matched.is_empty() { search.hits()? } else { self.matching(search)? };
+        match if plan.wide.is_empty() { hits } else { search.exactly(hits) } {
             Hits::Point(found) => self.current = found,
             Hits::Many(mut source) => (self.current, self.rest) = (source.next(), Some(source)),
         }
@@ -119,7 +121,7 @@ impl<'t> Walk<'t> {
     /// access. One that comes again is the inner loop of a join, and is worth a hash table.
     fn matching(&mut self, search: &Search<'_, 't>) -> Result<Hits<'t>, Error> {
         let Search { table, plan, arguments, .. } = *search;
-        let (of_access, of_matched) = arguments.split_at(arguments.len() - plan.matched.len());
+        let (of_access, of_matched) = arguments.split_at(plan.access.arguments());
         let values = of_access.iter().map(|argument| argument.value());
         let is_repeated = self.last_search.as_ref().is_some_and(|(last, last_values)| {
             Rc::ptr_eq(last, plan) && values.clone().eq(last_values.iter().map(SqlValue::borrowed))
@@ -132,20 +134,16 @@ impl<'t> Walk<'t> {
             self.last_search = Some((Rc::clone(plan), values.map(SqlValue::into_owned).collect()));
             self.hashed = None;
         }
-        let (mut key, mut is_wide) = (Vec::new(), false);
+        let mut key = Vec::new();
         for (column, argument) in plan.matched.iter().zip(of_matched) {
             let ty = &table.columns[*column].ty;
             match bounds::equal(&table.dictionary, ty, *argument) {
                 Equal::None => return Ok(Hits::Point(None)),
                 Equal::Unknown => return search.hits(),
-                Equal::One(value) => {
-                    // SQLite would compare such a number rounded, and take its neighbours too.
-                    is_wide |= matches!(value, Value::Unsigned(n) if n > i64::MAX as u64);
-                    put_key(&to_sql(&table.dictionary, ty, &value), &mut key);
-                }
+                Equal::One(value) => put_key(&to_sql(&table.dictionary, ty, &value), &mut key),
             }
         }
-        if !is_repeated && !is_wide {
+        if !is_repeated {
             return search.hits();
         }
         if self.hashed.is_none() {
@@ -182,6 +180,21 @@ impl<'t> Search<'_, 't> {
         }
     }
 
+    /// Drops the neighbours of a `uint8` from 2^63 on, which SQLite would take for equal.
+    fn exactly(&self, mut hits: Hits<'t>) -> Hits<'t> {
+        for (argument, column) in &self.plan.wide {
+            let Some(number) = bounds::wide_number(&self.arguments[*argument].value()) else {
+                continue;
+            };
+            let (table, column) = (Rc::clone(self.table), *column);
+            let wanted = SqlValue::from(number);
+            let is_equal =
+                move |found: &Found<'t>| read(&table.columns[column], &found.1) == wanted;
+            hits = Hits::Many(Box::new(hits.into_source().filter(is_equal)));
+        }
+        hits
+    }
+
     fn scan(&self) -> Result<Source<'t>, Error> {
         Ok(Box::new(self.transaction.scan(&self.table.class().name)?))
     }
@@ -205,7 +218,7 @@ impl<'t> Search<'_, 't> {
         let mut arguments = self.arguments.iter().copied();
         let (mut prefix, mut list) = (Vec::with_capacity(index.parts.len()), None);
         for (operator, (column, _)) in access.equal.iter().zip(&index.parts) {
-            let argument = if *operator == Operator::IsNull { None } else { arguments.next() };
+            let argument = arguments.next().expect("each condition has an argument");
             let Some(mut keys) = self.keys(&table.columns[*column], *operator, argument)? else {
                 // The parts from here on are left to SQLite.
                 prefix.truncate(list.map_or(prefix.len(), |(at, _)| at));
@@ -248,7 +261,7 @@ impl<'t> Search<'_, 't> {
         &self,
         column: &TableColumn,
         operator: Operator,
-        argument: Option<Argument<'_>>,
+        argument: Argument<'_>,
     ) -> Result<Option<Vec<Value>>, Error> {
         let (mut keys, mut are_known) = (Vec::new(), true);
         let mut add = |argument: Argument<'_>| match bounds::equal(
@@ -260,9 +273,9 @@ impl<'t> Search<'_, 't> {
             Equal::One(key) => keys.push(key),
             Equal::Unknown => are_known = false,
         };
-        match argument {
-            Some(list) if operator == Operator::In => list.for_each_item(add)?,
-            Some(one) if operator == Operator::Equal || one.value() != SqlValue::Null => add(one),
+        match operator {
+            Operator::In => argument.for_each_item(add)?,
+            _ if operator == Operator::Equal || argument.value() != SqlValue::Null => add(argument),
             _ => keys.extend(column.is_nullable.then_some(Value::Null)),
         }
         Ok(are_known.then_some(keys))

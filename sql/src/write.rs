@@ -1,6 +1,6 @@
 //! Writing single rows to a class, with SQL's rules for omitted columns and violated constraints.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use quorate::schema::{ClassId, Type};
@@ -17,6 +17,9 @@ use crate::{Error, ErrorKind, SqlValue};
 /// A row with the new values of some fields, by their positions.
 type Blocked = (Handle, Vec<(usize, Value)>);
 
+/// A column that an UPDATE sets, with its value or the reason why it cannot take that.
+type Assignment = (usize, Result<Value, Error>);
+
 /// The state of the statement that writes.
 #[derive(Default)]
 pub(crate) struct Writing {
@@ -27,6 +30,9 @@ pub(crate) struct Writing {
     pub(crate) handles: HashMap<(ClassId, i64), Handle>,
     /// The rows that an UPSERT inserts, which wait here until SQLite has made all of them.
     pub(crate) proposed: Option<Vec<Vec<Value>>>,
+    /// The last assignments to each rowid in an `UPDATE ... FROM`. SQLite updates a row of its own
+    /// tables once, and a row of a virtual table once for each match.
+    pub(crate) joined: Option<BTreeMap<i64, Vec<Assignment>>>,
     /// The rows for `RETURNING`, if the statement has that.
     pub(crate) written: Option<Vec<Written>>,
     pub(crate) changed_rows: u64,
@@ -120,6 +126,22 @@ impl Writing {
         rowid: i64,
         row: &[Argument<'_>],
     ) -> Result<(), Error> {
+        let table = target.table;
+        let set = row[..table.visible].iter().enumerate().filter(|(_, new)| !new.is_unchanged());
+        let assignments = set.map(|(at, argument)| (at, value_of(table, at, *argument)));
+        match &mut self.joined {
+            Some(joined) => drop(joined.insert(rowid, assignments.collect())),
+            None => self.update_row(target, rowid, assignments)?,
+        }
+        Ok(())
+    }
+
+    pub(crate) fn update_row(
+        &mut self,
+        target: Target<'_>,
+        rowid: i64,
+        assignments: impl IntoIterator<Item = Assignment>,
+    ) -> Result<(), Error> {
         let Target { table, transaction, .. } = target;
         let handle = self.handle(target.table, rowid)?;
         // OR REPLACE may have deleted the record since SQLite has read it.
@@ -127,12 +149,8 @@ impl Writing {
         let mut replaced =
             (self.on_violation == OnViolation::Replace).then(|| record.view().values());
         let mut changes = Vec::new();
-        for (at, argument) in row[..table.visible].iter().enumerate() {
-            if argument.is_unchanged() {
-                continue;
-            }
-            let value = value_of(table, at, *argument)?;
-            let Some(value) = self.not_null(table, at, value)? else { return Ok(()) };
+        for (at, value) in assignments {
+            let Some(value) = self.not_null(table, at, value?)? else { return Ok(()) };
             if let Some(values) = &mut replaced {
                 values[table.columns[at].field()] = value.clone();
             }

@@ -48,6 +48,7 @@ fn run_file(name: &str, script: &str, engine: &mut dyn Engine, engine_name: &str
 /// A line of a query plan without SQLite's numbers, which change with its versions.
 fn step_of(line: &str) -> String {
     let words = line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit());
+    let words = words.trim_end_matches(|c: char| c == ' ' || c.is_ascii_digit());
     words.split_once(':').map_or(words, |(_, ours)| ours).to_owned()
 }
 
@@ -66,6 +67,7 @@ files!(
     definitions,
     guards,
     indexes,
+    plans,
     queries,
     transactions,
     types,
