@@ -15,6 +15,7 @@ mod tools;
 mod zookeeper;
 
 use std::process::{Command, ExitCode};
+use std::time::UNIX_EPOCH;
 
 use parts::Selection;
 
@@ -34,6 +35,9 @@ COMMANDS
   model [--full]        every order of events of small clusters, optimised; with --full larger ones,
                         for hours; `cargo xtask model --help` for more
   fuzz [CASES] [FILTER] property tests with CASES cases each (default 20000), optimised
+  sql [--seed N] [--minutes M]
+                        random SQL on classes and on SQLite's own tables, with new seeds for an hour
+                        or for M minutes; --seed alone replays one seed and prints its statements
   store [TOOL...]       the store, which holds all unsafe code, under loom, AddressSanitizer and
                         valgrind; by name also miri, tsan (both need nightly) and stress
   mpi [NAME]            a cluster over MPI: three processes under mpirun run its scenarios, or only
@@ -94,6 +98,7 @@ fn main() -> ExitCode {
         "bench" => bench(rest),
         "model" => forward(&["run", "--release", "--package", "quorate-model", "--"], rest),
         "fuzz" => fuzz(rest),
+        "sql" => sql(rest),
         "store" => store::run(rest),
         "deny" => deny(rest),
         "help" | "--help" | "-h" => {
@@ -262,6 +267,27 @@ fn fuzz(args: &[String]) -> Result<(), String> {
     let mut command = process::cargo(&fixed);
     command.args(filter).env("PROPTEST_CASES", cases.to_string());
     process::run(&mut command)
+}
+
+/// The differential test of SQL, which reads its first seed and its duration from the environment.
+fn sql(args: &[String]) -> Result<(), String> {
+    let (mut seed, mut minutes) = (None, None);
+    for pair in args.chunks(2) {
+        let number = pair.get(1).and_then(|text| text.parse::<u32>().ok());
+        match (pair[0].as_str(), number) {
+            ("--seed", Some(_)) => seed = number,
+            ("--minutes", Some(_)) => minutes = number,
+            _ => return Err("sql takes `--seed N` and `--minutes M`".to_string()),
+        }
+    }
+    let test = ["test", "--profile", "checked", "--package", "quorate-sql", "--test", "it"];
+    let mut command = process::cargo(&[&test[..], &["--", "--nocapture", "random::"]].concat());
+    if seed.is_none() || minutes.is_some() {
+        command.env("QUORATE_SQL_MINUTES", minutes.unwrap_or(60).to_string());
+    }
+    // The nanoseconds of the clock are below 10^9, and a run adds a few million at most.
+    let new_seed = || UNIX_EPOCH.elapsed().map_or(0, |since| since.subsec_nanos());
+    process::run(command.env("QUORATE_SQL_SEED", seed.unwrap_or_else(new_seed).to_string()))
 }
 
 fn deny(args: &[String]) -> Result<(), String> {

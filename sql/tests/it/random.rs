@@ -1,208 +1,218 @@
-//! The same random statements on Quorate and on plain SQLite give the same results.
+//! The same random statements on classes and on SQLite's own tables give the same results.
 //!
-//! Columns are compared with values of every storage class, affinity and collation, so an index
-//! that drops a row which SQLite keeps shows here.
+//! A seed makes a schema, its rows and a script. `cargo xtask sql` runs new seeds for an hour, and
+//! `cargo xtask sql --seed N` replays one and prints its statements.
+//!
+//! The statements leave out only results that SQLite does not define, such as the order in which an
+//! UPDATE meets its rows, and values that a class refuses.
+#![allow(clippy::print_stdout, reason = "a replay shows its statements")]
 
-use proptest::collection::vec;
-use proptest::prelude::*;
-use proptest::sample::select;
+mod dice;
+mod kinds;
+mod queries;
+mod tables;
+mod writes;
 
-use crate::support::{Engine, config, session};
+use std::time::{Duration, Instant};
 
-const CLASSES: &str = "
-    class t {
-        int8 id; nullable int2 i; nullable double r; nullable string s; nullable binary b;
-        nullable uint4 u; nullable string p;
-        unique tree<id> primary_key; tree<i, s desc> by_i; tree<r desc> by_r; tree<s, r> by_s;
-        tree<b> by_b; unique hash<u> by_u;
+use quorate::{Access, Isolation, Value};
+use quorate_sql::{ErrorKind, Session, SqlValue};
+
+use crate::support::{Engine, Table as Rows, ask, session};
+use dice::Dice;
+use queries::Author;
+use tables::{Key, Table};
+
+const SEEDS_IN_CI: u64 = 150;
+const STATEMENTS: usize = 60;
+
+#[test]
+fn random_statements_give_what_sqlite_gives() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
+    let (first, minutes) = (number("QUORATE_SQL_SEED"), number("QUORATE_SQL_MINUTES"));
+    let Some(minutes) = minutes else {
+        return first.map_or(0..SEEDS_IN_CI, |seed| seed..seed + 1).for_each(|seed| {
+            run(seed, first.is_some());
+        });
     };
-    class o { nullable int8 i; nullable double r; nullable string s; };";
-const TABLES: &str = "
-    CREATE TABLE t (id INTEGER PRIMARY KEY, i INTEGER, r REAL, s TEXT, b BLOB, u INTEGER UNIQUE,
-        p TEXT) STRICT;
-    CREATE TABLE o (i INTEGER, r REAL, s TEXT) STRICT;";
-/// Unlike a class, this table holds text in a column of numeric affinity, and has a collation.
-const LOOSE: &str = "CREATE TEMP TABLE x (n NUMERIC, c TEXT COLLATE NOCASE, a)";
-
-/// Plain SQLite gets `+` here, and so evaluates the condition on each row. Its planner would take
-/// `s = CAST(1 AS REAL)` to leave one text, and skip a sort that is needed.
-const UNPLANNED: &str = "/* unplanned */";
-
-const INTEGERS: &[&str] = &["NULL", "-1", "0", "1", "2", "3", "10", "32767", "'2'", "3.0"];
-const KEYS: &[&str] = &["NULL", "1", "2", "3", "4", "5", "7", "10", "11", "12", "20"];
-const REALS: &[&str] = &["NULL", "-1.5", "0", "1", "1.5", "2", "'10'", "9007199254740992", "9e999"];
-const TEXTS: &[&str] = &[
-    "NULL", "''", "'1'", "'1.0'", "' 1'", "'01'", "2", "1.5", "'10'", "'!'", "'a'", "'A'", "'a '",
-    "'ab'", "'aB'", "'b'", "'é'",
-];
-const BLOBS: &[&str] = &["NULL", "x''", "x'00'", "x'31'", "x'61'", "x'FF'"];
-const ODD: &[&str] = &[
-    "0.5",
-    "-0.0",
-    "32768",
-    "-9223372036854775808",
-    "9007199254740993",
-    "1e300",
-    "-9e999",
-    "'1e0'",
-    "'1x'",
-    "CAST(x'FF' AS TEXT)",
-    "CAST(1 AS INTEGER)",
-    "CAST(1 AS TEXT)",
-    "CAST('1' AS REAL)",
-    "'a' COLLATE NOCASE",
-    "'a' COLLATE RTRIM",
-    "(SELECT max(i) FROM o)",
-    "(SELECT n FROM x ORDER BY 1)",
-];
-const COLUMNS: &[&str] = &["t.id", "t.i", "t.r", "t.s", "t.s", "t.b", "t.u", "t.p", "t.rowid"];
-const OTHERS: &[&str] = &["o.i", "o.r", "o.s", "x.n", "x.c", "x.a"];
-const SIGNS: &[&str] = &["=", "=", "<", "<=", ">", ">=", "IS", "!="];
-const PATTERNS: &[&str] =
-    &["'a%'", "'A_'", "'1%'", "'a*'", "'é*'", "'%'", "'ab'", "1", "NULL", "''"];
-
-fn value() -> impl Strategy<Value = &'static str> {
-    select([INTEGERS, REALS, TEXTS, BLOBS, ODD].concat())
+    let (first, end) = (first.unwrap_or(0), Instant::now() + Duration::from_secs(minutes * 60));
+    let seeds = (first..).take_while(|_| Instant::now() < end).map(|seed| run(seed, false)).count();
+    println!("{seeds} seeds from {first} on agree with SQLite");
 }
 
-fn condition() -> impl Strategy<Value = String> {
-    let column = || select(COLUMNS);
-    prop_oneof![
-        6 => (column(), select(SIGNS), value()).prop_map(|(c, sign, v)| format!("{c} {sign} {v}")),
-        1 => (column(), value(), value()).prop_map(|(c, a, b)| format!("{c} BETWEEN {a} AND {b}")),
-        2 => (column(), vec(value(), 1..4)).prop_map(|(c, v)| format!("{c} IN ({})", v.join(", "))),
-        1 => (column(), select(OTHERS))
-            .prop_map(|(c, other)| format!("{c} IN (SELECT {other} FROM {})", &other[..1])),
-        1 => (select(&["t.s", "t.p"][..]), select(&["LIKE", "GLOB"][..]), select(PATTERNS))
-            .prop_map(|(c, word, pattern)| format!("{c} {word} {pattern}")),
-    ]
-}
-
-fn filter() -> impl Strategy<Value = String> {
-    (vec(condition(), 1..3), select(&[" AND ", " AND ", " OR "][..]))
-        .prop_map(|(conditions, word)| format!("{UNPLANNED}({})", conditions.join(word)))
-}
-
-/// Each query has a fixed order, or its rows are sorted before they are compared.
-fn query() -> impl Strategy<Value = String> {
-    let term = (select(COLUMNS), select(&["", " DESC"][..]));
-    let maybe = || prop_oneof![Just("1".to_owned()), filter()];
-    let join = || (select(COLUMNS), select(SIGNS), select(OTHERS));
-    prop_oneof![
-        filter().prop_map(|filter| format!("SELECT * FROM t WHERE {filter}")),
-        (maybe(), vec(term, 1..3)).prop_map(|(filter, terms)| {
-            let columns: Vec<&str> = terms.iter().map(|term| term.0).collect();
-            let order: Vec<String> = terms.iter().map(|(c, way)| format!("{c}{way}")).collect();
-            format!(
-                "SELECT {} FROM t WHERE {filter} ORDER BY {}",
-                columns.join(","),
-                order.join(",")
-            )
-        }),
-        (maybe(), vec(select(COLUMNS), 1..3)).prop_map(|(filter, columns)| {
-            let columns = columns.join(",");
-            format!("SELECT {columns}, count(*), sum(id) FROM t WHERE {filter} GROUP BY {columns}")
-        }),
-        (maybe(), select(COLUMNS), select(&["min", "max", "count"][..])).prop_map(
-            |(filter, c, how)| format!("SELECT {how}(DISTINCT {c}) FROM t WHERE {filter}")
-        ),
-        (join(), maybe(), select(&["CROSS JOIN", "LEFT JOIN", "JOIN"][..])).prop_map(
-            |((c, sign, other), filter, how)| {
-                let table = &other[..1];
-                format!(
-                    "SELECT {other}, t.id FROM {table} {how} t \
-                     ON {UNPLANNED}({c} {sign} {other}) AND {filter}"
-                )
+fn run(seed: u64, is_shown: bool) {
+    let dice = Dice::new(seed);
+    let mut tables: Vec<Table> = ["a", "b", "c"].map(|name| Table::new(name, &dice)).into();
+    let mut pair = Pair::new(seed, &tables, is_shown);
+    for table in &tables {
+        pair.fill(table, &dice);
+    }
+    pair.both("CREATE TEMP TABLE x (id INTEGER, c0 NUMERIC, c1 TEXT COLLATE NOCASE, c2)");
+    for id in 0..6 {
+        let [a, b, c] = [(); 3].map(|()| *dice.pick(kinds::LOOSE.values));
+        pair.both(&format!("INSERT INTO x VALUES ({id}, {a}, {b}, {c})"));
+    }
+    tables.push(Table::loose());
+    let viewed = &tables[0];
+    let view = Author { dice: &dice, tables: &tables }.derived(viewed);
+    pair.both(&format!("CREATE TEMP VIEW v AS {view}"));
+    tables.push(viewed.as_view("v"));
+    let author = Author { dice: &dice, tables: &tables };
+    for _ in 0..STATEMENTS {
+        let table = dice.pick(&tables[..3]);
+        match dice.below(12) {
+            0 => pair.control(dice.pick::<&str>(writes::CONTROL)),
+            1..=3 => {
+                pair.both(&author.write(table));
+                pair.both("SELECT changes()");
             }
-        ),
-    ]
-}
-
-fn row() -> impl Strategy<Value = String> {
-    let columns = [KEYS, INTEGERS, REALS, TEXTS, BLOBS, KEYS, TEXTS].map(select);
-    columns.prop_map(|values| format!("({})", values.join(", ")))
-}
-
-fn write() -> impl Strategy<Value = String> {
-    let or = || select(&["", "OR IGNORE", "OR REPLACE", "OR FAIL", "OR ROLLBACK"][..]);
-    let tails: &[&str] = &[
-        "",
-        "RETURNING *",
-        "ON CONFLICT DO NOTHING",
-        "ON CONFLICT (id) DO UPDATE SET s = excluded.s, u = excluded.u RETURNING id, s",
-        "ON CONFLICT (u) DO UPDATE SET p = p || excluded.p WHERE excluded.i > i \
-         ON CONFLICT (id) DO NOTHING",
-    ];
-    let steps: &[&str] = &[
-        "BEGIN",
-        "COMMIT",
-        "ROLLBACK",
-        "SAVEPOINT a",
-        "SAVEPOINT b",
-        "ROLLBACK TO a",
-        "RELEASE a",
-    ];
-    prop_oneof![
-        3 => (or(), vec(row(), 1..4), select(tails)).prop_map(|(or, rows, tail)| {
-            // With OR FAIL, SQLite keeps rows or not by the way in which it compiles the clause.
-            let tail = if or == "OR FAIL" { "" } else { tail };
-            format!("INSERT {or} INTO t VALUES {} {tail}", rows.join(", "))
-        }),
-        2 => (select(INTEGERS), select(TEXTS), filter()).prop_map(|(i, s, filter)| {
-            format!("UPDATE t SET i = {i}, s = {s}, r = r + 1 WHERE {filter} RETURNING id, r")
-        }),
-        // With several rows, the result would depend on their order.
-        1 => (or(), select(&KEYS[1..]), select(KEYS), select(KEYS)).prop_map(|(or, id, u, old)| {
-            format!("UPDATE {or} t SET id = {id}, u = {u} WHERE id = {old}")
-        }),
-        1 => filter().prop_map(|filter| format!("DELETE FROM t WHERE {filter} RETURNING *")),
-        3 => select(steps).prop_map(str::to_owned),
-    ]
-}
-
-fn script() -> impl Strategy<Value = Vec<String>> {
-    let others = vec((select(INTEGERS), select(REALS), select(TEXTS)), 5);
-    let statements = vec(prop_oneof![4 => query(), 1 => write()], 1..80);
-    (vec(row(), 0..30), others, statements).prop_map(|(rows, others, statements)| {
-        let mut script = vec![LOOSE.to_owned()];
-        script.extend(rows.iter().map(|row| format!("INSERT OR IGNORE INTO t VALUES {row}")));
-        for (i, r, s) in others {
-            script.push(format!("INSERT INTO o VALUES ({i}, {r}, {s})"));
-            script.push(format!("INSERT INTO x VALUES ({s}, {s}, {r})"));
+            _ => {
+                pair.both(&author.query());
+                continue;
+            }
         }
-        script.into_iter().chain(statements).chain(["SELECT * FROM t".to_owned()]).collect()
-    })
+        pair.both(&format!("SELECT * FROM ({})", table.select()));
+    }
+    pair.ours.database().check().unwrap();
 }
 
-proptest! {
-    #![proptest_config(config(100))]
+struct Pair {
+    seed: u64,
+    is_shown: bool,
+    ours: Session,
+    theirs: rusqlite::Connection,
+}
 
-    #[test]
-    fn random_statements_give_what_sqlite_gives(script in script()) {
-        compare(&script)?;
+impl Pair {
+    fn new(seed: u64, tables: &[Table], is_shown: bool) -> Pair {
+        let classes: String = tables.iter().map(Table::class).collect();
+        let definitions: String = tables.iter().map(Table::definition).collect();
+        if is_shown {
+            println!("{classes}{definitions}");
+        }
+        let mut ours = session(&format!("{}{classes}", kinds::DECLARATIONS));
+        let theirs = rusqlite::Connection::open_in_memory().unwrap();
+        for name in ["instant", "time_of_day"] {
+            theirs.create_collation(name, kinds::by_meaning).unwrap();
+        }
+        theirs.execute_batch("PRAGMA automatic_index = OFF").unwrap();
+        theirs.execute_batch("CREATE TABLE target (n INTEGER, _ref TEXT)").unwrap();
+        theirs.execute_batch(&definitions).unwrap();
+        for n in 1..=3 {
+            let place = ask(&mut ours, &format!("INSERT INTO target VALUES ({n}) RETURNING _ref"));
+            theirs.execute("INSERT INTO target VALUES (?, ?)", (n, place)).unwrap();
+        }
+        Pair { seed, is_shown, ours, theirs }
+    }
+
+    fn fill(&mut self, table: &Table, dice: &Dice) {
+        let (name, all) = (table.name, table.fields());
+        for _ in 0..dice.below(16) {
+            let values: Vec<String> = all.iter().map(|column| column.value(dice)).collect();
+            if table.key != Key::Autoid {
+                self.both(&format!("INSERT OR IGNORE INTO {name} VALUES ({})", values.join(", ")));
+                continue;
+            }
+            // The engine chooses the number, and may skip some.
+            let insert = |id: &str| {
+                format!("INSERT OR IGNORE INTO {name} VALUES ({id}, {})", values[1..].join(", "))
+            };
+            let id = ask(&mut self.ours, &format!("{} RETURNING id", insert("NULL")));
+            if !id.is_empty() {
+                self.show(&insert(&id));
+                self.theirs.execute(&insert(&id), ()).unwrap();
+            }
+        }
+        self.write_nan(table, dice);
+    }
+
+    /// Replaces some nulls by NaN, which reads as NULL and has another place in an index.
+    fn write_nan(&self, table: &Table, dice: &Dice) {
+        let mut connection = self.ours.database().connect().unwrap();
+        let transaction = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        let rows = transaction.scan(table.name).unwrap();
+        let rows: Vec<_> = rows.map(|(handle, record)| (handle, record.view().values())).collect();
+        for (at, column) in table.fields().into_iter().enumerate() {
+            let nan = match column.kind.field {
+                _ if table.is_in_unique_index(column) => continue,
+                "float" => Value::Float(f32::NAN),
+                "double" => Value::Double(f64::NAN),
+                _ => continue,
+            };
+            for (handle, _) in rows.iter().filter(|row| row.1[at].is_null() && dice.one_in(2)) {
+                transaction.update_fields(*handle, &[(&column.name, nan.clone())]).unwrap();
+            }
+        }
+        transaction.commit().unwrap();
+    }
+
+    fn control(&mut self, sql: &str) {
+        self.show(sql);
+        let (our, their) = (self.ours.run(sql), self.theirs.run(sql));
+        self.check(sql, &our.is_ok(), &their.is_ok());
+        self.check(sql, &self.ours.in_transaction(), &!self.theirs.is_autocommit());
+    }
+
+    fn both(&mut self, sql: &str) {
+        self.show(sql);
+        let our = self.ours.query(sql, ()).and_then(|rows| {
+            let changed = rows.changed_rows().unwrap_or(0);
+            Ok((rows.into_vec()?, changed))
+        });
+        let our = match our {
+            Ok((rows, changed)) => Some((comparable(sql, rows), changed)),
+            Err(error) if error.kind() == ErrorKind::Constraint => None,
+            Err(error) => panic!("seed {}: {sql}\n{error}", self.seed),
+        };
+        let their = self.of_sqlite(&for_sqlite(sql));
+        self.check(sql, &our, &their);
+        self.check(sql, &self.ours.in_transaction(), &!self.theirs.is_autocommit());
+    }
+
+    /// The rows and the count of changes; none for a violated constraint.
+    fn of_sqlite(&mut self, sql: &str) -> Option<(Vec<String>, u64)> {
+        match self.theirs.run(sql) {
+            Ok((rows, changed)) => Some((comparable(sql, rows), changed)),
+            Err(said) if said.contains("constraint failed") => None,
+            Err(said) => panic!("seed {}: {sql}\nSQLite: {said}", self.seed),
+        }
+    }
+
+    fn check<T: PartialEq + std::fmt::Debug>(&self, sql: &str, our: &T, their: &T) {
+        let seed = self.seed;
+        assert!(
+            our == their,
+            "seed {seed}: {sql}\nQuorate: {our:?}\nSQLite:  {their:?}\n\
+             replay it with `cargo xtask sql --seed {seed}`"
+        );
+    }
+
+    fn show(&self, sql: &str) {
+        if self.is_shown {
+            println!("{sql};");
+        }
     }
 }
 
-fn compare(script: &[String]) -> Result<(), TestCaseError> {
-    let mut ours = session(CLASSES);
-    let mut theirs = rusqlite::Connection::open_in_memory().unwrap();
-    theirs.execute_batch(TABLES).unwrap();
-    for sql in script {
-        let our = outcome(&mut ours, sql);
-        let their = outcome(&mut theirs, &sql.replace(UNPLANNED, "+"));
-        prop_assert!(our.is_err() && their.is_err() || our == their, "{sql}\n{our:?}\n{their:?}");
-        prop_assert!(our.is_ok() || !sql.starts_with("SELECT"), "{sql}\n{our:?}");
-        prop_assert_eq!(ours.in_transaction(), !theirs.is_autocommit(), "{}", sql);
-    }
-    ours.database().check().unwrap();
-    Ok(())
+/// Takes the words out of the comments `/*{...}*/`, which are meant for SQLite's tables only.
+fn for_sqlite(sql: &str) -> String {
+    sql.replace("/*{", "").replace("}*/", "")
 }
 
-fn outcome(engine: &mut dyn Engine, sql: &str) -> Result<(Vec<String>, u64), String> {
-    let (rows, changed) = engine.run(sql)?;
-    let mut rows: Vec<String> = rows.iter().map(|row| format!("{row:?}")).collect();
-    if !sql.contains("ORDER BY t.") {
+/// The rows as text, sorted unless the query has promised their order.
+fn comparable(sql: &str, rows: Rows) -> Vec<String> {
+    let cell = |value: SqlValue<'static>| match value {
+        // SQLite's tables keep a great `uint8` as a real, and lose the sign of zero.
+        SqlValue::Text(text) if text.parse().is_ok_and(|n: u64| n > i64::MAX as u64) => {
+            format!("{:?}", text.parse::<f64>().unwrap())
+        }
+        SqlValue::Real(number) => format!("{:?}", number + 0.0),
+        other => format!("{other:?}"),
+    };
+    let row = |row: Vec<_>| row.into_iter().map(cell).collect::<Vec<_>>().join(" ");
+    let mut rows: Vec<String> = rows.into_iter().map(row).collect();
+    if !sql.starts_with(queries::ORDERED) {
         rows.sort();
     }
-    Ok((rows, changed))
+    rows
 }
