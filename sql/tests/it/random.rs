@@ -55,23 +55,20 @@ fn run(seed: u64, is_shown: bool) {
     tables.push(Table::loose());
     let viewed = &tables[0];
     let view = Author { dice: &dice, tables: &tables }.derived(viewed);
-    pair.both(&format!("CREATE TEMP VIEW v AS {view}"));
+    pair.both(&format!("CREATE TEMP VIEW v AS {}", view.replace(queries::PARAMETER, "")));
     tables.push(viewed.as_view("v"));
     let author = Author { dice: &dice, tables: &tables };
     for _ in 0..STATEMENTS {
         let table = dice.pick(&tables[..3]);
         match dice.below(12) {
             0 => pair.control(dice.pick::<&str>(writes::CONTROL)),
-            1..=3 => {
-                pair.both(&author.write(table));
-                pair.both("SELECT changes()");
-            }
+            1..=3 => pair.write(table, &author.write(table)),
             _ => {
                 pair.both(&author.query());
                 continue;
             }
         }
-        pair.both(&format!("SELECT * FROM ({})", table.select()));
+        pair.both(&table.select());
     }
     pair.ours.database().check().unwrap();
 }
@@ -155,7 +152,8 @@ impl Pair {
 
     fn both(&mut self, sql: &str) {
         self.show(sql);
-        let our = self.ours.query(sql, ()).and_then(|rows| {
+        let (text, values) = self.with_parameters(sql);
+        let our = self.ours.query(&text, &values).and_then(|rows| {
             let changed = rows.changed_rows().unwrap_or(0);
             Ok((rows.into_vec()?, changed))
         });
@@ -167,6 +165,24 @@ impl Pair {
         let their = self.of_sqlite(&for_sqlite(sql));
         self.check(sql, &our, &their);
         self.check(sql, &self.ours.in_transaction(), &!self.theirs.is_autocommit());
+    }
+
+    fn write(&mut self, table: &Table, sql: &str) {
+        let (rowid, changes) = (self.theirs.last_insert_rowid(), self.theirs.total_changes());
+        self.both(sql);
+        self.both("SELECT changes()");
+        let has_inserted =
+            rowid != self.theirs.last_insert_rowid() && changes != self.theirs.total_changes();
+        if has_inserted && table.key == Key::Numbered {
+            self.both("SELECT last_insert_rowid()");
+        }
+    }
+
+    fn with_parameters(&mut self, sql: &str) -> (String, Vec<SqlValue<'static>>) {
+        let pieces: Vec<&str> = sql.split(queries::PARAMETER).collect();
+        let evaluate = |value| self.theirs.run(&format!("SELECT {value}")).unwrap().0[0][0].clone();
+        let values = pieces.iter().skip(1).step_by(2).map(evaluate).collect();
+        (pieces.iter().step_by(2).copied().collect::<Vec<_>>().join("?"), values)
     }
 
     /// The rows and the count of changes; none for a violated constraint.

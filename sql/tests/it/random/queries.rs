@@ -6,6 +6,8 @@ use super::tables::Table;
 
 /// The start of a query whose rows have a defined order.
 pub(super) const ORDERED: &str = "/* ordered */";
+/// Stands on both sides of a value that Quorate gets as a parameter.
+pub(super) const PARAMETER: &str = "/*?*/";
 
 pub(super) struct Author<'a> {
     pub(super) dice: &'a Dice,
@@ -55,7 +57,7 @@ impl<'a> Author<'a> {
         let limit = dice.pick(&["", "", "LIMIT 1", "LIMIT 3", "LIMIT 2 OFFSET 2"]);
         let distinct = dice.pick(&["", "", "DISTINCT"]);
         let id = format!("{}.id", scope[0].0);
-        match dice.below(12) {
+        match dice.below(15) {
             0..=3 => format!("{ORDERED} SELECT {distinct} {list} {from} ORDER BY {order} {limit}"),
             4 => format!("SELECT {list}, count(*), sum({id}) {from} GROUP BY {list}"),
             5 => {
@@ -66,6 +68,27 @@ impl<'a> Author<'a> {
             }
             7 => format!("SELECT {list}, rank() OVER (ORDER BY {order}) {from}"),
             8 => format!("SELECT {id}, {} {from}", self.condition(&scope, 0)),
+            9 => {
+                let how = dice.pick(&["UNION", "UNION ALL", "EXCEPT", "INTERSECT"]);
+                let other =
+                    format!("SELECT id, id FROM ({})", self.derived(dice.pick(self.tables)));
+                format!("SELECT {id}, {}.id {from} {how} {other}", dice.pick(&scope).0)
+            }
+            10 => {
+                let table = dice.pick(self.tables);
+                let inner = [&scope[..], &[(INNER[0], table)]].concat();
+                let on = format!("{} AND {}", self.link(&inner), self.filter(&inner, 1));
+                format!("SELECT {id}, (SELECT sum(m.id) FROM {} m WHERE {on}) {from}", table.name)
+            }
+            11 => {
+                let (how, table) = (dice.pick(&["", "MATERIALIZED"]), dice.pick(self.tables));
+                let (join, filter) = (dice.pick(JOINS), self.filter(&[("q", table)], 1));
+                format!(
+                    "WITH w(id, k) AS {how} (SELECT {id}, {first} {from}) \
+                     SELECT id, k FROM w {join} {} q USING (id) WHERE {filter}",
+                    table.name
+                )
+            }
             _ => format!("SELECT {distinct} {id}, {list} {from}"),
         }
     }
@@ -162,7 +185,13 @@ impl<'a> Author<'a> {
 
     pub(super) fn constant(&self, kind: &Kind) -> String {
         let values = *self.dice.pick(&[kind.values, kind.values, kind.values, kind.near, ODD]);
-        (*self.dice.pick(values)).to_owned()
+        let value = *self.dice.pick(values);
+        // A parameter has no affinity or collation, so it can stand for a plain value only.
+        let is_plain = !value.contains('(') && !value.contains("COLLATE");
+        match is_plain && self.dice.one_in(4) {
+            true => format!("{PARAMETER}{value}{PARAMETER}"),
+            false => value.to_owned(),
+        }
     }
 
     fn operand(&self, column: &Named, scope: &[Source<'_>]) -> String {
