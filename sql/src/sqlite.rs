@@ -16,6 +16,7 @@ use rusqlite::{Connection, ffi};
 
 use crate::context::Context;
 use crate::shape::row_values;
+use crate::vtab::hidden::plain_type;
 use crate::{Error, ErrorKind, Session, SqlValue};
 
 // SAFETY: a session is not `Send` by itself for its `Rc`s, the pointers of SQLite, and cursors that
@@ -203,11 +204,18 @@ impl Statement {
                 let table = ask(ffi::sqlite3_column_table_name)?;
                 Some((schema, table, ask(ffi::sqlite3_column_origin_name)?))
             };
+            let (origin, mut declared_type) = (origin(), ask(ffi::sqlite3_column_decltype));
+            if origin
+                .as_ref()
+                .is_some_and(|(schema, _, name)| schema == "main" && name.contains('.'))
+            {
+                declared_type = declared_type.map(|reported| plain_type(&reported).to_owned());
+            }
             let name = self.names.get(at as usize).cloned();
             ResultColumn {
                 name: name.or_else(|| ask(ffi::sqlite3_column_name)).unwrap_or_default(),
-                declared_type: ask(ffi::sqlite3_column_decltype),
-                origin: origin(),
+                declared_type,
+                origin,
             }
         };
         (0..self.width() as c_int).map(column).collect()

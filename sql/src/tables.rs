@@ -10,6 +10,7 @@ use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::convert::{declared_type, integer_range};
 use crate::plan::Plan;
+use crate::vtab::hidden::marked_type;
 use crate::{Error, ErrorKind, SqlValue, json, numeric, quote_name, to_sql};
 
 /// The name of the index that `PRIMARY KEY` makes.
@@ -264,11 +265,12 @@ impl Table {
     /// The text that declares the virtual table.
     pub(crate) fn declaration(&self) -> String {
         let declare = |(at, column): (usize, &TableColumn)| {
-            let hidden = if at < self.visible { "" } else { " HIDDEN" };
             // SQLite's planner trusts NOT NULL, and NaN and a pending autoid read as NULL.
             let not_null = if column.may_read_null() { "" } else { " NOT NULL" };
             let (name, ty) = (quote_name(&column.name), column.declared_type());
-            format!("{name} {ty}{hidden}{not_null} COLLATE {}, ", column.collation())
+            let ty =
+                if at < self.visible { ty } else { marked_type(&ty, column.collation()).into() };
+            format!("{name} {ty}{not_null} COLLATE {}, ", column.collation())
         };
         let columns: String = self.columns.iter().enumerate().map(declare).collect();
         let (reference, written) = (&self.reference_name, &self.written_name);

@@ -8,6 +8,8 @@
 //! panic reaches C. SQLite calls them one at a time, with pointers that they made before.
 #![allow(unsafe_code)] // callbacks of a C library
 
+pub(crate) mod hidden;
+
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -17,6 +19,7 @@ use quorate::schema::Type;
 use rusqlite::{Connection, ffi};
 
 use crate::context::Context;
+use crate::error::internal;
 use crate::plan::{self, Choice, Condition, Operator, Request};
 use crate::rowid::unless_refused;
 use crate::sqlite::{Argument, FEARS_ROW_VALUES, parts, text};
@@ -74,6 +77,7 @@ pub(crate) fn declare(
 ) -> Result<(), Error> {
     // SAFETY: the connection is open. A module that is in use lives on by its count of references.
     unsafe { ffi::sqlite3_drop_modules(connection.handle(), ptr::null_mut()) };
+    hidden::create_collations(connection).map_err(internal)?;
     for table in &tables.all {
         let name = CString::new(table.name.as_str()).expect("names of classes have no NUL");
         let binding = Binding { context: Rc::clone(context), table: Rc::clone(table) };
@@ -246,7 +250,8 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
             ffi::SQLITE_INDEX_CONSTRAINT_GLOB => Operator::Glob,
             _ => continue,
         };
-        let (column, collation) = (column(constraint.iColumn), collation.unwrap_or_default());
+        let column = column(constraint.iColumn);
+        let collation = hidden::usual_name(collation.unwrap_or_default());
         conditions.push(Condition { position, column, operator, collation });
     }
     Request {

@@ -75,6 +75,17 @@ files!(
     writes
 );
 
+#[test]
+fn results_are_described_in_the_words_of_the_user() {
+    let mut session =
+        session("struct S { date d; }; class t { string k; S s; tree<s.d> by_d; tree<k> by_k; };");
+    let condition = "(k, 1) IN (SELECT 1, 1)";
+    let sql = format!("SELECT \"s.d\", {condition} FROM t WHERE k = ?");
+    let columns = &session.describe(&sql).unwrap().columns;
+    assert_eq!(columns[0].declared_type.as_deref(), Some("DATE"));
+    assert_eq!(columns[1].name, condition);
+}
+
 fn check(name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/logic").join(name);
     let script = std::fs::read_to_string(path.with_extension("slt")).unwrap();

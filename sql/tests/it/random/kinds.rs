@@ -18,8 +18,12 @@ pub(super) struct Kind {
 
 pub(super) const DECLARATIONS: &str = "
     enum Color { red, Blue, Inf, a };
-    struct Point { int4 x; string s; };
+    struct Point { int4 x; char<4> s; datetime at; uint8 u; };
     class target { int8 n; };";
+
+/// The fields of `Point`, with their types.
+pub(super) const INSIDE: [(&str, &str); 4] =
+    [("x", "int4"), ("s", "char<4>"), ("at", "datetime"), ("u", "uint8")];
 
 const SMALL: &[&str] = &["0", "1", "2", "3", "10", "'2'", "3.0", "127"];
 const NUMBERS: &[&str] = &["-1", "0.5", "'1'", "'01'", "1.0", "128", "256", "65536", "4294967296"];
@@ -55,7 +59,6 @@ const fn dated(collation: &'static str, kind: Kind) -> Kind {
 
 pub(super) const ID: Kind =
     kind("int8", "INTEGER", &["-1", "0", "1", "2", "3", "4", "5", "7", "10", "11", "12"], NUMBERS);
-pub(super) const INT4: Kind = kind("int4", "INT", SMALL, NUMBERS);
 pub(super) const STRING: Kind = kind("string", "TEXT", TEXTS, NEAR_TEXTS);
 /// The columns of a temporary table, which hold every storage class under any affinity.
 pub(super) const LOOSE: Kind = kind(
@@ -68,7 +71,7 @@ pub(super) const LOOSE: Kind = kind(
 pub(super) const KINDS: &[Kind] = &[
     kind("int1", "INT", &["-128", "-1", "0", "1", "2", "127"], NUMBERS),
     kind("int2", "INT", SMALL, NUMBERS),
-    INT4,
+    kind("int4", "INT", SMALL, NUMBERS),
     kind(
         "int8",
         "INT",
@@ -135,7 +138,11 @@ pub(super) const KINDS: &[Kind] = &[
     kind(
         "Point",
         "JSON",
-        &[r#"'{"x":1,"s":"a"}'"#, r#"'{"x":1,"s":"01"}'"#, r#"'{"x":2,"s":"1"}'"#],
+        &[
+            r#"'{"x":1,"s":"a","at":"2024-02-29 00:00:00","u":1}'"#,
+            r#"'{"x":1,"s":"01","at":"2024-02-29 13:05:00","u":9223372036854775808}'"#,
+            r#"'{"x":2,"s":"1","at":"2024-02-29 13:05:00","u":18446744073709549568}'"#,
+        ],
         &["'{}'"],
     ),
     kind("vector<int4>", "JSON", &["'[]'", "'[1]'", "'[1,2]'"], &["'[1, 2]'"]),

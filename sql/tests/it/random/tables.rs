@@ -1,7 +1,7 @@
 //! Random classes, and the same as tables of SQLite's own.
 
 use super::dice::Dice;
-use super::kinds::{ID, INT4, KINDS, Kind, LOOSE, STRING};
+use super::kinds::{ID, INSIDE, KINDS, Kind, LOOSE, STRING};
 
 #[derive(Clone)]
 pub(super) struct Table {
@@ -52,8 +52,10 @@ impl Table {
             });
         }
         for outer in columns.clone().iter().filter(|column| column.kind.field == "Point") {
-            columns.push(Column::plain(&format!("{}.x", outer.name), &INT4, false));
-            columns.push(Column::plain(&format!("{}.s", outer.name), &STRING, false));
+            for (name, field) in dice.some(&INSIDE, 2) {
+                let kind = KINDS.iter().find(|kind| kind.field == field).unwrap();
+                columns.push(Column::plain(&format!("{}.{name}", outer.name), kind, false));
+            }
         }
         let can_be_key =
             |at: &usize| columns[*at].kind.column != "JSON" && columns[*at].kind.field != "blob";
