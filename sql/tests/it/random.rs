@@ -42,7 +42,9 @@ fn random_statements_give_what_sqlite_gives() {
 
 fn run(seed: u64, is_shown: bool) {
     let dice = Dice::new(seed);
-    let mut tables: Vec<Table> = ["a", "b", "c"].map(|name| Table::new(name, &dice)).into();
+    // With few types in a schema, each pair of them meets often.
+    let types = dice.some(&kinds::KINDS.iter().collect::<Vec<_>>(), 6);
+    let mut tables: Vec<Table> = ["a", "b", "c"].map(|name| Table::new(name, &types, &dice)).into();
     let mut pair = Pair::new(seed, &tables, is_shown);
     for table in &tables {
         pair.fill(table, &dice);
@@ -103,9 +105,8 @@ impl Pair {
     }
 
     fn fill(&mut self, table: &Table, dice: &Dice) {
-        let (name, all) = (table.name, table.fields());
-        for _ in 0..dice.below(16) {
-            let values: Vec<String> = all.iter().map(|column| column.value(dice)).collect();
+        let name = table.name;
+        for values in &table.rows {
             if table.key != Key::Autoid {
                 self.both(&format!("INSERT OR IGNORE INTO {name} VALUES ({})", values.join(", ")));
                 continue;

@@ -22,6 +22,7 @@ pub(super) type Source<'a> = (&'a str, &'a Table);
 pub(super) struct Named {
     pub(super) text: String,
     pub(super) kind: &'static Kind,
+    position: usize,
 }
 
 const SIGNS: &[&str] = &["=", "=", "=", "=", "IS", "<", "<=", ">", ">=", "!=", "IS NOT"];
@@ -31,7 +32,7 @@ const INNER: [&str; 2] = ["m", "n"];
 
 fn named((alias, table): Source<'_>, at: usize) -> Named {
     let column = &table.columns[at];
-    Named { text: format!("{alias}.{}", column.quoted()), kind: column.kind }
+    Named { text: format!("{alias}.{}", column.quoted()), kind: column.kind, position: at }
 }
 
 fn texts(columns: &[Named]) -> String {
@@ -42,7 +43,7 @@ impl<'a> Author<'a> {
     pub(super) fn query(&self) -> String {
         let dice = self.dice;
         let (from, scope) = self.joined();
-        let from = match dice.one_in(4) {
+        let from = match dice.one_in(if scope.len() == 1 { 6 } else { 2 }) {
             true => from,
             false => format!("{from} WHERE {}", self.filter(&scope, 0)),
         };
@@ -102,8 +103,10 @@ impl<'a> Author<'a> {
     /// tables, so the reference does not rest on its planner.
     pub(super) fn filter(&self, scope: &[Source<'_>], depth: usize) -> String {
         let dice = self.dice;
-        let conditions = match dice.below(6) {
-            0 | 1 => self.along_index(scope, depth),
+        let conditions = match dice.below(9) {
+            0 | 1 | 4 => self.along_index(scope, depth),
+            5 => self.on_row(scope, depth),
+            6 => format!("{} IS NULL", self.key(*dice.pick(scope))[0].text),
             2 => dice.list(3, " OR ", || self.along_index(scope, depth)),
             3 => dice.list(2, " OR ", || self.condition(scope, depth)),
             _ => dice.list(2, " AND ", || self.condition(scope, depth)),
@@ -201,9 +204,13 @@ impl<'a> Author<'a> {
     /// Equalities on the first parts of an index, and any condition on the next.
     fn along_index(&self, scope: &[Source<'_>], depth: usize) -> String {
         let dice = self.dice;
-        let mut key = self.key(*dice.pick(scope));
+        let source = *dice.pick(scope);
+        let mut key = self.key(source);
         let last = key.pop().unwrap();
-        let equality = |column: &Named| match dice.below(6) {
+        // The values of one row make it likely that all conditions hold together.
+        let row = source.1.rows.get(dice.below(source.1.rows.len() + 1));
+        let of_row = |column: &Named| row?.get(column.position).filter(|_| !dice.one_in(4));
+        let any = |column: &Named| match dice.below(6) {
             0 => format!("{} IS NULL", column.text),
             1 => format!("{} IS {}", column.text, self.operand(column, scope)),
             2 => format!(
@@ -213,15 +220,20 @@ impl<'a> Author<'a> {
             ),
             _ => format!("{} = {}", column.text, self.operand(column, scope)),
         };
+        let equality = |column: &Named| match of_row(column).map(String::as_str) {
+            Some("NULL") => format!("{} IS NULL", column.text),
+            Some(value) => format!("{} = {value}", column.text),
+            None => any(column),
+        };
         let mut conditions: Vec<String> = key.iter().map(equality).collect();
         conditions.push(if dice.one_in(2) {
             equality(&last)
         } else {
             self.on(&last, scope, depth)
         });
-        if dice.one_in(3) {
-            let column = self.column(scope);
-            conditions.push(equality(&column));
+        if dice.one_in(2) {
+            let column = self.column(&[source]);
+            conditions.push(if dice.one_in(2) { equality(&column) } else { any(&column) });
         }
         conditions.join(" AND ")
     }
@@ -286,6 +298,7 @@ impl<'a> Author<'a> {
         let result = |column: &Named| match (dice.below(12), self.like(column, &own).text) {
             (0, _) => self.constant(column.kind),
             (1, text) => format!("{text} COLLATE {}", dice.pick(&["NOCASE", "RTRIM", "BINARY"])),
+            (2..=5, _) => self.column(&own).text,
             (_, text) => text,
         };
         let list = left.iter().map(result).collect::<Vec<_>>().join(", ");

@@ -10,6 +10,8 @@ pub(super) struct Table {
     /// `id`, the other fields, then the columns that can only be read.
     pub(super) columns: Vec<Column>,
     pub(super) indexes: Vec<Index>,
+    /// The rows that it is offered at the start, with a value for each field.
+    pub(super) rows: Vec<Vec<String>>,
 }
 
 /// The role of the column `id`.
@@ -40,11 +42,11 @@ pub(super) struct Index {
 }
 
 impl Table {
-    pub(super) fn new(name: &'static str, dice: &Dice) -> Table {
+    pub(super) fn new(name: &'static str, kinds: &[&'static Kind], dice: &Dice) -> Table {
         let key = *dice.pick(&[Key::Numbered, Key::Numbered, Key::Hashed, Key::Autoid, Key::None]);
         let mut columns = vec![Column::plain("id", &ID, true)];
         for at in 0..3 + dice.below(3) {
-            let kind = if dice.one_in(5) { &STRING } else { dice.pick(KINDS) };
+            let kind = if dice.one_in(5) { &STRING } else { *dice.pick(kinds) };
             columns.push(Column {
                 is_nullable: !dice.one_in(3) || kind.field.starts_with("ref"),
                 has_default: kind.values.contains(&"2") && dice.one_in(3),
@@ -85,14 +87,16 @@ impl Table {
         if key == Key::Numbered {
             columns.push(Column::plain("rowid", &ID, false));
         }
-        Table { name, key, columns, indexes }
+        let row = |_| columns.iter().filter(|it| it.is_field).map(|it| it.value(dice)).collect();
+        let rows = (0..8 + dice.below(10)).map(row).collect();
+        Table { name, key, columns, indexes, rows }
     }
 
     /// The temporary table `x`.
     pub(super) fn loose() -> Table {
         let mut columns = vec![Column::plain("id", &ID, true)];
         columns.extend(["c0", "c1", "c2"].map(|name| Column::plain(name, &LOOSE, true)));
-        Table { name: "x", key: Key::Hashed, columns, indexes: Vec::new() }
+        Table { name: "x", key: Key::Hashed, columns, indexes: Vec::new(), rows: Vec::new() }
     }
 
     pub(super) fn as_view(&self, name: &'static str) -> Table {
