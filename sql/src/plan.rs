@@ -6,7 +6,7 @@
 //!   value. Only so does SQLite learn where the plan is valid: a condition of a LEFT JOIN must not
 //!   select the rows of the left table.
 //! * SQLite checks every condition again on each row, but for the key of a point by integers.
-//! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks those equalities too.
+//! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks such equalities too.
 
 use std::rc::Rc;
 
@@ -56,7 +56,7 @@ pub(crate) struct Request {
 }
 
 /// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
-/// those that only `wide` needs.
+/// the arguments that only `wide` needs.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Plan {
     pub(crate) access: Access,

@@ -378,6 +378,7 @@ unsafe extern "C" fn column(
                 SqlValue::Integer(number) => ffi::sqlite3_result_int64(result, number),
                 SqlValue::Real(number) => ffi::sqlite3_result_double(result, number),
                 SqlValue::Text(text) => {
+                    // A great `uint8` is text in a column of numeric affinity.
                     let ty = binding.table.columns.get(column as usize).map(|column| &column.ty);
                     if matches!(ty, Some(Type::Unsigned(_))) {
                         binding.context.has_numeric_text.set(true);

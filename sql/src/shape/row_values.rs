@@ -16,8 +16,8 @@ use std::mem::replace;
 
 use crate::tokens::{Kind, Token, Tokens};
 
-/// The tokens behind which a condition can start that the planner gets to see. Those of a result
-/// column count, as WHERE may name it.
+/// The tokens that can stand before a condition of the planner. A result column can be such a
+/// condition too, as WHERE may name it.
 const BEFORE: &[&str] =
     &["WHERE", "ON", "HAVING", "AND", "OR", "SELECT", "DISTINCT", "ALL", "(", ","];
 

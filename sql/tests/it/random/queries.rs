@@ -261,7 +261,10 @@ impl<'a> Author<'a> {
             1 => format!("{name} {not}BETWEEN {} AND {}", operand(), operand()),
             2 | 3 => format!("{name} {not}IN ({})", dice.list(4, ", ", operand)),
             4 | 5 if depth < INNER.len() => {
-                format!("{name} {not}IN ({})", self.subquery(&[column.clone()], scope, depth))
+                format!(
+                    "{name} {not}IN ({})",
+                    self.subquery(std::slice::from_ref(column), scope, depth)
+                )
             }
             6 => format!("{name} {not}{} {}", dice.pick(&["LIKE", "GLOB"]), dice.pick(PATTERNS)),
             7 => format!("{} {} {name}", operand(), dice.pick(SIGNS)),
