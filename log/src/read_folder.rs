@@ -1,8 +1,8 @@
 //! Opening a folder for reading: nothing in it is created, changed or repaired.
 //!
 //! Opening a log finishes interrupted writes, and begins a log where there is none. The disk here
-//! discards such writes and opens every file read-only. So a folder can be read on a read-only disk,
-//! and by root, without a trace. Readers share the folder's lock, which keeps a writer out.
+//! discards such writes and opens every file read-only. So a folder can be read on a read-only
+//! disk, and by root, without a trace. Readers share the folder's lock, which keeps a writer out.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
