@@ -229,7 +229,7 @@ def test_a_resource_stays_local_and_is_never_copied(
 
     connection = Connection()
     assert db.share("client", Client).ask("id(self._connection)") == id(connection)
-    assert not closed and not caplog.messages
+    assert not closed and "Client._connection is not stored" in caplog.text
 
 
 def test_a_cache_keeps_running(db: quorate.Database, caplog: pytest.LogCaptureFixture) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import dis
 import enum
 import functools
 import hashlib
@@ -154,6 +155,17 @@ class SharedClass:
             for function in _functions(base):
                 names.update(_names_in(function.__code__))
         return names.union(self._members.get("__dataclass_fields__", ()))
+
+    def shows(self, name: str) -> bool:
+        """True if a public method or property reads this attribute and does not assign it."""
+        for base in self.kind.__mro__[:-1]:
+            for function in _functions(base):
+                if function.__name__[:1] != "_" or function.__name__ in SPECIALS:
+                    steps = dis.get_instructions(function)
+                    assigns = any(s.opname == "STORE_ATTR" and s.argval == name for s in steps)
+                    if not assigns and name in _names_in(function.__code__):
+                        return True
+        return False
 
     def marks(self) -> Marks:
         """Not kept, because ``expose`` may stand above ``@quorate.shared``."""

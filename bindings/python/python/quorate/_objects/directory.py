@@ -78,7 +78,8 @@ class Directory:
         # New attributes are stored now, since `__init__` may give each node other values.
         if not created or had != len(state):
             instance = template.instance(shared.kind, template.working(state))
-            swaps.append(Swap(path, stamp, template.encode(instance, state, deleted)))
+            data = stored.encode(*template.to_store(instance, state, deleted), shared)
+            swaps.append(Swap(path, stamp, data))
         if newer != record:
             swaps.append(Swap(child, record_stamp, newer.encode()))
         if not swaps and first == arguments:  # else the stored ones decide, as on the other nodes

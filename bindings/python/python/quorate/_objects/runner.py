@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from .._errors import EncodingError, Error
 from .._native import Table, Transaction
 from . import classes, exceptions, origins, results, stored, values
+from .caches import NO_RESULT, Change
 from .classes import SharedClass
 from .origins import Fit
 from .stored import Record, Swap
@@ -28,7 +29,6 @@ PROCEDURE = "quorate.object"
 DECLINED, DONE = b"?", b"+"
 
 NO_ARGUMENTS = b"[[],{}]"
-_NO_RESULT = b"=null"
 
 #: The first line of a call that takes marks. The first release sends ``call``, and ignores it.
 _MARKED_CALL = "call with marks"
@@ -166,11 +166,8 @@ class Runner:
             data = row.data
             state, deleted = stored.attributes(data, path, shared.name, pickles)
             template = self.template(rows, path, shared, row.first)
-            template.complete(state, deleted)
-            instance = template.instance(shared.kind, template.working(state))
-            answer = _answer(template, instance, call)
-            has_result = answer != _NO_RESULT
-            changed = template.encode(instance, state, deleted, data if has_result else None)
+            change = Change(template, data, lambda instance: _answer(template, instance, call))
+            changed, answer = change.make(state, deleted)
         except Exception as error:
             return b"", _raised(error, pickles)
         finally:
@@ -273,7 +270,7 @@ def _raised(error: Exception, pickles: bool) -> bytes:
 
 def result_of(answer: bytes, pickles: bool) -> Any:
     """Returns or raises as the method did."""
-    if answer == _NO_RESULT:
+    if answer == NO_RESULT:
         return None
     try:
         value = values.decode(answer[1:], pickles)

@@ -6,34 +6,24 @@ All attributes are stored, with these exceptions:
   declares, or a private one to which ``__init__`` gives a value without a stored form.
 - A container of the class, and the value of a ``cached_property``, are stored only after a method
   has changed them. Until then they follow the class's code.
-- A lock, a function or a cache entry without a stored form, which a method has put into a private
-  attribute, ends with the call. So does any value without a stored form if the method returns a
-  result and changes nothing else: such a method has filled a cache. Other such values are refused.
+- ``caches`` decides about a private value without a stored form that a method has made.
 """
 
 from __future__ import annotations
 
-import io
-import logging
-import pickle
-import re
-from collections import defaultdict, deque
-from collections.abc import Collection, Iterable
+from collections import defaultdict
+from collections.abc import Iterable
 from contextlib import suppress
-from types import ModuleType
 from typing import Any, NoReturn
 
 from .._errors import EncodingError, UsageError
 from . import aliases, stored, values
 from .classes import SharedClass
-from .frozen import PLAIN, is_cache, items_of
 from .results import detached, parts_of
 from .snapshots import Snapshot
+from .tools import is_tool
 
 _OWN = "each call has its own copy of the object, so reach it through self"
-
-#: These can be pickled, unlike other tools.
-_TOOLS = (logging.Logger, logging.LoggerAdapter, re.Pattern, ModuleType, BaseException)
 
 
 class _Spent:
@@ -66,26 +56,6 @@ class _Noting(dict[str, Any]):
         return snapshot.is_intact() or not parts.keys().isdisjoint(parts_of(others))
 
 
-class _Probe(pickle.Pickler):
-    """Fails on a value that holds a resource. A trial copy could close it in its ``__del__``."""
-
-    def persistent_id(self, value: Any) -> str | None:
-        return "code" if callable(value) else None  # a local class has no name to pickle
-
-
-def _is_tool(value: Any) -> bool:
-    """True for a value that serves one process and is nobody's data: a lock, logger or socket."""
-    if type(value) in PLAIN:
-        return False
-    if callable(value) or isinstance(value, _TOOLS):
-        return True
-    try:
-        _Probe(io.BytesIO()).dump(value)
-    except Exception:
-        return True
-    return False
-
-
 class Template:
     """The attributes that ``__init__`` gives an object in this process: its local ones, and
     defaults for the stored ones that an older class or release did not store."""
@@ -116,7 +86,7 @@ class Template:
         public = {name: item for name, item in own.items() if name not in private}
         found = aliases.find(public, {name: own[name] for name in private if name in own})
         self._defaults = values.encode([own, found], shared.pickles)
-        self._borrowed = [n for n in shared.borrowed if not self._flaw(getattr(shared.kind, n))]
+        self._borrowed = [n for n in shared.borrowed if not self.flaw(getattr(shared.kind, n))]
 
     def _sort(self, private: dict[str, Any], own: dict[str, Any]) -> None:
         """Puts each private attribute into ``own`` or into ``local``."""
@@ -132,7 +102,7 @@ class Template:
                     own[name], room = bare, room - size
                     continue
                 except EncodingError as error:
-                    if not _is_tool(item):
+                    if not is_tool(item):
                         shared.warn(name, f"is not stored, and its changes are lost ({error})")
             self.local[name] = item
 
@@ -141,7 +111,7 @@ class Template:
         is_own = is_own and item.default_factory is self._factories[name]
         return values.without_custom_factory(item) if is_own else item
 
-    def _flaw(self, value: Any) -> EncodingError | None:
+    def flaw(self, value: Any) -> EncodingError | None:
         try:
             values.encode(value, self.shared.pickles)
         except EncodingError as error:
@@ -200,18 +170,18 @@ class Template:
             vars(instance).update(attributes)
         return instance
 
-    def encode(
-        self, instance: object, before: dict[str, Any], deleted: list[str], old: bytes | None = None
-    ) -> bytes:
-        """The object's new record. ``before`` has the attributes that the instance was built from.
-        ``old`` is the record itself, given after a method that has returned a result."""
+    def to_store(
+        self, instance: object, before: dict[str, Any], deleted: list[str]
+    ) -> tuple[dict[str, Any], list[str]]:
+        """The attributes and the deleted names of the new record. ``before`` has the attributes
+        that the instance was built from."""
         shared, state = self.shared, self._own(instance)
         for name, item in self.local.items():
             if name in state and state[name] is item:
                 del state[name]
         for name in self._borrowed:
             original = getattr(shared.kind, name)
-            if name not in before and self._is_equal(state.get(name, self), original):
+            if name not in before and self.is_equal(state.get(name, self), original):
                 del state[name]
         if shared.local or not shared.kind.__dictoffset__:
             # Another version of the class may use the attributes that this one has no place for.
@@ -221,34 +191,9 @@ class Template:
             state[name] = self._bare(name, state[name])
         if deleted or not self.names <= state.keys():
             deleted = sorted({*deleted, *self.names} - state.keys())
-        try:
-            return stored.encode(state, deleted, shared)
-        except EncodingError:
-            flaws = {n: flaw for n in state if shared.hides(n) and (flaw := self._flaw(state[n]))}
-            if not (flaws and old and self._only_caches(state, flaws.keys(), old)):
-                return self._encode_less(state, flaws, deleted)
-            for name, flaw in flaws.items():
-                self._warn_of_loss(name, flaw)
-            return old
+        return state, deleted
 
-    def _only_caches(self, state: dict[str, Any], but: Collection[str], old: bytes) -> bool:
-        """True if a method has changed nothing but these attributes, and they may be caches."""
-        was, deleted = stored.attributes(old, "", self.shared.name, self.shared.pickles)
-        self.complete(was, deleted)
-        for name in but:  # a cache begins empty, as None or as a marker
-            start = was.get(name, self.local.get(name))
-            if not (start is None or type(start) is object or type(start) in PLAIN):
-                return False
-        return all(
-            name in but
-            or (name in was and name in state and self._is_equal(was[name], state[name]))
-            for name in {*was, *state}
-        )
-
-    def _warn_of_loss(self, name: str, flaw: EncodingError) -> None:
-        self.shared.warn(name, f"loses a value at the end of each call ({flaw})")
-
-    def _is_equal(self, one: Any, other: Any) -> bool:
+    def is_equal(self, one: Any, other: Any) -> bool:
         pickles = self.shared.pickles
         with suppress(Exception):  # such as the `__eq__` of an array
             if type(one) is type(other):
@@ -256,46 +201,6 @@ class Template:
                     values.encode(one, pickles) == values.encode(other, pickles)
                 )
         return False
-
-    def _encode_less(
-        self, state: dict[str, Any], flaws: dict[str, EncodingError], deleted: list[str]
-    ) -> bytes:
-        """Leaves out tools, and the caches that cannot be stored. Raises for everything else."""
-        shared = self.shared
-        for name, flaw in flaws.items():
-            item = state.pop(name)
-            if not self._is_dispensable(name, item, flaw):
-                raise EncodingError(
-                    f"{shared.name}.{name}: {flaw}; nothing was changed. To keep it in each process"
-                    f" instead, declare it with @quorate.shared(local=[{name!r}])"
-                ) from None
-            self._warn_of_loss(name, flaw)
-            if type(item) in PLAIN and isinstance(item, dict):
-                kept = item.copy()
-                for key in [key for key in item if self._flaw((key, item[key]))]:
-                    del kept[key]
-                if not self._flaw(kept):
-                    state[name] = kept
-        try:
-            return stored.encode(state, deleted, shared)
-        except EncodingError as error:
-            caches = [name for name in state if shared.hides(name) and is_cache(name)]
-            data = stored.encode({n: state[n] for n in state if n not in caches}, deleted, shared)
-            for name in caches:
-                shared.warn(name, f"was emptied, because {error}")
-            return data
-
-    def _is_dispensable(self, name: str, item: Any, error: EncodingError) -> bool:
-        if is_cache(name):
-            return True
-        is_mapping = type(item) in PLAIN and isinstance(item, dict)
-        if is_mapping or type(item) in (list, set, deque):
-            entries = item.items() if is_mapping else items_of(item)
-            flaws = [self._flaw(entry) for entry in entries]
-            # A mapping can lose single entries. A list with data in it cannot.
-            flaws = [flaw for flaw in flaws if flaw] if is_mapping else flaws
-            return bool(flaws) and all(flaw and _is_tool(values.culprit(flaw)) for flaw in flaws)
-        return _is_tool(values.culprit(error))
 
 
 def _retire(instance: object, slots: dict[str, Any]) -> None:

@@ -9,10 +9,12 @@ from __future__ import annotations
 import base64
 import dataclasses
 import enum
+import functools
 import json
 import logging
 import math
 import pickle
+import threading
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
@@ -23,7 +25,8 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from .._errors import EncodingError
-from .frozen import PLAIN, FrozenDict, FrozenList, FrozenSet, rebuild
+from .frozen import PLAIN, FrozenDict, FrozenList, FrozenSet, is_cache, rebuild
+from .tools import is_tool
 
 #: Keeps cycles and hostile input far from the recursion limit.
 DEPTH_MAX = 100
@@ -31,8 +34,23 @@ DEPTH_MAX = 100
 #: Holds the fields of a dataclass that only a newer program declares, to write them back.
 _NEWER = "_quorate_newer_fields"
 
+#: Among the stored fields of a dataclass: its other attributes. The first release takes them for a
+#: field of a newer program, and writes them back.
+_OTHERS = "\tattributes"
+
+#: Subclasses of ``list`` that this package hands out. They are stored as plain lists.
+LISTS: set[type] = {FrozenList}
+
 _by_name: dict[str, type] = {}
 _names: dict[type, str] = {}
+_warned: set[tuple[type, str]] = set()
+
+
+class _Thread(threading.local):
+    is_in_trial = False
+
+
+_this_thread = _Thread()
 
 
 def register(kind: type, name: str) -> None:
@@ -131,7 +149,7 @@ def _plain(value: Any, pickles: bool, room: int) -> Any:
     if room == 0:
         raise EncodingError(f"a value contains itself, or has more than {DEPTH_MAX} levels")
     room -= 1
-    if kind is list or kind is FrozenList:
+    if kind is list or kind in LISTS:
         return [item if type(item) is str else _plain(item, pickles, room) for item in value]
     if kind is dict or kind is FrozenDict:
         plain = {}
@@ -159,6 +177,8 @@ def _instance(value: Any, pickles: bool) -> tuple[str, Any]:
         return "enum", [_names[kind], value.value]
     if kind in _names:
         fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+        if others := _others(value, fields, pickles):
+            fields[_OTHERS] = others
         return "dataclass", [_names[kind], {**fields, **getattr(value, _NEWER, {})}]
     if not pickles:
         if found := _collection(value):
@@ -167,15 +187,51 @@ def _instance(value: Any, pickles: bool) -> tuple[str, Any]:
         advice = "mark its class with @quorate.value" if is_fit else "use plain types"
         if PLAIN.get(kind) is defaultdict:
             advice = "give it a built-in type as default_factory"
-        raise _unfit(
-            value,
+        raise EncodingError(
             f"a value of type {kind.__qualname__} cannot be stored; {advice}, or declare the"
-            " object's class with @quorate.shared(pickle=True)",
+            " object's class with @quorate.shared(pickle=True)"
         )
     try:
         return "pickle", _base64(pickle.dumps(value, 5))
     except Exception as error:
-        raise _unfit(value, f"a {kind.__qualname__} cannot be pickled: {error}") from error
+        raise EncodingError(f"a {kind.__qualname__} cannot be pickled: {error}") from error
+
+
+def _others(value: Any, fields: dict[str, Any], pickles: bool) -> dict[str, Any]:
+    """The attributes of a dataclass that are no fields. The first release dropped them all, so one
+    that cannot be stored is no error."""
+    kind, others = value.__class__, {}
+    for name, item in getattr(value, "__dict__", fields).items():
+        if name in fields or name == _NEWER or name.startswith("__"):
+            continue
+        if isinstance(getattr(kind, name, None), functools.cached_property):
+            continue
+        if name[:1] == "_" and is_cache(name):
+            flaw = "is a cache that would go stale"
+        elif _this_thread.is_in_trial or _fits(item, pickles):
+            others[name] = item
+            continue
+        else:
+            flaw = "has no stored form"
+        if (kind, name) not in _warned and not is_tool(item):
+            _warned.add((kind, name))
+            logging.getLogger("quorate").warning(
+                "%s.%s is no field and %s, so it is not stored; make it a field or a property",
+                *(kind.__qualname__, name, flaw),
+            )
+    return others
+
+
+def _fits(value: Any, pickles: bool) -> bool:
+    """Trials do not nest: references to a parent would make their number grow exponentially."""
+    _this_thread.is_in_trial = True
+    try:
+        _plain(value, pickles, DEPTH_MAX)
+    except (EncodingError, RecursionError):
+        return False
+    finally:
+        _this_thread.is_in_trial = False
+    return True
 
 
 def _collection(value: Any) -> tuple[str, Any] | None:
@@ -197,26 +253,19 @@ def without_custom_factory(value: defaultdict[Any, Any]) -> defaultdict[Any, Any
     return value if is_known else defaultdict(None, value)
 
 
-def _unfit(value: Any, message: str) -> EncodingError:
-    error = EncodingError(message)
-    vars(error)["_culprit"] = value
-    return error
-
-
-def culprit(error: EncodingError) -> Any:
-    """The innermost value that has no stored form, or None if the error has another cause."""
-    return vars(error).get("_culprit")
-
-
 def _dataclass_of(content: Any) -> Any:
     name, stored = content
     kind = _by_name.get(name)
     if kind is None or not dataclasses.is_dataclass(kind):
         return UnknownValue("dataclass", [name, dict(stored)])
-    state = {}
+    # Another version of the class may have a field or a property in place of such an attribute.
+    others = stored.pop(_OTHERS, {})
+    state = {n: it for n, it in others.items() if not isinstance(getattr(kind, n, None), property)}
     for field in dataclasses.fields(kind):
         if field.name in stored:
             state[field.name] = stored.pop(field.name)
+        elif field.name in state:
+            continue
         elif field.default_factory is not dataclasses.MISSING:
             state[field.name] = field.default_factory()
         elif field.default is not dataclasses.MISSING:

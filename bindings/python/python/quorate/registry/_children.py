@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from .._objects.values import LISTS
 from . import funcs
 
 #: The stored values of children, by their names.
@@ -63,6 +64,9 @@ class Children(list[str]):
         if callable(values := self._values):
             self._values = values()
         return self._known()
+
+
+LISTS.add(Children)
 
 
 def with_children_data(shown: Mapping[str, Any]) -> Mapping[str, Any]:
