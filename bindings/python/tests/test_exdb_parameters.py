@@ -7,6 +7,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from ssl import DER_cert_to_PEM_cert
 from typing import Any
 
 import pytest
@@ -136,6 +137,24 @@ def test_a_node_with_another_certificate_stays_out(files: Path, order: int) -> N
     pair = ssl(files, "a"), ssl(files, "b", ca_file_pem=files / "both.pem")
     with pytest.raises(quorate.OpenError):
         form(*pair[::order], limit_ms=1500)
+
+
+def test_a_certificate_of_version_1_is_refused_by_its_own_name(tmp_path: Path) -> None:
+    def openssl(*words: str) -> None:
+        subprocess.run(words, cwd=tmp_path, check=True, capture_output=True)
+
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
+    openssl(*new.split(), "-keyout", "KEY.pem", "-outform", "DER", "-out", "new.der")
+    # Newer versions of openssl make only v3, so the version is cut out.
+    der = (tmp_path / "new.der").read_bytes()
+    old = der.replace(bytes.fromhex("a003020102"), b"", 1)
+    (tmp_path / "CERT.pem").write_text(DER_cert_to_PEM_cert(old))
+    given = {"cert_file_pem": tmp_path / "CERT.pem", "pkey_file_pem": tmp_path / "KEY.pem"}
+    with pytest.raises(quorate.ParameterError, match=r"cert_file_pem holds an X\.509 v1") as raised:
+        form(given)
+    assert "ca_file_pem" not in str(raised.value)
+    openssl(*str(raised.value).split("`")[1].split())
+    form(given, given)
 
 
 def test_verification_is_off_only_on_request(files: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -66,13 +66,20 @@ def tls_options(given: Mapping[str, Any], notes: list[str] | None = None) -> dic
 def _trust(options: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
     """The options that say which certificates of other nodes count."""
     own, listed = options["cert_file_pem"], options.get("ca_file_pem")
+    chain = _certificates(own)
+    if listed is None and chain and _is_version_1(chain[0]):
+        # The library would blame ca_file_pem, in whose place this certificate stands.
+        raise ParameterError(
+            "ssl_params: cert_file_pem holds an X.509 v1 certificate, and nodes need v3; nothing "
+            "was opened; make one for the same key with `openssl req -x509 -key KEY.pem -subj "
+            "/CN=quorate -addext subjectAltName=DNS:quorate -days 3650 -out CERT.pem`"
+        )
     if whole("verify_mode", options.get("verify_mode", 1)) == 0:
         notes.append(
             "ssl_params: verify_mode is 0, so connections are encrypted, but no node proves its "
             "identity; leave verify_mode out to have certificates checked"
         )
         return {"ca_file_pem": listed or own}
-    chain = _certificates(own)
     if chain and _names_no_node(chain[0]):
         if listed is None:
             notes.append(
@@ -109,6 +116,12 @@ def _decoded(certificate: bytes) -> bytes:
         return base64.b64decode(certificate.split(b"-----")[2])
     except binascii.Error:
         return b""
+
+
+def _is_version_1(certificate: bytes) -> bool:
+    """In DER, two nested sequences begin with the version, or in v1 with the serial number."""
+    header = rb"\x30(?:[\x00-\x7f]|\x81.|\x82..)"
+    return re.match(header * 2 + rb"\x02", _decoded(certificate), re.DOTALL) is not None
 
 
 def _names_no_node(certificate: bytes) -> bool:
