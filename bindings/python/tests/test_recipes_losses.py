@@ -8,7 +8,7 @@ import subprocess
 import sys
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from queue import Queue
 from typing import Any
 
@@ -98,16 +98,67 @@ def test_an_idle_holder_stays_confirmed(site: Site, is_remote: bool) -> None:
         assert lock.is_acquired and not lock.wait_lost(0)
 
 
-def test_a_lock_of_the_registry_stays_one_lock_while_it_is_unconfirmed(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@contextmanager
+def unconfirmed() -> Iterator[None]:
+    """Stands in for a long pause, from which the session then recovers."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("quorate.recipes._leases.Lease.left", lambda _: 0)
+        yield
+
+
+@pytest.mark.parametrize("kind", ["Lock", "ReadLock", "Semaphore"])
+@pytest.mark.parametrize("look", [lambda it: not it.is_acquired, lambda it: it.wait_lost(0)])
+def test_a_reported_loss_is_final(site: Site, kind: str, look: Callable[[Any], bool]) -> None:
+    session = site.local()
+    lock = getattr(session, kind)("/l")
+    assert lock.acquire()
+    with unconfirmed():
+        assert look(lock)
+    assert not lock.is_acquired and lock.wait_lost(0)
+    until(lambda: session.get_children("/l") == [])
+    assert not lock.release() and lock.acquire(blocking=False)
+    token = lock.token
+    with unconfirmed():
+        assert look(lock)
+    assert lock.acquire(blocking=False) and lock.token > token  # without a release
+    assert lock.is_acquired and lock.is_held() and lock.release()
+    assert session.get_children("/l") == []
+
+
+def test_a_late_release_leaves_the_next_thread_its_lock(site: Site) -> None:
+    lock = site.local().Lock("/l")
+    with lock:
+        waiter = started(lock.acquire)
+        assert lock._held is not None
+        lock._held.lease.end()
+        assert lock.wait_lost(0) and waiter.result(LIMIT)
+    assert lock.is_held() and lock.release()
+
+
+def test_a_member_that_was_told_of_its_loss_has_left(site: Site) -> None:
+    session = site.local()
+    party, barrier = session.Party("/p"), session.DoubleBarrier("/b", 1)
+    for _ in range(2):
+        party.join()
+        assert barrier.enter() and party.participating and barrier.participating
+        assert len(party) == 1
+        with unconfirmed():
+            assert not party.participating and not barrier.participating
+        assert not party.participating and not barrier.participating
+        until(lambda: len(party) == 0 and session.get_children("/b") == ["ready"])
+    assert not party.leave() and barrier.leave()
+
+
+def test_a_lock_of_the_registry_is_given_up_once_it_is_reported_lost(site: Site) -> None:
     with KazooServiceRegistry(site.db, timeout=LIMIT) as nd:
-        lock = nd.get_lock("/l", wait=0)
+        lock, session = nd.get_lock("/l", wait=0), site.local()
         assert lock.acquire()
         fence = lock.fence
-        monkeypatch.setattr("quorate.recipes._leases.Lease.left", lambda _: 0)
-        assert not lock.status() and lock.acquire() and lock.fence == fence
-        assert lock.release() and site.local().get_children("/l") == []
+        with unconfirmed():
+            assert lock.acquire() and lock.fence == fence and not lock.status()
+        until(lambda: session.get_children("/l") == [])
+        assert not lock.status() and lock.acquire() and lock.status() and lock.fence != fence
+        assert lock.release() and session.get_children("/l") == []
 
 
 def in_transaction(session: zk.Session) -> None:

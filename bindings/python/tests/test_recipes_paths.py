@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 import quorate
@@ -28,15 +28,10 @@ def session(db: quorate.Database) -> Iterator[zk.Session]:
 def test_paths_end_after_their_last_use(db: quorate.Database, session: zk.Session) -> None:
     session.create("/own")
     lock, pool = session.Lock("/own/orders/7/lock"), session.Semaphore("/own/a/pool", max_leases=2)
-    party, barrier = session.Party("/own/party"), session.DoubleBarrier("/own/round", 1)
     with KazooServiceRegistry(db, timeout=LIMIT) as nd:
         for _ in range(2):  # the second round finds its paths gone
             with lock, pool, session.ReadLock("/own/read"), nd.get_lock("/own/nd") as is_held:
                 assert is_held and session.get("/own/a/pool")[0] == b"2"
-            session.Election("/own/election").run(party.join)
-            assert party.leave() and barrier.enter() and barrier.leave()
-            session.Barrier("/own/b/gate").create()
-            assert session.Barrier("/own/b/gate").remove()
             until(lambda: session.get_children("/own") == [])
 
 
@@ -63,14 +58,87 @@ def test_a_lock_is_taken_although_its_new_path_ends_at_once(session: zk.Session)
     assert session.Lock("/l").acquire() and faults.have_struck
 
 
-def test_a_watch_of_a_party_outlives_the_partys_path(session: zk.Session) -> None:
-    party, sizes = session.Party("/team"), list[int]()
+def collect(session: zk.Session) -> None:
+    """Waits for more rounds of the collector than the paths of these tests would need to end."""
+    with session.Lock("/last/a/b/c/d/lock"):
+        pass
+    until(lambda: session.get_children("/last") == [])
+
+
+def ensured_below(session: zk.Session, path: str) -> None:
+    session.ensure_path(f"{path}/x")
+    session.delete(f"{path}/x")
+
+
+def in_and_out(session: zk.Session, path: str) -> None:
+    party = session.Party(path)
     party.join()
-    watch = session.ChildrenWatch("/team", lambda names: sizes.append(len(names)))
     party.leave()
-    until(lambda: sizes[-1] == 0 and not session.exists("/team"))
-    party.join()
-    until(lambda: sizes[-1] == 1)
+
+
+def through_queue(session: zk.Session, path: str) -> None:
+    queue = session.Queue(path)
+    queue.put(b"job")
+    assert queue.get() == b"job"
+
+
+def cached(session: zk.Session, path: str) -> None:
+    cache = session.TreeCache(path)
+    cache.start()
+    cache.close()
+
+
+USES: dict[str, Callable[[zk.Session, str], object]] = {
+    "ensured": lambda session, path: session.ensure_path(path),
+    "above": ensured_below,
+    "made": lambda session, path: session.delete(session.create(f"{path}/x", makepath=True)),
+    "barrier": lambda session, path: session.Barrier(path).create(),
+    "election": lambda session, path: session.Election(path).run(lambda: None),
+    "party": in_and_out,
+    "queue": through_queue,
+    "cache": cached,
+}
+
+
+@pytest.mark.parametrize("below", ["", "/lock", None], ids=["own", "parent", "no_lock"])
+def test_a_path_that_is_asked_for_stays(session: zk.Session, below: str | None) -> None:
+    for name, use in USES.items():
+        path = f"/top/{name}/path"
+        if below is None:
+            use(session, path)
+        else:
+            with session.ReadLock(path + below):
+                use(session, path)
+    collect(session)
+    assert [name for name in USES if not session.exists(f"/top/{name}/path")] == []
+    assert not session.Barrier("/top/barrier/path").wait(0.01)
+    assert session.get_acls("/top/ensured/path")[0] == session.get_acls("/top")[0]
+
+
+def test_a_transaction_and_a_client_ask_too(db: quorate.Database, session: zk.Session) -> None:
+    with zk.Client(db) as client, session.Lock("/top/a/lock"), client.Lock("/top/b/lock"):
+        client.ensure_path("/top/b")
+        db.run(lambda tx: tx.tree.ensure_path("/top/a"))
+    collect(session)
+    assert sorted(session.get_children("/top")) == ["a", "b"]
+
+
+def test_asking_for_an_ordinary_path_changes_nothing(session: zk.Session) -> None:
+    session.create("/top/a/b", makepath=True)
+    before = session.subtree("/top").znodes
+    session.ensure_path("/top/a")
+    assert session.subtree("/top").znodes == before
+
+
+@pytest.mark.parametrize("below", ["", "/7"], ids=["own", "parent"])
+def test_a_watch_outlives_the_path_of_a_lock(session: zk.Session, below: str) -> None:
+    lock, sizes = session.Lock(f"/top/jobs{below}"), list[int]()
+    with lock:
+        watch = session.ChildrenWatch("/top/jobs", lambda names: sizes.append(len(names)))
+    until(lambda: sizes[-1] == 0 and not session.exists("/top/jobs"))
+    collect(session)
+    with lock:
+        until(lambda: sizes[-1] == 1)
     assert watch.is_active
 
 

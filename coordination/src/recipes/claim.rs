@@ -43,6 +43,7 @@ impl Claim {
     /// Creates a child of the place, and the place's own path if that is missing.
     pub(super) fn create(place: &Place, name: Name<'_>, deadline: Deadline) -> Result<Self, Error> {
         path::validate(&place.path)?;
+        place.keep(deadline)?;
         let (unique, mut mode) = (unique_name()?, CreateMode::EPHEMERAL);
         let (path, data) = match name {
             Name::Contested(name) => (place.child(name), unique.as_bytes()),
@@ -72,9 +73,7 @@ impl Claim {
                     }
                     claim.trace = None;
                 }
-                // kazoo's consumers expect the folder of a queue's locks to stay.
-                None if matches!(name, Name::Contested(_)) => place.ensure(deadline)?,
-                None => place.ensure_container(deadline)?,
+                None => place.ensure(deadline)?,
             }
         };
         claim.trace = Some(match trace {

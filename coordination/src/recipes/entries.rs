@@ -23,6 +23,7 @@ pub(super) fn put(place: &Place, values: &[&[u8]], priority: u16) -> Result<(), 
     let (path, deadline) = (place.child(&format!("entry-{priority:03}-")), place.soon());
     let mode = CreateMode::PERSISTENT.sequential();
     let ops = Vec::from_iter(values.iter().map(|it| Op::create(&path, Some(it), &place.acl, mode)));
+    place.keep(deadline)?;
     loop {
         match if_exists(place.write_once(deadline, |session| session.multi(&ops)))? {
             Some(Some(_)) => return Ok(()),

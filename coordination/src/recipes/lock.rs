@@ -64,7 +64,7 @@ settings!(ReadLock: identifier, acl, cancel);
 impl Lock {
     /// The lock at `path`. The first contender creates the path.
     pub fn new(session: &Session, path: &str) -> Self {
-        Self::at(Place::new(session, path))
+        Self::at(Place::folder(session, path))
     }
 
     pub(super) fn at(place: Place) -> Self {
@@ -111,7 +111,7 @@ impl Lock {
 impl ReadLock {
     /// The shared side of the lock at `path`.
     pub fn new(session: &Session, path: &str) -> Self {
-        Self { place: Place::new(session, path) }
+        Self { place: Place::folder(session, path) }
     }
 
     /// Blocks until the lock is held.

@@ -1,11 +1,12 @@
 //! The session and the path of a recipe, and its requests across interruptions.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::wait::{Bell, Deadline};
 use crate::session::random;
-use crate::{Acl, CreateMode, Error, ErrorCode, Session, SessionState, Watch, path};
+use crate::{Acl, Error, ErrorCode, Session, SessionState, Watch, path};
 
 /// The pause before a failed request is repeated.
 pub(super) const PAUSE: Duration = Duration::from_millis(20);
@@ -18,14 +19,22 @@ pub(super) struct Place {
     pub(super) identifier: String,
     /// The data with which a missing folder is created.
     pub(super) label: String,
+    /// Whether a missing path is created to end after its last child, as a lock's is.
+    pub(super) is_folder: bool,
+    pub(super) is_kept: Arc<AtomicBool>,
     pub(super) bell: Arc<Bell>,
 }
 
 impl Place {
     pub(super) fn new(session: &Session, path: &str) -> Self {
         let (session, path, acl) = (session.impatient(), path.to_owned(), Acl::OPEN.to_vec());
-        let (identifier, label, bell) = Default::default();
-        Self { session, path, acl, identifier, label, bell }
+        let (identifier, label, is_kept, bell) = Default::default();
+        Self { session, path, acl, identifier, label, is_folder: false, is_kept, bell }
+    }
+
+    /// The place of a lock or a semaphore.
+    pub(super) fn folder(session: &Session, path: &str) -> Self {
+        Self { is_folder: true, ..Self::new(session, path) }
     }
 
     /// The same settings and the same bell at another path.
@@ -80,19 +89,24 @@ impl Place {
         self.retry(deadline, Session::sync).map(drop)
     }
 
-    /// Creates a missing path that stays, such as a counter's or a queue's.
+    /// Creates a missing path. With an ACL of the program's it stays, because a folder has its own.
     pub(super) fn ensure(&self, deadline: Deadline) -> Result<(), Error> {
-        self.retry(deadline, |session| self.create_path(session, CreateMode::PERSISTENT))
+        self.retry(deadline, |session| match self.is_folder && self.acl == Acl::OPEN {
+            true => session.ensure_folder(&self.path, self.label.as_bytes()),
+            false => session.ensure_path(&self.path, &self.acl),
+        })
     }
 
-    /// Creates a missing path for ephemeral children, which ends after the last of them.
-    pub(super) fn ensure_container(&self, deadline: Deadline) -> Result<(), Error> {
-        self.retry(deadline, |session| self.create_path(session, CreateMode::PROVISIONAL))
-    }
-
-    fn create_path(&self, session: &Session, mode: CreateMode) -> Result<(), Error> {
-        let own = (self.label.as_bytes(), mode);
-        session.create_missing(&self.path, &self.acl, own, CreateMode::PROVISIONAL)
+    /// Before a recipe's first child: its path must stay even if a lock has created it.
+    pub(super) fn keep(&self, deadline: Deadline) -> Result<(), Error> {
+        if self.is_folder || self.is_kept.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if self.retry(deadline, |session| if_exists(session.keep(&self.path)))?.is_none() {
+            self.ensure(deadline)?;
+        }
+        self.is_kept.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     /// The names of the children. A missing znode has none.

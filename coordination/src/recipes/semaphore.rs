@@ -37,7 +37,7 @@ impl Semaphore {
     /// The semaphore at `path`. It also uses the path with `-__lock__` appended.
     pub fn new(session: &Session, path: &str, max_leases: u32) -> Self {
         Self {
-            place: Place { label: max_leases.to_string(), ..Place::new(session, path) },
+            place: Place { label: max_leases.to_string(), ..Place::folder(session, path) },
             max_leases,
         }
     }
@@ -96,7 +96,7 @@ impl Semaphore {
         loop {
             let Some((data, stat)) = place.retry(deadline, |it| if_exists(it.get(&place.path)))?
             else {
-                place.ensure_container(deadline)?;
+                place.ensure(deadline)?;
                 continue;
             };
             match text(data).trim() {

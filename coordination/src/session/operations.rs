@@ -5,12 +5,17 @@ use std::sync::Arc;
 use super::Session;
 use super::table::{Kind, WatchId};
 use super::watch::{Queue, Watch, WatchMode};
-use crate::acl::Acl;
+use crate::acl::{Acl, Id};
 use crate::error::{Error, ErrorCode};
 use crate::path;
 use crate::wire::jute::{Malformed, Reader};
 use crate::wire::request::{Create, Request};
 use crate::znode::{CreateMode, Lifetime, Stat, Znode};
+
+/// The ACL of a folder: a container that a lock or a semaphore has created. No Stat shows that, so
+/// the second entry, which permits nothing, is its mark. Python's recipes use the same.
+const FOLDER_ACL: &[Acl] =
+    &[Acl { perms: Acl::ALL, id: Id::ANYONE }, Acl { perms: 0, id: Id::ANYONE }];
 
 /// A znode and all its descendants at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,35 +48,64 @@ impl Session {
         Ok((reader.text()?.to_owned(), reader.stat()?))
     }
 
-    /// Creates the missing znodes of a path, empty and with `acl`.
+    /// Creates the missing znodes of a path, empty and with `acl`. Those that a lock has created
+    /// stay from now on.
     pub fn ensure_path(&self, path: &str, acl: &[Acl]) -> Result<(), Error> {
-        self.create_missing(path, acl, (b"", CreateMode::PERSISTENT), CreateMode::PERSISTENT)
+        each_missing(path, |next| {
+            let is_new = self.create_once(next, b"", acl, CreateMode::PERSISTENT)?;
+            self.keep(if is_new { path::parent(next) } else { next })
+        })
     }
 
-    /// Creates a missing znode with its `own` data and mode, and its missing parents empty.
-    pub(crate) fn create_missing(
-        &self,
-        path: &str,
-        acl: &[Acl],
-        own: (&[u8], CreateMode),
-        parents: CreateMode,
-    ) -> Result<(), Error> {
-        let mut missing = vec![path];
-        while let Some(&next) = missing.last().filter(|next| **next != "/") {
-            let (data, mode) = if next == path { own } else { (&[][..], parents) };
-            let Err(error) = self.create(next, Some(data), acl, mode) else {
-                missing.pop();
-                continue;
+    /// Creates the missing znodes of a lock's path as folders, which end after their last child. A
+    /// parent at the top level is persistent.
+    pub(crate) fn ensure_folder(&self, path: &str, data: &[u8]) -> Result<(), Error> {
+        each_missing(path, |next| {
+            let (data, acl, mode) = match next {
+                _ if next == path => (data, FOLDER_ACL, CreateMode::PROVISIONAL),
+                _ if path::parent(next) == "/" => (&[][..], Acl::OPEN, CreateMode::PERSISTENT),
+                _ => (&[][..], FOLDER_ACL, CreateMode::PROVISIONAL),
             };
-            match error.code() {
-                Some(ErrorCode::NoNode) => missing.push(path::parent(next)),
-                Some(ErrorCode::NodeExists) => _ = missing.pop(),
-                // The parent's ACL is checked before the znode's existence.
-                Some(ErrorCode::NoAuth) if self.exists(next)?.is_some() => _ = missing.pop(),
-                _ => return Err(error),
+            self.create_once(next, data, acl, mode).map(drop)
+        })
+    }
+
+    /// Lets a folder and the folders above it stay, which they do once their ACL is set.
+    pub(crate) fn keep(&self, mut path: &str) -> Result<(), Error> {
+        while path != "/" {
+            let set = match self.acl(path) {
+                Ok((acl, stat)) if acl == FOLDER_ACL => {
+                    self.set_acl(path, Acl::OPEN, stat.aversion)
+                }
+                Err(error) if error.code() != Some(ErrorCode::NoAuth) => return Err(error),
+                _ => break,
+            };
+            // These two mean that another client has set the ACL.
+            if let Err(error) = set
+                && !matches!(error.code(), Some(ErrorCode::BadVersion | ErrorCode::NoAuth))
+            {
+                return Err(error);
             }
+            path = path::parent(path);
         }
         Ok(())
+    }
+
+    /// False if the znode exists.
+    fn create_once(
+        &self,
+        path: &str,
+        data: &[u8],
+        acl: &[Acl],
+        mode: CreateMode,
+    ) -> Result<bool, Error> {
+        let Err(error) = self.create(path, Some(data), acl, mode) else { return Ok(true) };
+        match error.code() {
+            Some(ErrorCode::NodeExists) => Ok(false),
+            // The parent's ACL is checked before the znode's existence.
+            Some(ErrorCode::NoAuth) if self.exists(path)?.is_some() => Ok(false),
+            _ => Err(error),
+        }
     }
 
     /// Sets the data of a znode that has `version`, or any with
@@ -259,4 +293,19 @@ fn znode(reader: &mut Reader<'_>) -> Result<Znode, Malformed> {
         },
         children_created: reader.int()?,
     })
+}
+
+/// Runs `create` for `path`, and before that for each parent that it finds missing.
+fn each_missing(path: &str, create: impl Fn(&str) -> Result<(), Error>) -> Result<(), Error> {
+    let mut missing = vec![path];
+    while let Some(&next) = missing.last().filter(|next| **next != "/") {
+        match create(next) {
+            Ok(()) => _ = missing.pop(),
+            Err(error) if error.code() == Some(ErrorCode::NoNode) => {
+                missing.push(path::parent(next))
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn the_paths_of_recipes_end_after_their_last_use() {
+fn the_paths_of_locks_end_after_their_last_use() {
     let node = Node::alone();
     let session = node.local();
     session.ensure_path("/own", Acl::OPEN).unwrap();
@@ -15,11 +15,40 @@ fn the_paths_of_recipes_end_after_their_last_use() {
     for _ in 0..2 {
         drop(Lock::new(&session, "/own/a/b/lock").acquire().unwrap());
         drop(Semaphore::new(&session, "/own/c/slots", 2).acquire().unwrap());
-        drop(Party::new(&session, "/own/party").join().unwrap());
-        DoubleBarrier::new(&session, "/own/round", 1).enter().unwrap().leave().unwrap();
         eventually(|| session.children("/own").unwrap().0.is_empty());
     }
     assert_eq!((names(&session, "/kept").len(), names(&session, "/kept/queue").len()), (3, 2));
+}
+
+#[test]
+fn a_path_that_a_lock_has_created_stays_once_it_is_asked_for() {
+    let node = Node::alone();
+    let session = node.remote();
+    let kept = ["barrier", "deep", "election", "ensured", "party", "queue", "round"];
+    // A double barrier would count the lock's folder as a member.
+    let lock = |name| Lock::new(&session, &format!("/top/{name}/lock")).acquire().unwrap();
+    let guards = Vec::from_iter(kept.into_iter().filter(|it| *it != "round").map(lock));
+    let barrier = Barrier::new(&session, "/top/barrier");
+    barrier.create().unwrap();
+    session.ensure_path("/top/deep/child", Acl::OPEN).unwrap();
+    session.delete("/top/deep/child", ANY_VERSION).unwrap();
+    session.ensure_path("/top/ensured", Acl::OPEN).unwrap();
+    drop(Election::new(&session, "/top/election").campaign().unwrap());
+    drop(Party::new(&session, "/top/party").join().unwrap());
+    let queue = Queue::new(&session, "/top/queue");
+    queue.put(b"job").and_then(|()| queue.get()).unwrap();
+    DoubleBarrier::new(&session, "/top/round", 1).enter().unwrap().leave().unwrap();
+    drop(guards);
+    // This path takes more rounds of the collector than the others would.
+    drop(Lock::new(&session, "/last/a/b/c/lock").acquire().unwrap());
+    eventually(|| session.children("/last").unwrap().0.is_empty());
+    let mut left = names(&session, "/top");
+    left.sort();
+    assert_eq!(left, kept);
+    assert!(!barrier.try_wait_for(MOMENT).unwrap());
+    assert_eq!(session.acl("/top/ensured").unwrap().0, Acl::OPEN);
+    session.ensure_path("/top", Acl::OPEN).unwrap();
+    assert_eq!(session.acl("/top").unwrap().1.aversion, 0);
 }
 
 #[test]

@@ -19,7 +19,7 @@ from ..zookeeper import (
     WriteInDoubtError,
 )
 from ._claims import Claim
-from ._names import child, children, encoded, make_lasting, normal
+from ._names import child, children, encoded, normal
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
 
 _READY = "ready"
@@ -38,7 +38,7 @@ class Barrier:
 
     def create(self) -> None:
         """Sets the barrier up, unless it stands already."""
-        repeat_in_doubt(lambda: make_lasting(self.client, self.path))
+        repeat_in_doubt(lambda: self.client.ensure_path(self.path))
 
     def remove(self) -> bool:
         """Lets the waiters pass. False if the barrier did not stand."""
@@ -98,23 +98,28 @@ class DoubleBarrier:
     @property
     def participating(self) -> bool:
         """True from a successful ``enter`` until ``leave``, while the others cannot have gone on
-        without this member."""
+        without this member. Once it is False, the member has withdrawn."""
         member = self._member
-        return member is not None and member.lease.left() > 0
+        if member is not None and member.lease.left() <= 0:
+            member.give_up()
+        return member is not None and not member.is_given_up
 
     def enter(self, timeout: float | None = None) -> bool:
         """Waits until all members have entered. After ``timeout`` seconds it withdraws and returns
         False."""
-        if self._member is not None:
+        if self._member is not None and not self._member.is_given_up:
             raise UsageError(f"this member has entered {self.path!r} already; leave it first")
+        lost, self._member = self._member, None
         wait = Wait(self.client, self.path, timeout)
         try:
-            wait.across_sessions(lambda session: self._enter(session, wait))
+            wait.across_sessions(lambda session: self._enter(session, wait, lost))
         except TimedOut:
             return False
         return True
 
-    def _enter(self, session: Session, wait: Wait) -> None:
+    def _enter(self, session: Session, wait: Wait, lost: Claim | None) -> None:
+        if lost is not None:
+            lost.clear_from(session, wait)
         member = Claim(session, self.path, self._data)
         try:
             self._gather(member, wait)

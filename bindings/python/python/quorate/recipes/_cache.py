@@ -25,7 +25,7 @@ from ..zookeeper import (
     ZookeeperError,
 )
 from ..zookeeper._watches import Callbacks, event_of
-from ._names import child, make_lasting, normal
+from ._names import child, normal
 from ._waits import repeat_in_doubt
 
 T = TypeVar("T")
@@ -142,7 +142,7 @@ class TreeCache:
         if self._is_started or self._is_closed:
             raise UsageError("a TreeCache can be started only once; make another one")
         session = self._session._present()
-        repeat_in_doubt(lambda: make_lasting(session, self._path))
+        repeat_in_doubt(lambda: session.ensure_path(self._path))
         self._initial = [*self._load(), TreeEvent(TreeEvent.INITIALIZED, None)]
         self._is_started = True
         self._follow_states(session)

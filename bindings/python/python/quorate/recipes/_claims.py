@@ -16,9 +16,9 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from .._errors import Error
-from ..zookeeper import NoNodeError, Session, SessionExpiredError, State, ZnodeStat
+from ..zookeeper import NoNodeError, Session, SessionExpiredError, State
 from ._leases import Lease
-from ._names import child, children, create_in_folder
+from ._names import child, children
 from ._waits import INTERRUPTIONS, Wait
 
 _log = logging.getLogger("quorate")
@@ -43,7 +43,10 @@ class _Stage(Enum):
 
 
 class Claim:
-    """A child of ``folder`` whose name is the mark, the ``suffix`` and perhaps a number."""
+    """A child of ``folder`` whose name is the mark, the ``suffix`` and perhaps a number.
+
+    A missing ``folder`` is created. Unless ``folder_stays``, it ends after its last child.
+    """
 
     #: Set by ``create``.
     fence: Fence
@@ -57,6 +60,7 @@ class Claim:
         *,
         sequence: bool = False,
         ephemeral: bool = True,
+        folder_stays: bool = True,
     ) -> None:
         self.session = session
         self.folder = folder
@@ -64,7 +68,9 @@ class Claim:
         self.prefix = uuid.uuid4().hex + suffix
         self.is_ephemeral = ephemeral
         self._is_sequential = sequence
+        self._folder_stays = folder_stays
         self._stage = _Stage.ABSENT
+        self.is_given_up = False
         self.lease = Lease(session)
 
     @property
@@ -89,17 +95,22 @@ class Claim:
             raise
 
     def _write(self) -> Fence:
-        def create() -> tuple[str, ZnodeStat]:
-            return self.session.create(
-                child(self.folder, self.prefix),
-                self.data,
-                ephemeral=self.is_ephemeral,
-                sequence=self._is_sequential,
-                include_data=True,
-            )
-
-        path, stat = create_in_folder(self.session, self.folder, create)
-        return Fence(path, stat.czxid)
+        while True:
+            try:
+                path, stat = self.session.create(
+                    child(self.folder, self.prefix),
+                    self.data,
+                    ephemeral=self.is_ephemeral,
+                    sequence=self._is_sequential,
+                    makepath=self._folder_stays,
+                    include_data=True,
+                )
+                return Fence(path, stat.czxid)
+            except NoNodeError:
+                if self._folder_stays:
+                    raise
+                # An empty folder may end at any moment, also just after it was found.
+                self.session._ensure_folder(self.folder)
 
     def find(self) -> Fence | None:
         """The znode, as far as the session's reads show it."""
@@ -136,6 +147,20 @@ class Claim:
         self._remove_later()
         return True
 
+    def give_up(self) -> None:
+        """Makes a reported loss final, without blocking. The program will not release what it has
+        lost, so a session that recovers would keep the znode."""
+        was_given_up, self.is_given_up = self.is_given_up, True
+        if self.session.state == State.LOST:
+            self.forget()
+        elif not was_given_up:
+            self._remove_later()
+
+    def clear_from(self, session: Session, wait: Wait) -> None:
+        """Deletes the znode of a claim that was given up, so that its successor never meets it."""
+        if self.is_given_up and session is self.session:
+            wait.ask(self.delete_if_found)
+
     def _remove_later(self) -> None:
         may_come_late = self._stage is _Stage.WRITING
         self.forget()
@@ -148,7 +173,7 @@ class Claim:
         # Searches are counted, not timed: a write cannot arrive while the session is suspended.
         searches = int(self.session.timeout / _SEARCH_SECONDS) if may_come_late else 0
         try:
-            while not wait.ask(self._delete_if_found) and searches > 0:
+            while not wait.ask(self.delete_if_found) and searches > 0:
                 searches -= 1
                 time.sleep(_SEARCH_SECONDS)
         except SessionExpiredError:
@@ -156,7 +181,7 @@ class Claim:
         except Exception as error:
             _log.error("a znode under %r stays until its session ends: %r", self.folder, error)
 
-    def _delete_if_found(self) -> bool:
+    def delete_if_found(self) -> bool:
         self.session.sync()
         found = self.find()
         if found is not None:

@@ -15,7 +15,7 @@ from ..zookeeper import (
     WriteInDoubtError,
     ZnodeStat,
 )
-from ._names import make_lasting, normal
+from ._names import normal
 from ._waits import look_after, repeat_in_doubt
 
 #: The longest pause after a lost race grows by the first figure each time, up to the second.
@@ -86,7 +86,7 @@ class Counter:
         while True:
             with suppress(NoNodeError):
                 return self.client.get(self.path)
-            repeat_in_doubt(lambda: make_lasting(self.client, self.path))
+            repeat_in_doubt(lambda: self.client.ensure_path(self.path))
 
     def _replace(self, old: ZnodeStat, data: bytes) -> bool:
         """False only if the write is known not to have happened."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from abc import ABC, abstractmethod
 from typing import Self
 
@@ -32,6 +33,7 @@ class Holder(ABC):
         self.data = encoded(identifier)
         self.cancelled = False
         self._held: Claim | None = None
+        self._releasing = threading.RLock()
 
     @abstractmethod
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool: ...
@@ -48,11 +50,14 @@ class Holder(ABC):
     def is_acquired(self) -> bool:
         """True from ``acquire`` until ``release``, while no other contender can have taken over.
 
-        It is False once two thirds of the session's timeout have passed without a confirmation. If
-        the session then recovers, it is True again, so call ``release`` whatever it says.
+        It is False once two thirds of the session's timeout have passed without a confirmation.
+        That answer is final: the znode is deleted even if the session recovers.
         """
         held = self._held
-        return held is not None and (not held.is_ephemeral or held.lease.left() > 0)
+        if held is not None and held.is_ephemeral and held.lease.left() <= 0:
+            self._note_loss(held)
+            return False
+        return held is not None and not held.is_given_up
 
     @property
     def fence(self) -> Fence | None:
@@ -98,7 +103,8 @@ class Holder(ABC):
         """Waits until the holder must stop its work. False after ``timeout`` seconds.
 
         It must stop after a release, the deletion of its znode, the end of the session, or two
-        thirds of the session's timeout without a confirmation by the leader.
+        thirds of the session's timeout without a confirmation by the leader. True is final: an
+        ephemeral znode is deleted even if the session recovers.
         """
         held = self._held
         if held is None:
@@ -110,10 +116,20 @@ class Holder(ABC):
             return False
         except (SessionExpiredError, _PresumedLost):
             pass
+        self._note_loss(held)
         return True
 
+    def _note_loss(self, held: Claim) -> None:
+        if self._held is held and held.is_ephemeral:
+            with self._releasing:
+                if self._held is held and not held.is_given_up:
+                    self._give_up(held)
+
+    def _give_up(self, held: Claim) -> None:
+        held.give_up()
+
     def _expect_holding(self, held: Claim) -> None:
-        if self._held is not held or held.lease.left() <= 0:
+        if self._held is not held or held.is_given_up or held.lease.left() <= 0:
             raise _PresumedLost
 
     def _begin_wait(self, blocking: bool, timeout: float | None) -> Wait:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import threading
+import weakref
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, ClassVar
@@ -71,9 +72,12 @@ class Lock(Holder):
         excluding = [*self._EXCLUDE_NAMES, *extra_lock_patterns]
         self._excluding = contender_pattern(excluding)
         self._contending = contender_pattern([self._NODE_NAME, *excluding])
-        #: Taken from the start of ``acquire`` until its failure or the release.
+        #: Taken from the start of ``acquire`` until its failure, the release or a reported loss.
         self._turn = threading.Lock()
-        self._releasing = threading.RLock()
+        self._taker = threading.current_thread()
+        #: The threads that have lost the lock. Their ``release`` must not end another's turn.
+        self._losers = weakref.WeakSet[threading.Thread]()
+        self._path_stays = False
 
     @property
     def node(self) -> str | None:
@@ -98,14 +102,20 @@ class Lock(Holder):
         except TimedOut:
             return False
         try:
+            with self._releasing:
+                lost, self._held = self._held, None
+                self._taker = threading.current_thread()
+                self._losers.discard(self._taker)
             if ephemeral:
-                wait.across_sessions(lambda session: self._take(session, wait, ephemeral))
+                wait.across_sessions(lambda session: self._take(session, wait, ephemeral, lost))
             else:  # the znode of a first attempt would outlive its session, and block the second
-                self._take(self.client._present(), wait, ephemeral)
+                self._take(self.client._present(), wait, ephemeral, lost)
             return True
         except BaseException as error:
-            held, self._held = self._held, None
-            self._turn.release()
+            with self._releasing:
+                held, self._held = self._held, None
+                if held is None or not held.is_given_up:
+                    self._turn.release()
             if held is not None:
                 held.remove()
             if not isinstance(error, TimedOut):
@@ -114,9 +124,17 @@ class Lock(Holder):
             raise self._timed_out(timeout)
         return False
 
-    def _take(self, session: Session, wait: Wait, ephemeral: bool) -> None:
+    def _take(self, session: Session, wait: Wait, ephemeral: bool, lost: Claim | None) -> None:
+        if lost is not None:
+            lost.clear_from(session, wait)
         claim = Claim(
-            session, self.path, self.data, self._NODE_NAME, sequence=True, ephemeral=ephemeral
+            session,
+            self.path,
+            self.data,
+            self._NODE_NAME,
+            sequence=True,
+            ephemeral=ephemeral,
+            folder_stays=self._path_stays,
         )
         try:
             self._contend(claim, wait)
@@ -142,8 +160,13 @@ class Lock(Holder):
         While the cluster is out of reach it returns at once, and the znode is deleted later.
         """
         with self._releasing:
-            held = self._held
-            if held is None:
+            held, thread = self._held, threading.current_thread()
+            if held is not None and held.is_given_up:
+                self._held = None
+                self._losers.discard(self._taker)
+                return False
+            if held is None or thread in self._losers:
+                self._losers.discard(thread)
                 return False
             if not held.is_ephemeral:
                 # No end of a session would make up for a failed deletion, so failures are raised.
@@ -154,6 +177,13 @@ class Lock(Holder):
                 return not held.is_ephemeral or held.remove()
             finally:
                 self._turn.release()
+
+    def _give_up(self, held: Claim) -> None:
+        self._losers.add(self._taker)
+        try:
+            held.give_up()
+        finally:
+            self._turn.release()
 
     def contenders(self) -> list[str]:
         """The identifiers of the holder and of the waiting contenders, in their order."""
@@ -190,6 +220,7 @@ class Election:
 
     def __init__(self, session: SessionBase, path: str, identifier: object = None) -> None:
         self.lock = Lock(session, path, identifier)
+        self.lock._path_stays = True  # programs watch it for the leader
 
     def run(self, func: Callable[..., object], *args: Any, **kwargs: Any) -> None:
         """Waits to be elected, calls ``func`` and resigns. After ``cancel`` it just returns."""

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
-from typing import TypeVar
 
 from ..zookeeper import NoNodeError, SessionBase
-
-T = TypeVar("T")
 
 #: The server prints a signed 32-bit counter with ten places, of which the sign may take one.
 SEQUENCE = r"(?P<sequence>-?[0-9]{10}|-[0-9]{9})\Z"
@@ -48,25 +45,6 @@ def children(session: SessionBase, folder: str) -> list[str]:
         return session.get_children(folder)
     except NoNodeError:
         return []
-
-
-def make_folder(session: SessionBase, folder: str, value: bytes = b"") -> None:
-    """Creates a missing folder for ephemeral znodes, which ends after the last of them."""
-    session._create_missing(folder, value=value, is_folder=True, in_folders=True)
-
-
-def make_lasting(session: SessionBase, path: str) -> None:
-    """Creates a missing znode that stays. Its missing parents end after their last child."""
-    session._create_missing(path, in_folders=True)
-
-
-def create_in_folder(session: SessionBase, folder: str, create: Callable[[], T]) -> T:
-    """An empty folder may end at any moment, also just after it was found."""
-    while True:
-        try:
-            return create()
-        except NoNodeError:
-            make_folder(session, folder)
 
 
 def identifiers(session: SessionBase, folder: str, names: Iterable[str]) -> list[str]:

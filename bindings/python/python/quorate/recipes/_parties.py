@@ -9,8 +9,8 @@ from functools import partial
 
 from .._errors import ParameterError
 from ..zookeeper import NodeExistsError, NoNodeError, Session, SessionBase, SessionExpiredError
-from ._leases import Lease
-from ._names import child, children, create_in_folder, encoded, identifiers, normal
+from ._claims import Claim
+from ._names import child, children, encoded, identifiers, normal
 from ._waits import repeat_in_doubt
 
 _MEMBER = "__party__"
@@ -25,7 +25,7 @@ class _Membership:
         self._name_anew()
         #: The session of the last ``join``.
         self._joined_in: Session | None = None
-        self._lease: Lease | None = None
+        self._member: Claim | None = None
 
     def _name_anew(self) -> None:
         self.node = uuid.uuid4().hex + self._suffix
@@ -33,25 +33,37 @@ class _Membership:
 
     @property
     def participating(self) -> bool:
-        """True from ``join`` until ``leave``, while the cluster cannot have ended the session."""
-        lease = self._lease
-        return lease is not None and lease.left() > 0
+        """True from ``join`` until ``leave``, while the cluster cannot have ended the session.
+        Once it is False, the member has left, even if the session recovers."""
+        member = self._member
+        if member is not None and member.lease.left() <= 0:
+            member.give_up()
+        return member is not None and not member.is_given_up
 
     def join(self) -> None:
         """Becomes a member. A second call, also after an error, adds no second member."""
-        session = self.client._present()
-        if self._joined_in not in (None, session):
+        session, former = self.client._present(), self._member
+        if former is not None and former.is_given_up:
+            if former.session is session:
+                repeat_in_doubt(former.delete_if_found)
+            self._member = None
+            self._name_anew()  # the deletion in the background must not hit the new znode
+        elif self._joined_in not in (None, session):
+            self._member = None
             self._name_anew()  # the znode of the former session may still exist, and end later
         self._joined_in = session
-        create = partial(session.create, self.create_path, self.data, ephemeral=True)
+        create = partial(session.create, self.create_path, self.data, ephemeral=True, makepath=True)
         with suppress(NodeExistsError):
-            repeat_in_doubt(lambda: create_in_folder(session, self.path, create))
-        lease = Lease(session)
-        lease.begin(repeat_in_doubt)
-        self._lease = lease
+            repeat_in_doubt(create)
+        member = self._member or Claim(session, self.path, self.data)
+        member.prefix = self.node
+        member.lease.begin(repeat_in_doubt)
+        self._member = member
 
     def leave(self) -> bool:
         """Ends the membership. False if there was none."""
+        if self._member is not None and self._member.is_given_up:
+            return False
         attempts = 0
 
         def delete() -> None:
@@ -63,8 +75,8 @@ class _Membership:
             repeat_in_doubt(delete)
             was_member = True
         except (NoNodeError, SessionExpiredError):
-            was_member = attempts > 1 and self._lease is not None
-        self._lease = None
+            was_member = attempts > 1 and self._member is not None
+        self._member = None
         return was_member
 
 

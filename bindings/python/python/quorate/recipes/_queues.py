@@ -18,7 +18,7 @@ from ..zookeeper import (
 )
 from ._backlog import PRIORITY_MAX, Backlog
 from ._claims import Claim, Fence
-from ._names import child, make_lasting, normal
+from ._names import child, normal
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
 
 
@@ -38,6 +38,7 @@ class _Entries:
         if self.path == "/":
             raise ParameterError("the root cannot be a queue; give a path below it")
         self._entries_path = self.path + below
+        self._is_kept = False
 
     def put(self, value: bytes, priority: int = 100) -> None:
         """Adds an entry. Lower priorities, from 0 to 999, come first, and equal ones in order.
@@ -46,6 +47,9 @@ class _Entries:
         """
         prefix = self._prefix([value], priority)
         try:
+            if not self._is_kept:  # a lock may have created the path
+                repeat_in_doubt(lambda: self.client._pin(self._entries_path))
+                self._is_kept = True
             self.client.create(prefix, value, sequence=True)
         except NoNodeError:
             self._ensure_paths()
@@ -64,7 +68,7 @@ class _Entries:
     def _ensure_paths(self) -> None:
         """The folder stays: a new one would use the names of entries again, and a slow consumer
         could then remove another entry than the one that it has read."""
-        repeat_in_doubt(lambda: make_lasting(self.client, self._entries_path))
+        repeat_in_doubt(lambda: self.client.ensure_path(self._entries_path))
 
     def __len__(self) -> int:
         """The number of entries, including the locked ones."""
@@ -196,7 +200,7 @@ class LockingQueue(_Entries):
                 multi.create(prefix, value, sequence=True)
 
     def _ensure_paths(self) -> None:
-        repeat_in_doubt(lambda: make_lasting(self.client, self._taken_path))
+        repeat_in_doubt(lambda: self.client.ensure_path(self._taken_path))
         super()._ensure_paths()
 
     def get(self, timeout: float | None = None) -> bytes | None:

@@ -16,7 +16,7 @@ from ._claims import Claim, Fence
 from ._holders import Holder
 from ._kinds import refuse_contenders
 from ._locks import EXCLUSIVE, ahead_of, contender_pattern
-from ._names import child, children, identifiers, make_folder
+from ._names import child, children, identifiers
 from ._waits import TimedOut, Wait
 
 _CONTENDER = contender_pattern([EXCLUSIVE])
@@ -59,7 +59,6 @@ class Semaphore(Holder):
         self.max_leases = int(max_leases)
         self.lock_path = f"{self.path}-{EXCLUSIVE}"
         self._acquiring = threading.Lock()
-        self._releasing = threading.RLock()
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
         """Waits for a lease, or raises ``LockTimeout`` after ``timeout`` seconds.
@@ -85,16 +84,20 @@ class Semaphore(Holder):
     def _take(self, session: Session, wait: Wait) -> None:
         held = self._held
         if held is not None and held.session is session:
-            held.lease.begin(wait.ask)
-            if wait.ask(lambda: session.exists(held.fence.path)):
-                return
+            if not held.is_given_up:
+                held.lease.begin(wait.ask)
+                if wait.ask(lambda: session.exists(held.fence.path)) and not held.is_given_up:
+                    return
+            held.clear_from(session, wait)
         self._held = None
         self._contend(session, wait)
 
     def _contend(self, session: Session, wait: Wait) -> None:
         while self._held is None:
             wait.ask(self._agree_on_leases)
-            ticket = Claim(session, self.lock_path, self.data, EXCLUSIVE, sequence=True)
+            ticket = Claim(
+                session, self.lock_path, self.data, EXCLUSIVE, sequence=True, folder_stays=False
+            )
             lease = _Lease(ticket, self.path)
             try:
                 ticket.create(wait)
@@ -127,7 +130,7 @@ class Semaphore(Holder):
             except ValueError:
                 return self.max_leases  # the value belongs to the application
             except NoNodeError:
-                make_folder(self.client, self.path, b"%d" % self.max_leases)
+                self.client._ensure_folder(self.path, b"%d" % self.max_leases)
 
     def _count_leases(self) -> int:
         names = self.client.get_children(self.path)

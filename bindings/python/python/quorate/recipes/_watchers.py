@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import logging
-import re
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -27,9 +26,6 @@ from ._names import normal
 F = TypeVar("F", bound=Callable[..., object])
 
 _log = logging.getLogger("quorate")
-
-#: The start of the names of contenders, leases and members.
-_OF_RECIPE = re.compile("[0-9a-f]{32}")
 
 
 class _Watcher(ABC):
@@ -158,8 +154,8 @@ class ChildrenWatch(_Watcher):
     """Calls ``func(children)`` now and after changes of a znode's children, until it returns False.
 
     With ``send_event`` the function also gets the event, or None. Quick changes may be merged into
-    one call. The watch ends, with a line in the log, if the znode is missing or gets deleted. If it
-    has seen the znodes of a lock or a party there, it waits for their folder to return instead.
+    one call. The watch ends, with a line in the log, if the znode is missing or gets deleted. If a
+    lock or a semaphore had created the znode, the watch waits for it to return instead.
 
     The watch survives a suspension. It ends without a call when a ``Session`` expires. With
     ``allow_session_lost`` it goes on in the next session of a ``Client``.
@@ -175,8 +171,9 @@ class ChildrenWatch(_Watcher):
     ) -> None:
         self._sends_event = send_event
         self._outlives_sessions = allow_session_lost
-        self._is_of_recipe = False
-        self._has_children = False
+        #: Whether the znode ends after its last child. None before the first look.
+        self._is_folder: bool | None = None
+        self._has_reported_empty = False
         super().__init__(session, path, func)
 
     def _adapt(self, func: Callable[..., object]) -> Callable[..., object]:
@@ -189,16 +186,17 @@ class ChildrenWatch(_Watcher):
         while True:
             with suppress(NoNodeError):
                 return self._list()
-            if not self._is_of_recipe:
+            if not self._is_folder:
                 _log.warning("the watch of the children of %r has ended: no such znode", self._path)
                 self.stop()
                 return None
             if self._session.exists(self._path, self._on_event) is None:
-                had_children, self._has_children = self._has_children, False
-                return ([],) if had_children else None
+                is_known, self._has_reported_empty = self._has_reported_empty, True
+                return None if is_known else ([],)
 
     def _list(self) -> tuple[list[str]]:
+        if self._is_folder is None:
+            self._is_folder = self._session._folder_stat(self._path) is not None
         names = self._session.get_children(self._path, self._on_event)
-        self._is_of_recipe = self._is_of_recipe or any(map(_OF_RECIPE.match, names))
-        self._has_children = bool(names)
+        self._has_reported_empty = not names
         return (names,)

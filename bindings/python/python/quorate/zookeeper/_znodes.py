@@ -10,7 +10,14 @@ from typing import Any, Literal, NamedTuple, overload
 
 from .. import _native
 from .._errors import ParameterError, UsageError
-from ._errors import NoAuthError, NodeExistsError, NoNodeError, NotEmptyError
+from ._errors import (
+    BadVersionError,
+    NoAuthError,
+    NodeExistsError,
+    NoNodeError,
+    NotEmptyError,
+    ZookeeperError,
+)
 from ._values import ACL, Id, Subtree, WatchedEvent, Znode, ZnodeStat
 
 Watcher = Callable[[WatchedEvent], object]
@@ -47,6 +54,12 @@ def mode(
         raise ParameterError("ttl must be above 0 and at most 1e9 seconds; nothing was created")
     ttl_ms = None if ttl is None else math.ceil(ttl * 1000)
     return bool(ephemeral), bool(container), ttl_ms, bool(sequence)
+
+
+#: The ACL of a folder: a container that a lock or a semaphore has created. No Stat shows that, so
+#: the second entry, which permits nothing, is its mark. Rust's recipes use the same.
+_OPEN = [ACL(31, Id("world", "anyone"))]
+_FOLDER_ACL = [*_OPEN, ACL(0, Id("world", "anyone"))]
 
 
 def _parent(path: str) -> str:
@@ -120,38 +133,66 @@ class Znodes(ABC):
                 raise
             self.ensure_path(_parent(path), acl)
             path, stat = self._ask(request)
+        else:
+            # An error here would hide that the znode was created.
+            with suppress(ZookeeperError):
+                if makepath:
+                    self._pin(_parent(path))
         return (path, ZnodeStat(*stat)) if include_data else path
 
     def ensure_path(self, path: str, acl: Sequence[ACL] | None = None) -> None:
-        """Creates the missing znodes of a path."""
-        self._create_missing(path, acl)
-
-    def _create_missing(
-        self,
-        path: str,
-        acl: Sequence[ACL] | None = None,
-        *,
-        value: bytes = b"",
-        is_folder: bool = False,
-        in_folders: bool = False,
-    ) -> None:
-        """``value`` and ``is_folder`` are for the znode, ``in_folders`` for its parents. A folder
-        is a container that stays once a client has set its data or its ACL."""
+        """Creates the missing znodes of a path. Those that a lock has created stay from now on."""
         missing = [path]
         while missing and missing[-1] != "/":
-            data, may_end = (value, is_folder) if len(missing) == 1 else (b"", in_folders)
             try:
-                # A create sees the leader's state, where a read could see a deleted znode.
-                self._ask(Request("folder" if may_end else "create", missing[-1], data, acl=acl))
+                is_new = self._create_once(Request("create", missing[-1], b"", acl=acl))
+                self._pin(_parent(missing[-1]) if is_new else missing[-1])
+                missing.pop()
             except NoNodeError:
                 missing.append(_parent(missing[-1]))
-                continue
-            except NodeExistsError:
-                pass
-            except NoAuthError:
-                if not self.exists(missing[-1]):
-                    raise
-            missing.pop()
+
+    def _ensure_folder(self, path: str, value: bytes = b"") -> None:
+        """Creates the missing znodes of a lock's path as folders, which end after their last child.
+        A parent at the top level is persistent."""
+        missing = [path]
+        while missing and missing[-1] != "/":
+            last, is_own = missing[-1], len(missing) == 1
+            request = Request("folder", last, value if is_own else b"", acl=_FOLDER_ACL)
+            if not is_own and _parent(last) == "/":
+                request = Request("create", last, b"")
+            try:
+                self._create_once(request)
+                missing.pop()
+            except NoNodeError:
+                missing.append(_parent(last))
+
+    def _create_once(self, request: Request) -> bool:
+        """False if the znode exists. A create sees the leader's state, where a read could see a
+        deleted znode."""
+        try:
+            self._ask(request)
+            return True
+        except NodeExistsError:
+            pass
+        except NoAuthError:
+            if not self.exists(request.path):
+                raise
+        return False
+
+    def _folder_stat(self, path: str) -> ZnodeStat | None:
+        """The Stat of a folder, or None for another znode."""
+        with suppress(NoAuthError):
+            acl, stat = self.get_acls(path)
+            if acl == _FOLDER_ACL:
+                return stat
+        return None
+
+    def _pin(self, path: str) -> None:
+        """Lets a folder and the folders above it stay, which they do once their ACL is set."""
+        while path != "/" and (stat := self._folder_stat(path)):
+            with suppress(BadVersionError, NoAuthError):  # another client has set the ACL
+                self.set_acls(path, _OPEN, stat.aversion)
+            path = _parent(path)
 
     def get(self, path: str, watch: Watcher | None = None) -> tuple[bytes | None, ZnodeStat]:
         """The value and Stat of a znode. ``watch`` is called once, when it is set or deleted."""
