@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_engine::{
     Acknowledged, Applier, Certified, CommitError, Index, Refusal, Reservations, SchemaChangeError,
-    Tail, TransactionId,
+    Tail, TransactionId, Unwritten,
 };
 use quorate_log::{Entry, Log, LogError};
 use quorate_schema::Dictionary;
@@ -122,8 +122,18 @@ impl Keeper {
     /// Changes the schema to `to`, between two commits, if the current schema has the digest
     /// `from`. Blocks until the change is on stable storage and visible.
     pub fn renew(&self, from: u128, to: Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
+        self.renew_if(from, to, None)
+    }
+
+    /// As [`Keeper::renew`], but `Stale` if the condition does not hold.
+    pub fn renew_if(
+        &self,
+        from: u128,
+        to: Arc<Dictionary>,
+        condition: Option<Unwritten>,
+    ) -> Result<Index, SchemaChangeError> {
         let (answer, answered) = mpsc::sync_channel(1);
-        self.path.ask_renewal(Renewal { from, to, answer });
+        self.path.ask_renewal(Renewal { from, to, condition, answer });
         answered.recv().unwrap_or_else(|_| {
             let reason = self.trouble().unwrap_or_else(|| "the database is closed".to_owned());
             Err(SchemaChangeError::Unavailable { reason })
@@ -210,8 +220,9 @@ impl Storing {
                 let rest = waiting.split_off(batch(&waiting));
                 self.store(std::mem::replace(&mut waiting, rest));
             }
-            for Renewal { from, to, answer } in self.path.take_renewals() {
-                let _ = answer.send(self.renew(from, &to)); // its caller waits, unless it panicked
+            for renewal in self.path.take_renewals() {
+                let renewed = self.renew(&renewal);
+                let _ = renewal.answer.send(renewed); // its caller waits, unless it panicked
             }
             self.look_at_checkpoint(false);
         }
@@ -226,14 +237,18 @@ impl Storing {
         }
     }
 
-    fn renew(&mut self, from: u128, to: &Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
+    fn renew(&mut self, renewal: &Renewal) -> Result<Index, SchemaChangeError> {
+        let Renewal { from, to, condition, .. } = renewal;
         self.look_at_checkpoint(true);
         // The sync also decides commits in doubt, which were written under the old schema.
         if self.has_failed || self.sync().is_err() || !self.checkpoints.are_both_idle() {
             let reason = self.path.trouble().unwrap_or_else(|| "a checkpoint failed".to_owned());
             return Err(SchemaChangeError::Unavailable { reason });
         }
-        if self.has_failed || self.applier.dictionary_digest() != from {
+        if self.has_failed
+            || self.applier.dictionary_digest() != *from
+            || condition.is_some_and(|condition| !self.applier.is_unwritten(condition, None))
+        {
             return Err(SchemaChangeError::Stale);
         }
         let parts = (&self.applier, &mut *self.log.lock(), &mut self.checkpoints);

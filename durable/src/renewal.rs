@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
-use quorate_engine::{Applier, Database, Index, SchemaChangeError};
+use quorate_engine::{Applier, Database, Index, SchemaChangeError, Unwritten};
 use quorate_log::{Disk, Log};
 use quorate_schema::Dictionary;
 use tracing::info;
@@ -22,6 +22,7 @@ pub(crate) struct Renewal {
     /// The digest of the schema that is to be changed.
     pub(crate) from: u128,
     pub(crate) to: Arc<Dictionary>,
+    pub(crate) condition: Option<Unwritten>,
     pub(crate) answer: SyncSender<Result<Index, SchemaChangeError>>,
 }
 

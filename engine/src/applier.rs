@@ -3,6 +3,7 @@
 mod certifying;
 mod decoded;
 mod images;
+mod unwritten;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,6 +17,7 @@ use crate::writer::Writer;
 use crate::{Batch, Database, Footprint, Index, Outcome, Settled, TransactionId};
 
 pub use decoded::{Certified, DecodedWriteSet};
+pub use unwritten::Unwritten;
 
 /// The interface for the code that runs a node: it certifies, applies in order, publishes, and
 /// makes and installs images. Call it from one thread. Clients keep reading and running beside it,

@@ -49,7 +49,7 @@ mod write_set;
 mod writer;
 
 pub use accessor::{Accessor, Viewer};
-pub use applier::{Applier, Certified, DecodedWriteSet};
+pub use applier::{Applier, Certified, DecodedWriteSet, Unwritten};
 pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail};
 pub use commit_path::{Acknowledge, Acknowledged, CommitOptions, CommitPath, CommitTicket};
 pub use connection::Connection;

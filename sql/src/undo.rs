@@ -8,12 +8,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use quorate::schema::ClassDef;
-use quorate::{Access, Dictionary, Isolation, SchemaChangeError, Value};
+use quorate::{Access, Isolation, SchemaChangeError, Transaction, Value};
 
 use crate::define::edited;
 use crate::edit::Edit;
 use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session};
+
+/// A rollback gives up once so many writes have come between its look at a table and the drop.
+const WRITES_MAX: u32 = 8;
 
 /// A thing that a transaction has added to the schema.
 pub(crate) enum Made {
@@ -78,17 +81,32 @@ impl Session {
 
     fn drop_again(&mut self, made: &Made) -> Result<(), Error> {
         let database = self.database.clone();
+        let mut connection = database.connect_internal().map_err(engine)?;
+        let mut writes = 0;
         for _ in 0..database.params().transact_attempts {
             // The rows that other nodes have written must be seen.
             self.catch_up(None).map_err(|why| Error::new(ErrorKind::NoQuorum, why.to_string()))?;
-            let from = database.dictionary();
-            let Some(edit) = self.inverse(made, from)? else { return Ok(()) };
-            match database.change_schema(from, &edited(&edit, from)?) {
+            let reader =
+                connection.begin(Access::ReadWrite, Isolation::Snapshot).map_err(engine)?;
+            let from = reader.dictionary();
+            let Some(class) = from.class_by_name(made.class()) else { return Ok(()) };
+            let Some(edit) = inverse(made, class, &reader)? else { return Ok(()) };
+            let to = edited(&edit, from)?;
+            let changed = match edit {
+                Edit::DropIndex { .. } => database.change_schema(from, &to),
+                _ => database.change_schema_if_unwritten(&reader, class.id, &to),
+            };
+            match changed {
                 Ok(index) => {
                     self.last_commit = Some(index);
                     return Ok(());
                 }
                 Err(SchemaChangeError::Stale) => {
+                    writes += u32::from(std::ptr::eq(from, database.dictionary()));
+                    if writes == WRITES_MAX {
+                        let why = "other sessions keep writing to the table";
+                        return Err(Error::new(ErrorKind::Schema, why));
+                    }
                     std::thread::park_timeout(Duration::from_millis(5));
                 }
                 Err(error) => return Err(error.into()),
@@ -96,41 +114,30 @@ impl Session {
         }
         Err(SchemaChangeError::Stale.into())
     }
+}
 
-    /// The edit that drops the thing; none if another session has dropped it.
-    fn inverse(&self, made: &Made, from: &Dictionary) -> Result<Option<Edit>, Error> {
-        let Some(found) = from.class_by_name(made.class()) else { return Ok(None) };
-        let class = found.name.clone();
-        let (edit, is_untouched) = match made {
-            Made::Table { rows, .. } => {
-                let mut fingerprint = 0;
-                self.each_row(found, |row| fingerprint = with_row(fingerprint, row))?;
-                (Edit::DropClass { class }, fingerprint == *rows)
-            }
-            Made::Member { name, .. } => {
-                if let Some(position) = found.indexes.iter().position(|index| index.name == *name) {
-                    return Ok(Some(Edit::DropIndex { class, position }));
-                }
-                let Some((id, field)) = found.field(name) else { return Ok(None) };
-                let (initial, mut is_untouched) = (from.initial_value(field), true);
-                self.each_row(found, |row| {
-                    is_untouched &= row.get(id.0 as usize) == Some(&initial)
-                })?;
-                (Edit::DropField { class, position: id.0 as usize }, is_untouched)
-            }
-        };
-        match is_untouched {
-            true => Ok(Some(edit)),
-            false => Err(Error::new(ErrorKind::Schema, "another session has written to it")),
+/// The edit that drops the thing; none if another session has dropped it.
+fn inverse(made: &Made, found: &ClassDef, reader: &Transaction<'_>) -> Result<Option<Edit>, Error> {
+    let class = found.name.clone();
+    let mut rows = reader.scan(&class)?.map(|(_, record)| record.view().values());
+    let (edit, is_untouched) = match made {
+        Made::Table { rows: expected, .. } => {
+            let fingerprint = rows.fold(0, |fingerprint, row| with_row(fingerprint, &row));
+            (Edit::DropClass { class }, fingerprint == *expected)
         }
-    }
-
-    fn each_row(&self, class: &ClassDef, mut each: impl FnMut(&[Value])) -> Result<(), Error> {
-        let mut connection = self.database.connect_internal().map_err(engine)?;
-        let transaction =
-            connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(engine)?;
-        transaction.scan(&class.name)?.for_each(|(_, record)| each(&record.view().values()));
-        Ok(())
+        Made::Member { name, .. } => {
+            if let Some(position) = found.indexes.iter().position(|index| index.name == *name) {
+                return Ok(Some(Edit::DropIndex { class, position }));
+            }
+            let Some((id, field)) = found.field(name) else { return Ok(None) };
+            let (position, initial) = (id.0 as usize, reader.dictionary().initial_value(field));
+            let is_untouched = rows.all(|row| row.get(position) == Some(&initial));
+            (Edit::DropField { class, position }, is_untouched)
+        }
+    };
+    match is_untouched {
+        true => Ok(Some(edit)),
+        false => Err(Error::new(ErrorKind::Schema, "another session has written to it")),
     }
 }
 

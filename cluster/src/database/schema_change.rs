@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{EvolveError, Index, SchemaChangeError, dictionary_digest};
-use quorate_schema::Dictionary;
+use quorate_engine::{
+    CommitPath as _, EvolveError, Index, SchemaChangeError, Transaction, Unwritten,
+    dictionary_digest,
+};
+use quorate_schema::{ClassId, Dictionary};
 
 use super::Database;
 use super::node::Node;
@@ -50,6 +53,36 @@ impl Database {
         from: &Dictionary,
         to: &Dictionary,
     ) -> Result<Index, SchemaChangeError> {
+        self.change_schema_if(from, to, None)
+    }
+
+    /// As [`Database::change_schema`], but `Stale` also if a commit has written `class` since the
+    /// snapshot of `reader`, a read-write transaction. So a program can look at a class or field
+    /// and drop it, without losing a write that comes between. It does not cover local classes.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::change_schema`]; `Unavailable` while a node runs an older release.
+    pub fn change_schema_if_unwritten(
+        &self,
+        reader: &Transaction<'_>,
+        class: ClassId,
+        to: &Dictionary,
+    ) -> Result<Index, SchemaChangeError> {
+        // An older leader ignores such a request.
+        if self.node().is_ok_and(|node| !node.shared.may_send_autoids()) {
+            return Err(unavailable("a node runs an older release; upgrade it".into()));
+        }
+        let condition = Unwritten::new(class, reader.snapshot());
+        self.change_schema_if(reader.dictionary(), to, Some(condition))
+    }
+
+    fn change_schema_if(
+        &self,
+        from: &Dictionary,
+        to: &Dictionary,
+        condition: Option<Unwritten>,
+    ) -> Result<Index, SchemaChangeError> {
         if self.is_guest() {
             let reason = "a guest cannot change it; do that in a program that is a node".to_owned();
             return Err(SchemaChangeError::Unsupported { reason });
@@ -69,11 +102,11 @@ impl Database {
             if !self.applier().has_room_to_renew(&numbered) {
                 return Err(EvolveError::Memory.into());
             }
-            return in_cluster(node, &Arc::new(ChangeRequest::new(digest, wanted)));
+            return in_cluster(node, &Arc::new(ChangeRequest::new(digest, wanted, condition)));
         }
         match self.keeper() {
-            Some(keeper) => keeper.renew(digest, numbered),
-            None => self.applier().renew_alone(digest, &numbered),
+            Some(keeper) => keeper.renew_if(digest, numbered, condition),
+            None => self.applier().renew_alone_if(digest, &numbered, condition),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_schema::Dictionary;
 
-use super::Applier;
+use super::{Applier, Unwritten};
 use crate::image::{self, Limits};
 use crate::writer::Writer;
 use crate::{
@@ -111,6 +111,16 @@ impl Applier {
         from: u128,
         dictionary: &Arc<Dictionary>,
     ) -> Result<Index, SchemaChangeError> {
+        self.renew_alone_if(from, dictionary, None)
+    }
+
+    /// As [`Applier::renew_alone`], but `Stale` if the condition does not hold.
+    pub fn renew_alone_if(
+        &self,
+        from: u128,
+        dictionary: &Arc<Dictionary>,
+        condition: Option<Unwritten>,
+    ) -> Result<Index, SchemaChangeError> {
         let shared = &self.database.shared;
         if shared.commit_path.is_some() {
             let reason = "only a node of the cluster can change it, not a guest".to_owned();
@@ -119,8 +129,11 @@ impl Applier {
         if shared.is_closed() {
             return Err(SchemaChangeError::Unavailable { reason: "the database is closed".into() });
         }
+        let condition = condition.map(|condition| (condition, self.scan_of(condition.class)));
         let mut writer = shared.writer.lock();
-        if self.dictionary_digest() != from {
+        if self.dictionary_digest() != from
+            || condition.is_some_and(|(it, reads)| !it.holds(&mut writer, None, &reads))
+        {
             return Err(SchemaChangeError::Stale);
         }
         let old = ImageStream::new(Arc::clone(self.dictionary()), writer.hold());

@@ -170,7 +170,7 @@ impl ImageStream {
         self.chosen.as_ref().is_none_or(|chosen| chosen[class.0 as usize])
     }
 
-    pub(super) fn table(&self, class: ClassId) -> ClassView<'_> {
+    pub(crate) fn table(&self, class: ClassId) -> ClassView<'_> {
         ClassView::new(self.version.reader(REPLICATED), class)
     }
 

@@ -171,3 +171,11 @@ fn without_a_quorum_commit_fails_and_reading_goes_on() {
     assert_eq!(ask(&mut a, "SELECT money FROM Account"), "100");
     assert_eq!(a.execute("DELETE FROM Own", ()).unwrap(), 0);
 }
+
+#[test]
+fn a_drop_never_takes_a_write_of_another_node_along() {
+    let cluster = Cluster::start(60_000);
+    let (own, mut other) = (cluster.session(0), cluster.session(1));
+    insist(&mut other, "INSERT INTO Note VALUES ('there is a leader')");
+    crate::declarations::a_drop_never_takes_a_write_along(own.database(), &mut other);
+}

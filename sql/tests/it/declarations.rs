@@ -1,6 +1,6 @@
 //! A declaration is kept, refused or named in a warning; a rollback leaves the schema as it was.
 
-use quorate::{Database, Durability, Options};
+use quorate::{Access, Database, Durability, Freshness, Isolation, Options, SchemaChangeError};
 use quorate_sql::{ErrorKind, Session};
 
 use crate::support::{ask, dictionary, failure, session, warnings};
@@ -169,4 +169,45 @@ fn a_commit_that_fails_undoes_new_things_but_not_the_rows_of_others() {
     assert!(said.contains("table n stays") && said.contains("t.c stays"), "{said}");
     assert!(!session.in_transaction());
     assert_eq!(ask(&mut session, "SELECT * FROM t, n"), "3 2 5 4");
+}
+
+#[test]
+fn a_whole_numeric_of_excluded_is_an_integer() {
+    let mut session = session("");
+    let script = "CREATE TABLE n (k INT PRIMARY KEY, v NUMERIC); INSERT INTO n VALUES (1, 0)";
+    session.execute_script(script).unwrap();
+    let upsert = "INSERT INTO n VALUES (1, 5) ON CONFLICT DO UPDATE SET v = excluded.v / 2";
+    ask(&mut session, upsert);
+    assert_eq!(ask(&mut session, "SELECT v FROM n"), "2");
+}
+
+/// The drop of a rollback, with a write between its look at the table and the drop.
+pub(crate) fn a_drop_never_takes_a_write_along(database: &Database, writer: &mut Session) {
+    let mut session = Session::new(database).unwrap();
+    session.execute_script("CREATE TABLE far (a INT); CREATE TABLE near (a INT)").unwrap();
+    ask(&mut session, "INSERT INTO near VALUES (1)");
+    let mut connection = database.connect().unwrap();
+    let writes =
+        ["INSERT INTO near VALUES (2)", "UPDATE near SET a = 3", "INSERT INTO far VALUES (1)"];
+    for write in writes {
+        connection.fresh(Freshness::Linearizable, None).unwrap();
+        let reader = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        let near = reader.dictionary().class_by_name("near").unwrap().id;
+        let to = reader.dictionary().including("class added { int4 a; };").unwrap();
+        ask(writer, write);
+        match database.change_schema_if_unwritten(&reader, near, &to) {
+            Err(SchemaChangeError::Stale) => assert!(write.contains("near")),
+            result => assert!(result.is_ok() && write.contains("far"), "{write}: {result:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_drop_never_takes_a_write_along_in_memory_or_on_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    for options in [Options::default(), Options::default().durable(Durability::sync(folder.path()))]
+    {
+        let database = Database::open("test", dictionary(""), options).unwrap();
+        a_drop_never_takes_a_write_along(&database, &mut Session::new(&database).unwrap());
+    }
 }

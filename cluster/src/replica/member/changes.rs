@@ -3,10 +3,13 @@
 //! The change enters the log like any other schema change (`renewal`). The request names the
 //! dictionary that it changes, and the leader accepts it only while that is the cluster's. So a
 //! repeated request does no harm, and no change undoes another that it has not seen.
+//!
+//! The first line of the request is `// A change of DIGEST`, or with a condition
+//! `// A change of DIGEST CLASS SINCE`, which a leader of the second release takes for stale.
 
 use quorate_consensus::Ticks;
-use quorate_engine::{EvolveError, Index, SchemaChangeError, dictionary_digest};
-use quorate_schema::Dictionary;
+use quorate_engine::{EvolveError, Index, SchemaChangeError, Unwritten, dictionary_digest};
+use quorate_schema::{ClassId, Dictionary};
 
 use super::super::lineage::parse;
 use super::super::message::{RefusalReason, Request};
@@ -25,6 +28,7 @@ pub(crate) struct ChangeRequest {
     from: u128,
     wanted: Dictionary,
     digest: u128,
+    condition: Option<Unwritten>,
     /// Whether a class or field is dropped.
     pub(crate) drops: bool,
 }
@@ -40,9 +44,22 @@ pub(crate) enum Progress {
 }
 
 impl ChangeRequest {
-    pub(crate) fn new(from: u128, wanted: Dictionary) -> Self {
-        Self { from, digest: dictionary_digest(&wanted), drops: !wanted.is_as_stored(), wanted }
+    pub(crate) fn new(from: u128, wanted: Dictionary, condition: Option<Unwritten>) -> Self {
+        let (digest, drops) = (dictionary_digest(&wanted), !wanted.is_as_stored());
+        Self { from, wanted, digest, condition, drops }
     }
+}
+
+/// Reads the first line of a request, after [`CHANGE`].
+fn read_head(head: &str) -> Option<(u128, Option<Unwritten>)> {
+    let (from, condition) = match head.splitn(3, ' ').collect::<Vec<_>>()[..] {
+        [from] => (from, None),
+        [from, class, since] => {
+            (from, Some(Unwritten::new(ClassId(class.parse().ok()?), Index(since.parse().ok()?))))
+        }
+        _ => return None,
+    };
+    Some((u128::from_str_radix(from, 16).ok()?, condition))
 }
 
 impl Replica {
@@ -66,13 +83,18 @@ impl Replica {
         if !asks {
             return open;
         }
+        if request.condition.is_some_and(|condition| !node.applier.is_unwritten(condition, None)) {
+            return Progress::Refused(SchemaChangeError::Stale);
+        }
         let program = node.brought.in_words_of(data);
         if data.serves(&program) && !request.wanted.serves(&program) {
             let reason = "this node's program declares that, and would bring it back; change the \
                           program's schema";
             return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });
         }
-        let text = format!("{CHANGE}{:x}\n{}", request.from, request.wanted.to_ddl());
+        let condition = request.condition.map(|it| format!(" {} {}", it.class.0, it.since.0));
+        let (from, condition) = (request.from, condition.unwrap_or_default());
+        let text = format!("{CHANGE}{from:x}{condition}\n{}", request.wanted.to_ddl());
         member.ask_without_id(node, Request::Renew(text.into()));
         open
     }
@@ -85,10 +107,13 @@ impl Member {
         node: &mut Node,
         asked: &str,
     ) -> Result<(), RefusalReason> {
-        let (from, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
+        let (head, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
+        let (from, condition) = read_head(head).ok_or(RefusalReason::Malformed)?;
+        let tail = &self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?.tail;
         let wanted = parse(text).ok_or(RefusalReason::Malformed)?;
         // No other schema change is in flight: the barrier defers requests until that is applied.
-        let is_stale = u128::from_str_radix(from, 16) != Ok(node.applier.dictionary_digest());
+        let is_stale = from != node.applier.dictionary_digest()
+            || condition.is_some_and(|condition| !node.applier.is_unwritten(condition, Some(tail)));
         if is_stale || self.refusal_of(dictionary_digest(&wanted)).is_some() {
             return Ok(()); // the requesting node finds the same once it has applied as much
         }
