@@ -57,6 +57,8 @@ pub(crate) struct Transaction {
     is_over: AtomicBool,
     has_failed: AtomicBool,
     committed: OnceLock<quorate::Committed>,
+    /// The autoids that rows have shown, by provisional id: for a commit without an outcome.
+    early_autoids: Mutex<std::collections::HashMap<u64, u64>>,
     /// For a procedure's transaction, the time of the call, ms since the Unix epoch.
     called_at_ms: Option<u64>,
 }
@@ -366,8 +368,18 @@ impl Transaction {
         called_at_ms: Option<u64>,
     ) -> Transaction {
         let (state, written) = (Mutex::new(state), Written::default());
-        let (is_over, has_failed, committed) = Default::default();
-        Transaction { database, view, written, state, is_over, has_failed, committed, called_at_ms }
+        let (is_over, has_failed, committed, early_autoids) = Default::default();
+        Transaction {
+            database,
+            view,
+            written,
+            state,
+            is_over,
+            has_failed,
+            committed,
+            early_autoids,
+            called_at_ms,
+        }
     }
 
     /// The procedure has returned, but Python may still have the transaction.
@@ -502,7 +514,8 @@ impl Transaction {
         handle: quorate::Handle,
     ) -> PyResult<Option<u64>> {
         if !self.is_open() {
-            return Ok(None);
+            let shown = self.early_autoids.lock().get(&handle.id).copied();
+            return Ok(shown.filter(|_| !self.has_failed()));
         }
         let result = if self.called_at_ms.is_some() {
             self.inside(py, |tx| tx.autoid(handle))?
@@ -516,6 +529,9 @@ impl Transaction {
             *self.state.lock() = State::Running(running);
             result.or_raise(py)?
         };
+        if let Ok(Some(autoid)) = result {
+            self.early_autoids.lock().insert(handle.id, autoid);
+        }
         match result {
             Err(Error::Gone(_)) => Ok(None),
             result => result.or_raise(py),

@@ -134,6 +134,11 @@ def test_autoids_are_there_when_they_are_read_or_after_the_commit(db: quorate.Da
         tx.rollback()
     with pytest.raises(quorate.UsageError, match="given out at commit"):
         _ = never.id
+    tx = db.transaction()
+    pending = tx.Ticket.insert(text="pending")
+    shown, handle = pending.id, tx.commit_async()
+    assert pending.id == shown
+    handle.wait()
 
 
 def test_records_exchange_unique_keys_together(db: quorate.Database) -> None:

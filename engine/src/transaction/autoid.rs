@@ -283,7 +283,14 @@ impl<'c> Transaction<'c> {
             }
             let mut state = own.state.take();
             (state.overlay.kind, state.overlay.reserves) = (Some(kind_of(class)), Some(counter));
-            let committed = match own.commit_writes(state, CommitOptions::default())?.wait() {
+            let submitted = own.commit_writes(state, CommitOptions::default());
+            let committed = match submitted.and_then(crate::CommitHandle::wait) {
+                // A guest learns only from this answer that its cluster has an older node.
+                Err(CommitError::Rejected { reason })
+                    if reason == OLDER_NODE || reason.ends_with("of another version") =>
+                {
+                    return Err(refused(class, OLDER_NODE));
+                }
                 // The caller would take this doubt for one about its own transaction.
                 Err(CommitError::InDoubt(_)) => {
                     let reason = "a reservation of autoids got no answer in time".to_owned();

@@ -100,8 +100,10 @@ impl Transaction<'_> {
     /// The errors of [`Transaction::commit`] that this node detects alone: nothing was submitted.
     pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
         self.use_spare_autoids();
-        let (state, counters) = (self.state.take(), &self.shared.counters);
+        let (mut state, counters) = (self.state.take(), &self.shared.counters);
         if state.overlay.is_empty() {
+            // The program may keep the number of a record that it has deleted again.
+            state.overlay.numbering.spend();
             return Ok(CommitHandle::done(committed(&state, self.snapshot().into(), None, None)));
         }
         let result = self.commit_writes(state, options);

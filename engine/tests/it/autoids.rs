@@ -231,3 +231,17 @@ fn unique_keys_change_places_together_or_not_at_all() {
     tx.commit().unwrap();
     db.check().unwrap();
 }
+
+#[test]
+fn the_number_of_a_record_that_its_transaction_deleted_is_not_given_again() {
+    let db = open();
+    let ticket = || {
+        let taken = db.transact(Isolation::Snapshot, |tx| {
+            let team = insert(tx, "Team", 0);
+            let number = ask(tx, team);
+            tx.delete(team).map(|_| number)
+        });
+        taken.unwrap()
+    };
+    assert_eq!([ticket(), ticket(), ticket()], [1, 2, 3]);
+}
