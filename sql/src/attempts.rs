@@ -43,9 +43,9 @@ pub(crate) struct Attempts {
 impl Session {
     /// The isolation of the engine's transaction that this statement begins.
     #[inline]
-    pub(crate) fn isolation_for(&self, sql: &str, writes: bool, attempts: &Attempts) -> Isolation {
+    pub(crate) fn isolation_for(&self, writes: bool, attempts: &Attempts) -> Isolation {
         let (asked, protects_reads) = match &self.explicit {
-            Some(explicit) => (explicit.isolation, writes && has_query(sql)),
+            Some(explicit) => (explicit.isolation, writes && self.queries_its_table()),
             None => (self.isolation, attempts.weakened.is_none()),
         };
         asked.unwrap_or(if protects_reads { Isolation::Serializable } else { Isolation::Snapshot })
@@ -55,7 +55,6 @@ impl Session {
     #[inline]
     pub(crate) fn judge(
         &mut self,
-        sql: &str,
         result: Result<Option<Done>, Error>,
         attempts: &mut Attempts,
     ) -> Result<Option<Done>, Error> {
@@ -67,18 +66,13 @@ impl Session {
                 ));
                 Ok(Some(done))
             }
-            (Err(error), _) => self.prepare_again(sql, error, attempts).map(|()| None),
+            (Err(error), _) => self.prepare_again(error, attempts).map(|()| None),
             (result, _) => result,
         }
     }
 
     #[cold]
-    fn prepare_again(
-        &mut self,
-        sql: &str,
-        error: Error,
-        attempts: &mut Attempts,
-    ) -> Result<(), Error> {
+    fn prepare_again(&mut self, error: Error, attempts: &mut Attempts) -> Result<(), Error> {
         let may_weaken = self.isolation.is_none() && attempts.weakened.is_none();
         if may_weaken && has_read_too_much(&error) {
             attempts.weakened = Some("it read more rows than a commit can name");
@@ -96,9 +90,9 @@ impl Session {
                 other => other.into(),
             });
         }
-        // Turns do not hold back the transactions of objects. Without a query, the statement
-        // decides on each row by that row alone, and its write protects that.
-        if may_weaken && attempts.losses >= LOSSES_BEFORE_SNAPSHOT && !has_query(sql) {
+        // Turns do not hold back the transactions of objects. Without a query on its table,
+        // the statement's write protects the rows of that table by which it decides.
+        if may_weaken && attempts.losses >= LOSSES_BEFORE_SNAPSHOT && !self.queries_its_table() {
             attempts.weakened = Some("other transactions kept writing the rows that it read");
         }
         if attempts.losses >= LOSSES_BEFORE_TURN {
@@ -110,6 +104,10 @@ impl Session {
             Some(more) => std::thread::park_timeout(Duration::from_micros(50 << more.min(7))),
         }
         if self.context.interrupt.is_due() { Err(Error::interrupted()) } else { Ok(()) }
+    }
+
+    fn queries_its_table(&self) -> bool {
+        self.cache.current().description.queries_its_table
     }
 
     fn take_turn(&self, attempts: &mut Attempts) -> Result<(), Error> {
@@ -164,12 +162,6 @@ impl Session {
         let mut tables = behind.filter_map(|token| self.tables.find(&token.name()?));
         tables.next().is_some_and(|table| table.class().local)
     }
-}
-
-/// True for a write such as `INSERT ... WHERE NOT EXISTS (SELECT ...)`, which decides by rows that
-/// it only reads.
-fn has_query(sql: &str) -> bool {
-    Tokens::new(sql).any(|token| token.is("SELECT"))
 }
 
 /// The engine has the same error for reads and writes, and the lower limit for reads.

@@ -8,6 +8,7 @@
 //!
 //! A column of `excluded` has no affinity in SQLite, so a parameter compares as it does.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
@@ -79,11 +80,13 @@ impl Session {
         let mut prepared = Prepared::new(StatementKind::Write, Action::Nothing);
         prepared.has_numeric_text = self.has_numeric_text(&facts) || dml.cut.is_some();
         prepared.description.parameters = statement.parameter_names();
+        prepared.description.queries_its_table = queries(&table, tokens, &facts);
+        let names_autoid = Cell::new(self.names_autoid(&facts));
         let (is_joined, upserts, returning) = (dml.is_joined, Vec::new(), None);
         let mut change =
             Change { table, statement, on_violation, is_joined, omitted, upserts, returning };
         if dml.cut.is_some() {
-            match self.compile_clauses(sql, tokens, dml, &mut change) {
+            match self.compile_clauses(sql, tokens, dml, &mut change, &names_autoid) {
                 Ok(names) => prepared.description.parameters = names,
                 Err(error) if error.kind() != ErrorKind::Statement => return Err(error.at(None)),
                 // On an ordinary table SQLite finds the mistake at its place in the user's text.
@@ -95,6 +98,7 @@ impl Session {
         if let Some(returning) = &change.returning {
             prepared.description.columns = self.columns_of(returning);
         }
+        prepared.ignores_autoids = !names_autoid.get();
         prepared.action = Action::Change(Box::new(change));
         Ok(Some(prepared))
     }
@@ -106,12 +110,14 @@ impl Session {
         tokens: &[Token<'_>],
         dml: &Dml<'_>,
         change: &mut Change,
+        names_autoid: &Cell<bool>,
     ) -> Result<Vec<Option<String>>, Error> {
         let table = &*change.table;
         let rewriter = Rewriter::new(sql, table, tokens)?;
         let (with, name) = (rewriter.copy(dml.with, None)?, quote_name(&table.name));
         let compile = |sql: String| {
             let (statement, facts) = self.main.compile(&sql)?;
+            names_autoid.set(names_autoid.get() || self.names_autoid(&facts));
             check(table, &facts).map(|()| statement)
         };
         for upsert in &dml.upserts {
@@ -135,6 +141,16 @@ impl Session {
         }
         Ok(rewriter.names)
     }
+}
+
+/// True if a write to the table may have a query on it: its name stands twice, or a view hides it.
+fn queries(table: &Table, tokens: &[Token<'_>], facts: &Facts) -> bool {
+    let is_table = |at: &usize| {
+        tokens[*at].name().is_some_and(|name| name.eq_ignore_ascii_case(&table.name))
+            && !tokens.get(at + 1).is_some_and(|next| next.is("."))
+    };
+    tokens.iter().any(|token| token.is("SELECT"))
+        && (facts.uses_temporary || (0..tokens.len()).filter(is_table).nth(1).is_some())
 }
 
 fn check(table: &Table, facts: &Facts) -> Result<(), Error> {
@@ -377,9 +393,10 @@ impl Upsert {
     ) -> Result<(), Error> {
         let Some(update) = &mut self.update else { return Ok(()) };
         update.bind(values.len(), &reference_text(holder.reference()).into())?;
-        for (position, column) in (values.len() + 1..).zip(&self.excluded) {
-            let column = &table.columns[*column];
-            update.bind(position, &to_sql(&table.dictionary, &column.ty, &row[column.field()]))?;
+        for (position, at) in (values.len() + 1..).zip(&self.excluded) {
+            let column = &table.columns[*at];
+            let value = to_sql(&table.dictionary, &column.ty, &row[column.field()]);
+            update.bind(position, &table.shown(*at, value))?;
         }
         run_to_end(context, update, values).map(drop)
     }

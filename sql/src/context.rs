@@ -86,9 +86,18 @@ pub(crate) struct Context {
     pub(crate) rowids: Rowids,
     /// `RETURNING` is being evaluated, and will be again with the autoids that the commit gives.
     pub(crate) returns_again: Cell<bool>,
+    /// The running statement names no autoid. SQLite still asks for all columns of an UPDATE, and
+    /// for the rowid of each row that it writes.
+    pub(crate) ignores_autoids: Cell<bool>,
 }
 
 impl Context {
+    /// True if a pending autoid that the running statement reads must be given now.
+    #[inline]
+    pub(crate) fn needs_autoids(&self) -> bool {
+        !self.returns_again.get() && !self.ignores_autoids.get()
+    }
+
     /// The transaction, for a statement that reads or writes a class.
     #[inline]
     pub(crate) fn use_open(&self) -> Result<Rc<Open>, Error> {

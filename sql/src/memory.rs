@@ -94,8 +94,8 @@ fn used_bytes() -> u64 {
 pub(crate) fn exceeded() -> Error {
     let message = format!(
         "the statement needs more memory than SQL may take in this process ({} MiB); it changed \
-         nothing, work on fewer rows at once, drop temporary tables, or raise the limit with \
-         PRAGMA memory_limit = BYTES",
+         nothing, work on fewer rows at once, end sessions that hold temporary tables, or raise \
+         the limit with PRAGMA memory_limit = BYTES",
         limit_bytes() >> 20
     );
     Error::new(ErrorKind::Memory, message)

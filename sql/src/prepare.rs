@@ -42,6 +42,9 @@ pub struct Description {
     pub parameters: Vec<Option<String>>,
     /// The columns of its result; empty if it gives no rows.
     pub columns: Vec<Column>,
+    /// True for a write such as `INSERT INTO t ... WHERE NOT EXISTS (SELECT ... FROM t)`, which
+    /// decides by rows of its table that it only reads. Snapshot isolation does not protect those.
+    pub queries_its_table: bool,
 }
 
 pub(crate) struct Prepared {
@@ -49,6 +52,8 @@ pub(crate) struct Prepared {
     pub(crate) action: Action,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
+    /// A write that names no autoid, and so must not make its rows take one early.
+    pub(crate) ignores_autoids: bool,
 }
 
 pub(crate) enum Action {
@@ -131,8 +136,15 @@ impl Cache {
 
 impl Prepared {
     pub(crate) fn new(kind: StatementKind, action: Action) -> Prepared {
-        let description = Description { kind, parameters: Vec::new(), columns: Vec::new() };
-        Prepared { description, action, has_collate: false, has_numeric_text: false }
+        let (parameters, columns) = (Vec::new(), Vec::new());
+        let description = Description { kind, parameters, columns, queries_its_table: false };
+        Prepared {
+            description,
+            action,
+            has_collate: false,
+            has_numeric_text: false,
+            ignores_autoids: false,
+        }
     }
 }
 
@@ -218,9 +230,10 @@ impl Session {
             }
             None => (StatementKind::Schema, Action::Temporary { statement, is_insert: false }),
         };
-        let description = Description { kind, parameters, columns };
-        let has_numeric_text = self.has_numeric_text(&facts);
-        Ok(Prepared { description, action, has_collate: false, has_numeric_text })
+        let mut prepared = Prepared::new(kind, action);
+        (prepared.description.parameters, prepared.description.columns) = (parameters, columns);
+        prepared.has_numeric_text = self.has_numeric_text(&facts);
+        Ok(prepared)
     }
 
     fn defines_temporary(&mut self, sql: &str) -> Result<bool, Error> {
@@ -239,6 +252,15 @@ impl Session {
             field_type: origin.and_then(field_type),
         };
         statement.columns().into_iter().map(column).collect()
+    }
+
+    /// True if the text of the statement reads an autoid, also as `*` or `rowid`.
+    pub(crate) fn names_autoid(&self, facts: &Facts) -> bool {
+        facts.reads.iter().any(|(table, column)| {
+            let table = self.tables.find(table).filter(|table| table.class().autoid.is_some());
+            let key = table.and_then(|table| Some(&table.columns[table.row_key?].name));
+            key.is_some_and(|key| key == column || column == "ROWID")
+        })
     }
 
     /// True if the statement reads a column of numeric affinity that may hold text.

@@ -154,7 +154,7 @@ impl Session {
     /// The isolation of a plain `BEGIN`; at first [`Isolation::Snapshot`].
     ///
     /// Until [`Session::set_isolation`] is called, single statements are serializable, and so is a
-    /// transaction whose first statement is a write with a `SELECT` in it.
+    /// transaction whose first statement is a write with a `SELECT` on its own table.
     pub fn isolation(&self) -> Isolation {
         self.isolation.unwrap_or(Isolation::Snapshot)
     }
@@ -202,6 +202,7 @@ impl Session {
             let values = params.in_order(&prepared.description.parameters)?;
             self.context.has_collate.set(prepared.has_collate);
             self.context.has_numeric_text.set(prepared.has_numeric_text);
+            self.context.ignores_autoids.set(prepared.ignores_autoids);
             let access = match &prepared.action {
                 Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
                 Action::Change(_) => Some(Access::ReadWrite),
@@ -210,7 +211,7 @@ impl Session {
             let (writes, begins) =
                 (access == Some(Access::ReadWrite), self.context.open.borrow().is_none());
             if let Some(access) = access.filter(|_| begins) {
-                let isolation = self.isolation_for(sql, writes, &attempts);
+                let isolation = self.isolation_for(writes, &attempts);
                 if !self.enter(access, isolation, &mut attempts)? {
                     continue;
                 }
@@ -224,7 +225,7 @@ impl Session {
                 self.change(sql, &values, may_be_stale).map_err(|error| self.follow_sqlite(error));
             attempts.is_fresh |= matches!(result, Ok(None));
             if is_single {
-                result = self.judge(sql, result, &mut attempts);
+                result = self.judge(result, &mut attempts);
             }
             if let Some(done) = result? {
                 return Ok(done);

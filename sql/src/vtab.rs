@@ -121,7 +121,7 @@ impl Binding {
             (SqlValue::Null, Some(handle))
                 if table.row_key == Some(at)
                     && table.class().autoid.is_some()
-                    && !context.returns_again.get() =>
+                    && context.needs_autoids() =>
             {
                 Ok(unless_refused(context.early_autoid(handle))?.into())
             }
@@ -327,7 +327,7 @@ unsafe extern "C" fn filter(
     };
     binding.run(|| {
         let Binding { context, table } = &*binding;
-        let reads_autoid = plan & READS_AUTOID != 0 && !context.returns_again.get();
+        let reads_autoid = plan & READS_AUTOID != 0 && context.needs_autoids();
         let plan = &table.plans.borrow()[(plan & !READS_AUTOID) as usize];
         cursor.with_dependent_mut(|open, walk| {
             let transaction = open.transaction();

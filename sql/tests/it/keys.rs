@@ -15,7 +15,7 @@ fn autoincrement_gives_the_answers_of_sqlite() {
         INSERT INTO invoice (name) VALUES ('d'); SELECT name FROM invoice WHERE id = 4;
         INSERT INTO invoice (name) VALUES ('e'); SELECT name FROM invoice WHERE rowid = 5;
         INSERT INTO invoice (name) VALUES ('f'); SELECT max(id), count(id) FROM invoice;
-        INSERT INTO invoice (name) VALUES ('g'); DELETE FROM invoice WHERE name = 'g';
+        INSERT INTO invoice (name) VALUES ('g'); DELETE FROM invoice WHERE id > 6;
         SELECT last_insert_rowid();
         INSERT INTO invoice (name) VALUES ('h'); COMMIT; SELECT last_insert_rowid();
         BEGIN; INSERT INTO invoice (name) VALUES ('x') RETURNING id; ROLLBACK;

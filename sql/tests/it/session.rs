@@ -294,3 +294,44 @@ fn tables_on_disk_keep_their_constraints() {
     assert_eq!(failure(&mut session, "DROP TABLE Item").kind(), ErrorKind::Schema);
     session.execute_script("DROP INDEX by_c; DROP TABLE t").unwrap();
 }
+
+#[test]
+fn a_write_that_names_no_autoid_leaves_the_numbers_in_the_order_of_commits() {
+    let writes = [
+        "UPDATE Item SET n = 1 WHERE name = 'slow'",
+        "UPDATE Item SET n = it.n FROM (SELECT 1 AS n) AS it WHERE name = 'slow'",
+        "INSERT INTO Item (name) VALUES ('slow') ON CONFLICT DO UPDATE SET n = 1 RETURNING n",
+        "INSERT INTO Item (name) VALUES ('x'); UPDATE Item SET n = 1;
+         DELETE FROM Item WHERE name = 'x'",
+    ];
+    for write in writes {
+        let (mut slow, mut fast) = pair();
+        slow.execute_script("BEGIN; INSERT INTO Item (name) VALUES ('slow')").unwrap();
+        slow.execute_script(write).unwrap();
+        ask(&mut fast, "INSERT INTO Item (name) VALUES ('fast')");
+        ask(&mut slow, "COMMIT");
+        assert_eq!(ask(&mut fast, "SELECT name, n FROM Item WHERE id = 4"), "slow 1", "{write}");
+    }
+    let (mut session, _) = pair();
+    session.execute_script("BEGIN; INSERT INTO Item (name) VALUES ('c')").unwrap();
+    assert_eq!(session.execute("UPDATE Item SET n = id WHERE id = 3", ()).unwrap(), 1);
+    ask(&mut session, "INSERT INTO Item (name) VALUES ('d')");
+    assert_eq!(session.execute("DELETE FROM Item WHERE rowid = 4", ()).unwrap(), 1);
+}
+
+#[test]
+fn only_a_query_on_the_written_table_makes_a_plain_transaction_serializable() {
+    let (mut session, mut other) = pair();
+    ask(&mut session, "CREATE TABLE copy (name TEXT)");
+    let cases = [
+        ("INSERT INTO copy SELECT name FROM Item", false),
+        ("UPDATE copy SET name = (SELECT max(name) FROM Item WHERE name > copy.name)", false),
+        ("INSERT INTO Item (name) SELECT 'c' WHERE (SELECT sum(n) FROM item) < 9", true),
+    ];
+    for (write, is_protected) in cases {
+        assert_eq!(session.describe(write).unwrap().queries_its_table, is_protected);
+        session.execute_script(&format!("BEGIN; {write}")).unwrap();
+        ask(&mut other, "UPDATE Item SET n = n + 1");
+        assert_eq!(session.execute("COMMIT", ()).is_err(), is_protected, "{write}");
+    }
+}

@@ -27,7 +27,6 @@ _SERIALIZABLE_ATTEMPTS = 10
 _PLAIN_BEGIN = re.compile(
     r"\s*(BEGIN(\s+DEFERRED)?(\s+TRANSACTION)?|START\s+TRANSACTION)[\s;]*", re.I
 )
-_QUERY = re.compile(r"\bSELECT\b", re.I)
 
 
 class Fetched:
@@ -98,7 +97,7 @@ class Statements:
             return self._repeat(statement, each)
         kept: list[Parameters] = []
         each = _keeping(each, kept)
-        may_weaken = not self.is_serializable and not _QUERY.search(statement)
+        may_weaken = not self.is_serializable and not self.session.queries_its_table(statement)
         attempt = 0
         while True:
             attempt += 1

@@ -110,6 +110,15 @@ impl SqlSession {
         Ok(self.lock(py)?.token.is_some())
     }
 
+    /// True for a write that decides by rows of its table that it only reads.
+    fn queries_its_table(&self, py: Python<'_>, statement: &str) -> PyResult<bool> {
+        self.with_session(py, |place| {
+            let session = &mut Watched::at(py, self.database.get(), place)?.session;
+            let found = py.detach(|| session.describe(statement).map(|it| it.queries_its_table));
+            found.map_err(|error| (error, statement)).or_raise(py)
+        })
+    }
+
     /// Compiles a statement, and names its sort: "query", "write", "schema", "temporary",
     /// "savepoint" or "transaction".
     fn kind(&self, py: Python<'_>, statement: &str) -> PyResult<&'static str> {
