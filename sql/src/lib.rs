@@ -69,6 +69,7 @@ mod write;
 pub use convert::{declared_type, to_sql, to_value};
 pub use error::{Error, ErrorKind};
 pub use interrupt::InterruptHandle;
+pub use numeric::{expect_exact, is_marked as is_numeric};
 pub use prepare::{Description, StatementKind};
 pub use rowid::AwaitedRow;
 pub use rows::{Column, Row, Rows};

@@ -21,7 +21,8 @@ pub(crate) fn is_declared(declared: &str) -> bool {
     ["NUMERIC", "DECIMAL"].iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-pub(crate) fn is_marked(class: &ClassDef, field: &str) -> bool {
+/// True if this `double` field of the class was declared `NUMERIC` or `DECIMAL`.
+pub fn is_marked(class: &ClassDef, field: &str) -> bool {
     class.events.iter().any(|event| event.name.strip_prefix(MARK) == Some(field))
 }
 
@@ -93,8 +94,12 @@ pub(crate) fn read(value: SqlValue<'_>) -> SqlValue<'_> {
     }
 }
 
-/// Refuses a value whose conversion has rounded it. The error is a sentence without its subject.
-pub(crate) fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), String> {
+/// Refuses a value for a `NUMERIC` column if its conversion has rounded it.
+///
+/// # Errors
+///
+/// A sentence without its subject, which is the column.
+pub fn expect_exact(given: &SqlValue<'_>, converted: &Value) -> Result<(), String> {
     let Value::Double(number) = *converted else { return Ok(()) };
     let shown = match given {
         SqlValue::Integer(whole) if i128::from(*whole) != number as i128 => whole.to_string(),

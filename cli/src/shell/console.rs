@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use quorate::{Database, Dictionary};
 
+use super::autoids::{self, Inserts};
 use super::options::{Mode, Printing};
 use super::screen::{Look, Screen};
 use super::script::{Piece, Splitter};
@@ -39,6 +40,8 @@ pub(super) struct Console<'d> {
     open_scripts: usize,
     /// The last piece was the schema of a dump, or a `CREATE` that repeats that schema.
     is_declared: bool,
+    /// The next statements are those of a dump, and may need new autoids.
+    inserts: Option<Inserts>,
 }
 
 impl<'d> Console<'d> {
@@ -60,6 +63,7 @@ impl<'d> Console<'d> {
             is_ended: false,
             open_scripts: 0,
             is_declared: false,
+            inserts: None,
         })
     }
 
@@ -114,6 +118,7 @@ impl<'d> Console<'d> {
         self.open_scripts += 1;
         let done = self.run_lines(script, name);
         self.open_scripts -= 1;
+        self.inserts = None;
         done
     }
 
@@ -144,15 +149,23 @@ impl<'d> Console<'d> {
     }
 
     fn run(&mut self, piece: &Piece, script: Option<&str>) -> Result<(), Failure> {
+        let inserts = self.inserts.take();
         interrupt::check().map_err(Failure::new)?;
         self.is_declared &= dump::is_repetition(&piece.text);
         if self.is_ended || self.is_declared {
             return Ok(());
         }
+        if let Some(words) = piece.text.strip_prefix(autoids::MARK) {
+            self.inserts = Inserts::after(self, words);
+            return Ok(());
+        }
         let done = match piece.text.strip_prefix(dump::DECLARATION) {
             Some(classes) => dump::declare(self, classes).map(|()| self.is_declared = true),
             None if piece.text.starts_with('.') => commands::run(self, &piece.text),
-            None => self.statement(&piece.text),
+            None => match inserts {
+                Some(inserts) => inserts.run(self, &piece.text).map(|next| self.inserts = next),
+                None => self.statement(&piece.text),
+            },
         };
         if self.has_prompt && done.as_ref().is_err_and(|failure| failure.is_closed_pipe) {
             return Ok(()); // the user has left the pager
@@ -165,7 +178,7 @@ impl<'d> Console<'d> {
         })
     }
 
-    fn statement(&mut self, text: &str) -> Result<(), Failure> {
+    pub(super) fn statement(&mut self, text: &str) -> Result<(), Failure> {
         let (start, mut printer) = (Instant::now(), self.printer());
         let changed = self.sql.run(text, &mut printer)?;
         let elapsed = start.elapsed();

@@ -14,7 +14,7 @@ use quorate::{Access, Dictionary, Handle, Isolation, Record, Transaction, Value}
 use quorate_sql::{SqlValue, TableInfo, quote_name, to_sql};
 
 use super::console::Console;
-use super::interrupt;
+use super::{autoids, interrupt};
 use crate::failure::Failure;
 use crate::transfer::datum::hexadecimal;
 use crate::transfer::values::portable_key;
@@ -153,10 +153,18 @@ impl<'a> Dump<'a> {
     fn inserts(&mut self, table: &TableInfo, has_references: bool) -> Result<(), Failure> {
         let is_given =
             |at: &usize| has_references || !matches!(table.columns[*at].1.ty, Type::Ref(_));
-        let given: Vec<usize> = (0..table.columns.len()).filter(is_given).collect();
+        let mut given: Vec<usize> = (0..table.columns.len()).filter(is_given).collect();
+        // The shell finds the autoid in front of the other values.
+        let autoid = table.columns.iter().position(|(_, field)| field.ty == Type::Autoid);
+        given.sort_by_key(|at| Some(*at) != autoid);
         let names: Vec<String> = given.iter().map(|at| quote_name(&table.columns[*at].0)).collect();
         let (name, names) = (quote_name(&table.name), names.join(", "));
-        for record in self.records(table)? {
+        let mut records = self.records(table)?.peekable();
+        let is_marked = autoid.is_some() && records.peek().is_some();
+        if is_marked {
+            writeln!(self.out, "{} begin {}", autoids::MARK, table.name)?;
+        }
+        for record in records {
             let values = given.iter().map(|at| self.literal(table, &record, *at));
             let values = values.collect::<Result<Vec<_>, _>>()?.join(", ");
             self.statement(&match given.is_empty() {
@@ -164,7 +172,11 @@ impl<'a> Dump<'a> {
                 false => format!("INSERT INTO {name} ({names}) VALUES ({values});"),
             })?;
         }
-        self.commit()
+        self.commit()?;
+        if is_marked {
+            writeln!(self.out, "{} end", autoids::MARK)?;
+        }
+        Ok(())
     }
 
     /// The records of a table. Autoids ascend, because a class without a unique index on them takes

@@ -4,6 +4,7 @@
 //! From there on all kinds are treated alike. Results go to standard output and nothing else does,
 //! so that a pipe gets data only.
 
+mod autoids;
 mod commands;
 mod console;
 mod dump;

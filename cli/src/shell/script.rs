@@ -2,9 +2,10 @@
 //!
 //! Each character is looked at once, so a dump of any size loads in linear time.
 
+use super::autoids::MARK;
 use super::dump::DECLARATION;
 
-/// A statement, a dot command, or the comment with the schema of a dump.
+/// A statement, a dot command, or a comment of a dump that the shell obeys.
 #[derive(Debug, PartialEq)]
 pub(super) struct Piece {
     pub(super) text: String,
@@ -35,7 +36,8 @@ impl Splitter {
     /// Takes a line with its line end, and gives the pieces that it completes.
     pub(super) fn feed(&mut self, line: &str) -> Vec<Piece> {
         self.lines += 1;
-        let is_command = line.trim_start().starts_with('.') || line.starts_with(DECLARATION);
+        let is_obeyed = line.starts_with(DECLARATION) || line.starts_with(MARK);
+        let is_command = line.trim_start().starts_with('.') || is_obeyed;
         if self.is_idle() && is_command {
             return vec![Piece { text: line.trim().to_owned(), line: self.lines }];
         }

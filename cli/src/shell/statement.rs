@@ -72,6 +72,18 @@ impl<'d> Sql<'d> {
         }
         Ok(changed)
     }
+
+    /// Runs an insert that gives an autoid. If the table refuses the number, this gives the reason.
+    pub(super) fn insert_with_autoid(&mut self, text: &str) -> Result<Option<String>, Failure> {
+        self.opened.expect_writable()?;
+        let Err(error) = self.session.execute(text, ()) else { return Ok(None) };
+        match error.engine() {
+            Some(quorate::Error::AutoidRefused { reason, .. }) => {
+                Ok(reason.split("; ").next().map(str::to_owned))
+            }
+            _ => Err(failure(&error, text)),
+        }
+    }
 }
 
 /// SQL has booleans as integers, and large numbers and structs as text. The field tells them apart.

@@ -197,15 +197,19 @@ impl Sample {
                 let text = cell.text();
                 !text.trim().is_empty() && !values::means_null(text.trim())
             });
-            cells.next().is_some_and(is_data) && cells.all(is_data)
+            let is_named = !header.cells[at].text().trim().is_empty();
+            is_named && cells.next().is_some_and(is_data) && cells.all(is_data)
         };
         let is_clear = if names_fields {
             is_narrower || is_set_off
         } else if is_padded(header) && above.iter().all(|row| row.cells.len() == 1) {
             false // `Smith, John` among the values of a single column
         } else {
-            (is_narrower && (0..header.cells.len()).any(heads_data))
-                || (is_set_off && above.len() < self.rows.len() - position)
+            // Several lines above an empty one may be a header and its first rows.
+            let is_one_line = above.iter().filter(|row| !is_comment(row)).count() == 1;
+            let is_apart = is_set_off && above.len() < self.rows.len() - position;
+            (is_apart && is_one_line)
+                || ((is_narrower || is_apart) && (0..header.cells.len()).any(heads_data))
         };
         if is_clear {
             return Ok(header);

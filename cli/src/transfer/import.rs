@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use quorate::schema::{ClassDef, IndexDef, Type};
-use quorate::{Access, Database, Dictionary, Isolation};
+use quorate::{Database, Dictionary};
 
 use super::datum::cited;
 use super::file::File;
@@ -13,7 +13,7 @@ use super::load::{Load, Target};
 use super::options::ImportOptions;
 use super::survey::{self, Column, Size};
 use super::values::Style;
-use super::{class_named, fields, listed, names, numbered, rows};
+use super::{class_named, fields, is_empty, listed, names, numbered, rows};
 use crate::failure::Failure;
 
 /// The columns to import, each with its type in a new table.
@@ -74,18 +74,13 @@ fn table_name(dictionary: &Dictionary, options: &ImportOptions) -> Result<String
 }
 
 /// True if the rows keep the autoids of the file, which other tables may name. Rows that are added
-/// to others get new ones; an import that goes on at a line continues its own rows.
+/// to others get new ones, unless the user says otherwise.
 fn keeps_autoids(database: &Database, class: &ClassDef, options: &ImportOptions) -> bool {
     let is_on_autoid = |index: &IndexDef| {
         index.unique && matches!(&index.parts[..], [part] if Some(part.path[0]) == class.autoid)
     };
-    let is_empty = || {
-        let mut connection = database.connect_internal().ok()?;
-        let transaction = connection.begin(Access::ReadOnly, Isolation::Snapshot).ok()?;
-        Some(transaction.scan(&class.name).ok()?.next().is_none())
-    };
-    class.indexes.iter().any(is_on_autoid)
-        && (options.from_line.is_some() || is_empty() == Some(true))
+    options.keep_autoids
+        || (class.indexes.iter().any(is_on_autoid) && is_empty(database, &class.name) == Some(true))
 }
 
 /// The columns to import, and the size of the rows.
@@ -173,7 +168,8 @@ fn match_fields(
         column.iter_mut().for_each(|column| column.known = Some(field.ty.clone()));
         if field.ty == Type::Autoid && !keeps_autoids {
             notes.push(format!(
-                "{name} is an autoid: the rows got new numbers, not those of the file"
+                "{name} is an autoid: the rows got new numbers, not those of the file; \
+                 --keep-autoids keeps those"
             ));
             *column = None;
         }

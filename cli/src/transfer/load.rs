@@ -51,13 +51,22 @@ struct State {
     /// Several objects of JSON can share a line, and then no line says where to go on.
     shares_lines: bool,
     is_in_doubt: bool,
+    /// The rows keep the autoids of the file, which the rest must be told to do too.
+    keeps_autoids: bool,
     /// Rows that refer to their own table. A reference may name a later row, so they are set last.
     links: Vec<(Handle, Row)>,
     is_read: bool,
 }
 
-/// Targets with their fields.
-type Fields<'a> = Vec<(&'a Target, &'a FieldDef)>;
+/// A target with its field.
+struct Bound<'a> {
+    target: &'a Target,
+    field: &'a FieldDef,
+    /// The field was declared `NUMERIC` or `DECIMAL`, and so rounds nothing.
+    is_exact: bool,
+}
+
+type Fields<'a> = Vec<Bound<'a>>;
 
 impl Load<'_> {
     /// Writes the rows of the file. Gives how many were written and how many left out.
@@ -94,7 +103,8 @@ impl Load<'_> {
         for target in &self.targets {
             let (_, field) = class.field(&target.field).ok_or(changed)?;
             let is_link = values::refers_to(dictionary, &field.ty, class.id);
-            fields[usize::from(is_link)].push((target, field));
+            let is_exact = field.ty == Type::Double && quorate_sql::is_numeric(class, &field.name);
+            fields[usize::from(is_link)].push(Bound { target, field, is_exact });
         }
         Ok(fields)
     }
@@ -107,13 +117,18 @@ impl Load<'_> {
         key: Option<&Key<'_>>,
     ) -> Result<Vec<(&'f str, Value)>, String> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
-        let value = |&(target, field): &(&'f Target, &'f FieldDef)| {
+        let value = |&Bound { target, field, is_exact }: &Bound<'f>| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
             let is_key = key.is_some_and(|key| key.field.name == field.name);
             if (is_key || field.ty == Type::Autoid) && values::is_empty(field, datum) {
                 return Ok((field.name.as_str(), Value::Null));
             }
-            match values::field_value(transaction, field, datum, target.style) {
+            let value = values::field_value(transaction, field, datum, target.style);
+            let value = value.and_then(|value| match is_exact {
+                true => values::exact(field, datum, target.style, value),
+                false => Ok(value),
+            });
+            match value {
                 Ok(value) => Ok((field.name.as_str(), value)),
                 Err(why) => Err(format!("{}: {why}", self.file.place(row.line, target.column))),
             }
@@ -144,6 +159,7 @@ impl Load<'_> {
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, linking] = self.fields(&transaction)?;
         let mut key = Key::of(&transaction, self.table)?;
+        state.keeps_autoids = plain.iter().any(|bound| bound.field.ty == Type::Autoid);
         let (mut count, mut bytes, linked_before) = (0, 0, state.links.len());
         // One row more than a batch is asked for, so that a file of exactly that size ends here.
         while !state.is_read && count <= BATCH_ROWS && bytes < BATCH_BYTES {
@@ -201,7 +217,7 @@ impl Load<'_> {
                 Err(why) => return Ok(Err(why)),
             };
         let at_line = |why: &dyn std::fmt::Display| format!("line {}: {why}", row.line);
-        let autoid = plain.iter().position(|(_, field)| field.ty == Type::Autoid);
+        let autoid = plain.iter().position(|bound| bound.field.ty == Type::Autoid);
         let autoid = autoid.map(|at| values.remove(at).1);
         let number = key.as_ref().map(|key| key.fill(&mut values)).transpose();
         let number = number.map_err(|why| at_line(&why))?;
@@ -289,19 +305,23 @@ impl State {
     /// The state of the table after a failure.
     fn told(&self) -> String {
         let (written, line) = (rows(self.written), self.committed_line);
+        let option = if self.keeps_autoids { " --keep-autoids" } else { "" };
         let mut told = match self.written {
             0 if self.is_in_doubt => String::new(),
             0 => return "No row was written.".to_owned(),
             _ if self.shares_lines => format!("The first {written} are written."),
             _ if self.is_in_doubt => format!("{written} up to line {line} are written. "),
             _ => format!(
-                "{written} up to line {line} are written; --from-line {} goes on.",
+                "{written} up to line {line} are written; --from-line {}{option} goes on.",
                 line + 1
             ),
         };
         if let (true, Some((first, last))) = (self.is_in_doubt, self.open_lines) {
             told +=
                 &format!("The rows of the lines {first} to {last} may be written, all or none.");
+        }
+        if self.keeps_autoids && (self.is_in_doubt || self.shares_lines) {
+            told += " Import the other rows with --keep-autoids.";
         }
         if !self.links.is_empty() {
             told += " References from written rows to this same table may be missing.";

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate::schema::{ClassDef, FieldDef, FieldId, IndexDef, IndexKind, Type};
-use quorate::{Database, Dictionary};
+use quorate::{Access, Database, Dictionary, Isolation};
 
 use datum::Datum;
 
@@ -70,6 +70,13 @@ fn numbered(class: &ClassDef) -> Option<(&IndexDef, &FieldDef)> {
     let [part] = &index.parts[..] else { return None };
     let field = &class.fields[part.path[0].0 as usize];
     matches!(field.ty, Type::Signed(_) | Type::Unsigned(_)).then_some((index, field))
+}
+
+/// Whether a class has no records. None if it cannot be read.
+pub(crate) fn is_empty(database: &Database, class: &str) -> Option<bool> {
+    let mut connection = database.connect_internal().ok()?;
+    let transaction = connection.begin(Access::ReadOnly, Isolation::Snapshot).ok()?;
+    Some(transaction.scan(class).ok()?.next().is_none())
 }
 
 /// Adds the declarations of a schema text to the database.

@@ -7,6 +7,19 @@ pub(super) fn key(name: &str) -> String {
     unaccented(name).chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
+/// The [`key`] of each word: `Unit Price`, `unit_price` and `unitPrice` have the same two.
+pub(super) fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut was_lower) = (String::new(), false);
+    for char in unaccented(name).chars() {
+        if was_lower && char.is_uppercase() {
+            spaced.push(' ');
+        }
+        spaced.push(if char.is_alphabetic() { char } else { ' ' });
+        was_lower = char.is_lowercase();
+    }
+    spaced.split_whitespace().map(key).collect()
+}
+
 /// The position of the name that a header means: the same one, else the only one with its key.
 pub(crate) fn find(names: &[&str], header: &str) -> Option<usize> {
     names.iter().position(|name| *name == header).or_else(|| {

@@ -99,6 +99,10 @@ pub(crate) struct ImportOptions {
     #[arg(long, value_name = "LINE")]
     pub(crate) to_line: Option<u64>,
 
+    /// Keep the autoids of the file even if the table has rows
+    #[arg(long)]
+    pub(crate) keep_autoids: bool,
+
     /// Show no progress bar
     #[arg(long)]
     pub(crate) quiet: bool,

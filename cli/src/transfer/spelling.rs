@@ -1,14 +1,54 @@
 //! Whether the cells of a new column that read as numbers are numbers.
 //!
 //! The version `1.10`, the list `1,2` and the grade `2-` all read as numbers, and would be changed
-//! by that. No single cell tells, so the spellings of the whole column are the evidence.
+//! by that. No single cell tells, so the header and the spellings of the whole column are the
+//! evidence.
 
 use std::collections::HashMap;
 
+use super::names;
 use super::survey::{Witness, witness};
 
 /// A column with more values than these holds amounts, even if two differ only in their zeros.
 const LABELS_MAX: usize = 10_000;
+
+/// The kind of values that a header announces.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Subject {
+    #[default]
+    Unknown,
+    Versions,
+    Amounts,
+}
+
+impl Subject {
+    /// The last known word decides: `release_price` is an amount, `price_version` a version.
+    pub(super) fn of(header: &str) -> Subject {
+        let then = |before, word: &String| match (before, Subject::named(word)) {
+            // `price_code` is no amount, but `version_code` is a version.
+            (Subject::Versions, Some(Subject::Unknown)) | (_, None) => before,
+            (_, Some(subject)) => subject,
+        };
+        names::words(header).iter().fold(Subject::Unknown, then)
+    }
+
+    fn named(word: &str) -> Option<Subject> {
+        let word = word.strip_suffix('s').unwrap_or(word);
+        let is_in = |list: &str| list.split(' ').any(|known| word == known);
+        // These also end compounds, such as `subtotal` and `appversion`.
+        let ends_in = |list: &str| list.split(' ').any(|known| word.ends_with(known));
+        if is_in("code id section chapter clause center centre account") {
+            Some(Subject::Unknown)
+        } else if ends_in("price cost amount total")
+            || is_in("sum balance fee tax rate salary revenue discount weight quantity qty")
+            || is_in("conversion inversion diversion")
+        {
+            Some(Subject::Amounts)
+        } else {
+            (word.contains("version") || word.contains("release")).then_some(Subject::Versions)
+        }
+    }
+}
 
 /// The evidence of one column.
 #[derive(Default)]
@@ -75,16 +115,16 @@ impl Spellings {
 
     fn see_fraction(&mut self, text: &str, fraction: &str, line: u64) {
         let digits = fraction.len();
+        if digits > 1 && fraction.ends_with('0') {
+            witness(&mut self.zero, line, text);
+            self.zero_digits = self.zero_digits.max(digits);
+        }
         self.has_no_label |= digits > 3 || self.labels.len() == LABELS_MAX;
         if self.has_no_label {
             return;
         }
         self.has_padded_fraction |= digits > 1 && fraction.starts_with('0');
         self.fewest_digits = Some(self.fewest_digits.map_or(digits, |fewest| fewest.min(digits)));
-        if digits > 1 && fraction.ends_with('0') {
-            witness(&mut self.zero, line, text);
-            self.zero_digits = self.zero_digits.max(digits);
-        }
         let value = text.parse::<f64>().unwrap_or_default().to_bits();
         if *self.labels.entry(value).or_insert(digits) != digits {
             witness(&mut self.twin, line, text);
@@ -99,10 +139,14 @@ impl Spellings {
 
     /// A cell with a spelling that seems to carry meaning. Zeros that fill all fractions to one
     /// length, as in prices, are only a format.
-    pub(super) fn meaningful(&self, header: &str) -> Witness {
+    pub(super) fn meaningful(&self, subject: Subject) -> Witness {
+        match subject {
+            Subject::Amounts => return None,
+            Subject::Versions if self.zero.is_some() => return self.zero.clone(),
+            _ => {}
+        }
         let is_uneven = self.fewest_digits.is_some_and(|fewest| fewest < self.zero_digits);
-        let is_named = ["version", "release"].iter().any(|word| header.contains(word));
-        let are_versions = (is_uneven && !self.has_padded_fraction) || is_named;
+        let are_versions = is_uneven && !self.has_padded_fraction;
         let label = self.zero.as_ref().filter(|_| are_versions).or(self.twin.as_ref());
         let code = self.code.as_ref().filter(|_| !self.has_amount);
         label.filter(|_| !self.has_no_label).or(code).cloned()

@@ -11,9 +11,9 @@ use super::datum::{Datum, cited};
 use super::file::File;
 use super::numbers::{self, Decimal};
 use super::options::ImportOptions;
-use super::spelling::Spellings;
+use super::spelling::{Spellings, Subject};
 use super::values::{Style, means_null};
-use super::{Row, formulas, names};
+use super::{Row, formulas};
 
 /// A cell that a message cites: its line, and its text in quotes.
 pub(super) type Witness = Option<(u64, String)>;
@@ -92,8 +92,7 @@ const KINDS: [Kind; 5] = [Kind::Boolean, Kind::Number, Kind::Date, Kind::Time, K
 pub(super) struct Column {
     /// The type of its field, if the table exists or the user chose text.
     pub(super) known: Option<Type>,
-    /// Its header, as [`names::key`] spells it.
-    header: String,
+    subject: Subject,
     /// For each kind: how many cells have it, and the first of them.
     kinds: [(u64, Witness); 5],
     null_word: Witness,
@@ -117,7 +116,7 @@ pub(super) struct Column {
 
 impl Column {
     pub(super) fn new(header: &str) -> Column {
-        Column { header: names::key(header), ..Column::default() }
+        Column { subject: Subject::of(header), ..Column::default() }
     }
 
     /// The first cell with content.
@@ -245,7 +244,7 @@ impl Column {
                 (Kind::Text, self.long.clone())
             }
             None if self.far.is_some() && self.has_time => (Kind::Text, self.far.clone()),
-            None => match self.spellings.meaningful(&self.header) {
+            None => match self.spellings.meaningful(self.subject) {
                 None => (most, None),
                 cell => (Kind::Text, cell),
             },

@@ -376,3 +376,88 @@ fn a_file_for_spreadsheets_has_no_formulas_and_can_be_read_back() {
     assert_eq!(exported(&copy, "F", "a.csv"), plain);
     assert!(imported(&copy, guarded, "F").expect("it is clear").contains("--unguard"));
 }
+
+#[test]
+fn rows_added_to_others_get_new_autoids_unless_the_option_keeps_them() {
+    let database = database("class A { autoid id; string s; unique tree<id> by_id; };");
+    imported(&database, "s\na\nb\nc\n", "A").expect("it is clear");
+    let told = imported(&database, "id,s\n1,d\n2,e\n3,f\n", "A --from-line 3").expect("new ones");
+    assert!(told.contains("imported 2 rows") && told.contains("got new numbers"), "{told}");
+    imported(&database, "id,s\n20,g\n", "A --keep-autoids").expect("the number is free");
+    let error = imported(&database, "id,s\n1,h\n", "A --keep-autoids").expect_err("it is taken");
+    assert!(error.contains("another row has the key"), "{error}");
+    assert_eq!(exported(&database, "A", "a.csv"), "id,s\n1,a\n2,b\n3,c\n4,e\n5,f\n20,g\n");
+}
+
+#[test]
+fn an_import_that_kept_autoids_names_the_option_that_goes_on_with_them() {
+    let database = database("class A { autoid id; unique tree<id> by_id; };");
+    let error = imported(&database, "id\n2\n4\n6\n8\n10\n2\n14\n", "A").expect_err("2 is twice");
+    assert!(error.contains("--from-line 7 --keep-autoids goes on"), "{error}");
+    let mended = "id\n2\n4\n6\n8\n10\n12\n14\n";
+    imported(&database, mended, "A --from-line 7 --keep-autoids").expect("it is mended");
+    assert_eq!(exported(&database, "A", "a.csv"), mended);
+}
+
+#[test]
+fn a_numeric_column_refuses_a_number_that_it_would_round() {
+    let database = database("");
+    let mut session = quorate_sql::Session::new(&database).expect("a session");
+    session.execute("CREATE TABLE t (n DECIMAL(20, 2) DEFAULT 7, r REAL)", ()).expect("a table");
+    let late = format!("n\n{}9007199254740993\n", "1\n".repeat(20));
+    for file in [
+        "n\n12345678901234567.89\n",
+        "n;r\n9.007.199.254.740.993,00;1\n",
+        r#"{"n": 9007199254740993}"#,
+        &late,
+    ] {
+        let error = imported(&database, file, "t").expect_err(file);
+        assert!(error.contains("would round") && error.ends_with("No row was written."), "{error}");
+    }
+    let file =
+        "n;r\n1.234,50;9007199254740993\n9007199254740993;1\n(0,1);\n1152921504606846976;\nNA;";
+    let told = imported(&database, file, "t --skip-bad-rows").expect("one row is bad");
+    assert!(told.contains("imported 4 rows into t, and left out 1 row"), "{told}");
+    let rows = "n,r\n1234.5,9007199254740992.0\n-0.1,\n1.152921504606847e18,\n\\N,\\N\n";
+    assert_eq!(exported(&database, "t", "a.csv"), rows);
+    imported(&database, rows, "t").expect("an export can be read back");
+}
+
+#[test]
+fn a_header_is_not_taken_for_a_title() {
+    for (file, rows) in [
+        ("name,,\nAnna,,\nBob,x,\nCarl,y,3\nDan,z,4\n", 4),
+        ("name\nAnna\n\nSmith,John\nDoe,Jane\nRoe,Jim\n", 4),
+    ] {
+        let database = database("");
+        let error = imported(&database, file, "T").expect_err(file);
+        assert!(error.contains("--header 1 to keep all rows"), "{error}");
+        let told = imported(&database, file, "T --header 1").expect(file);
+        assert!(told.contains(&format!("imported {rows} rows")), "{told}");
+    }
+    let told = imported(&database(""), "Sales\nMay\n\na,b,c\nx,y,1\nx,y,2\n", "T").expect("titles");
+    assert!(told.contains("(a string, b string, c int8)"), "{told}");
+}
+
+#[test]
+fn the_header_tells_versions_from_amounts() {
+    for (header, cells, ty) in [
+        ("version", "2024.1001 1.1 1.10", "string"),
+        ("Release", "-1 1.1 1.10", "string"),
+        ("appVersion", "2024.1 2024.1000", "string"),
+        ("price_version", "1.10 2.25", "string"),
+        ("version_id", "1.10 2.25", "string"),
+        ("price_code", "1.10 1.1", "string"),
+        ("version", "1 2 3", "int8"),
+        ("price", "1.10 1.1", "double"),
+        ("UnitCost", "2.50 3.5 12", "double"),
+        ("Subtotals", "19.90 4.5 7.25", "double"),
+        ("amount_eur", "1.10 1.1", "double"),
+        ("release_price", "1.10 1.1", "double"),
+        ("conversion", "0.1230 0.25", "double"),
+    ] {
+        let file = format!("{header}\n{}\n", cells.replace(' ', "\n"));
+        let told = imported(&database(""), &file, "T").expect(&file);
+        assert!(told.contains(&format!("({header} {ty})")), "{told}");
+    }
+}

@@ -5,6 +5,7 @@
 
 use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, Type};
 use quorate::{Dictionary, Handle, Reference, Transaction, Value};
+use quorate_sql::SqlValue;
 
 use super::dates::{self, Order, Reading};
 use super::datum::{Datum, cited};
@@ -18,6 +19,13 @@ pub(super) struct Style {
     pub(super) dates: Reading,
     /// For times without an offset.
     pub(super) offset_s: i64,
+}
+
+impl Style {
+    /// The numbers of JSON have a decimal point, whatever the texts beside them have.
+    fn decimal_of(self, datum: &Datum) -> Decimal {
+        if matches!(datum, Datum::Number(_)) { Decimal::Point } else { self.decimal }
+    }
 }
 
 /// The words by which R, spreadsheets and databases say that a number or date is missing.
@@ -59,6 +67,20 @@ pub(super) fn field_value(
     }
 }
 
+/// The value of a `NUMERIC` field, unless the datum was rounded to give it.
+pub(super) fn exact(
+    field: &FieldDef,
+    datum: &Datum,
+    style: Style,
+    value: Value,
+) -> Result<Value, String> {
+    if let Some(plain) = numbers::plain(datum.text().trim(), style.decimal_of(datum)) {
+        quorate_sql::expect_exact(&SqlValue::Text(plain.into()), &value)
+            .map_err(|why| format!("{} {why}", field.name))?;
+    }
+    Ok(value)
+}
+
 fn value(
     transaction: &Transaction<'_>,
     ty: &Type,
@@ -88,8 +110,7 @@ fn value(
         }
         Type::Boolean => boolean(text).map(Value::Boolean).ok_or_else(|| no("true or false")),
         Type::Signed(_) | Type::Unsigned(_) | Type::Autoid | Type::Float | Type::Double => {
-            let is_json = matches!(datum, Datum::Number(_));
-            number(ty, text, if is_json { Decimal::Point } else { style.decimal })
+            number(ty, text, style.decimal_of(datum))
         }
         Type::Date | Type::Time | Type::DateTime => temporal(ty, text, style),
         Type::Enum(id) => {

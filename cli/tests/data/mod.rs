@@ -202,6 +202,34 @@ fn a_dump_keeps_autoids_with_and_without_an_index() {
 }
 
 #[test]
+fn a_dump_that_is_added_to_other_rows_gets_new_autoids_with_a_warning() {
+    let place = Place::new();
+    place.write("d.ddl", "declare database d; class Bare { string name; autoid id; };");
+    let keyed = "CREATE TABLE p (name TEXT, id INTEGER PRIMARY KEY AUTOINCREMENT)";
+    let start = ["query", "--schema", "d.ddl", keyed];
+    for table in ["p", "Bare"] {
+        let odd = "'1\") VALUES (2'";
+        let fill = format!("INSERT INTO {table} (id, name) VALUES (2, 'Anna'), (5, {odd})");
+        let dump = place.good(&[&start[..], &[&fill, &format!(".dump {table}")]].concat());
+        let own = format!("INSERT INTO \"{table}\" (\"id\", \"name\") VALUES (9000, 'own');");
+        let ids = format!("SELECT id, name = {odd} AS odd FROM {table} ORDER BY id;");
+        let load = |before: String| {
+            place.write("all.sql", &format!("{before}\n{dump}{own}\n.mode csv\n{ids}"));
+            let (code, said, error) = place.run(&[&start[..], &[".read all.sql"]].concat(), "");
+            assert_eq!(code, Some(0), "{error}\n{dump}");
+            (said.replace('\n', " "), error.matches("get new autoids").count())
+        };
+        let others = format!("INSERT INTO {table} (name) VALUES ('a'), ('b');");
+        assert_eq!(load(String::new()), ("id,odd 2,0 5,1 9000,0 ".into(), 0));
+        assert_eq!(load(others.clone()), ("id,odd 1,0 2,0 3,0 4,1 9000,0 ".into(), 1));
+        // Only a unique index lets a table take the number of a deleted row again.
+        let (rows, warnings) = if table == "p" { ("2,0 5,1", 0) } else { ("3,0 4,1", 1) };
+        let emptied = load(format!("{others} DELETE FROM {table};"));
+        assert_eq!(emptied, (format!("id,odd {rows} 9000,0 "), warnings));
+    }
+}
+
+#[test]
 fn dropped_tables_and_columns_leave_no_trace() {
     let place = Place::new();
     place.write("u.csv", "n\n7\n");
