@@ -3,12 +3,17 @@
 mod described;
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use described::assert_described;
-use quorate::{Database, Dictionary, Durability, Isolation, Options, Value as Data};
+use quorate::{
+    ClusterNodeParams, ClusterParams, Database, Dictionary, Durability, Isolation, Options,
+    Value as Data,
+};
+use quorate_doubles::overwrite_state;
 use serde_json::Value;
 
 const DDL: &str = "declare database kept; class A { unsigned<4> x; unique tree<x> by_x; };";
@@ -190,4 +195,34 @@ fn readers_share_a_folder_and_store_nothing() {
     assert_eq!(one.statistics().classes[0].records, 3);
     let options = Options::default().durable(Durability::sync(place.path()));
     assert!(Database::open("kept", dictionary(), options).is_err(), "a writer is kept out");
+}
+
+#[test]
+fn the_folder_of_a_node_is_saved_only_if_the_node_was_contradicted() {
+    const ENDING_AT: usize = 50; // see docs/formats.md
+    const CONTRADICTED: u8 = 4;
+    let place = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();
+    let [node, file, copy] = ["node", "file", "copy"].map(path);
+    let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
+    let nodes = vec![ClusterNodeParams::new(address.expect("a free port").to_string())];
+    let options = Options::from(ClusterParams::new(0, nodes)).durable(Durability::sync(&node));
+    let dictionary = Dictionary::parse(DDL).expect("a good schema");
+    let database = Database::open("kept", dictionary, options).expect("it opens");
+    let listener = database.spawn_listener().expect("it listens");
+    let insert = database.transact(Isolation::Snapshot, |transaction| {
+        transaction.insert_values("A", &[("x", Data::Unsigned(7))])
+    });
+    insert.expect("it commits");
+    drop(database);
+    let _ = listener.join();
+    let save = ["backup", "save", &node, &file];
+    let (code, _, error) = quorate(&save);
+    assert!(code == Some(1) && error.contains("a cluster's node"), "{error}");
+
+    overwrite_state(node.as_ref(), ENDING_AT, &[CONTRADICTED]);
+    let (code, said, error) = quorate(&save);
+    assert!(code == Some(0) && said.contains("full backup"), "{said}{error}");
+    assert_eq!(quorate(&["backup", "restore", &file, "--into", &copy]).0, Some(0));
+    assert_eq!(open(copy.as_ref()).statistics().classes[0].records, 1);
 }

@@ -489,7 +489,8 @@ pub enum ClusterError {
         "node {leader} leads a history that contradicts commits of this node up to index {index}: \
          the other nodes have lost acknowledged commits; this node left the cluster, and its data \
          and folder are unchanged and may be the only copy of them; make a backup if it is still \
-         open, keep its folder, and open it with a new one to take the others' state"
+         open, or else with `quorate backup save FOLDER FILE`; keep its folder, and open it with a \
+         new one to take the others' state"
     )]
     Contradicted {
         /// The node that leads the other history.

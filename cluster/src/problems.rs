@@ -189,6 +189,14 @@ impl ClusterStatus {
 
     fn problems_of(&self, member: &ClusterMember) -> Vec<(ProblemKind, String)> {
         let (node, addr) = (member.info.node_id, &member.info.addr);
+        if self.is_set_aside(member) {
+            let text = format!(
+                "node {node} runs, but it or node {} may have lost a part of its log; start the \
+                 missing nodes, and both go on by themselves",
+                self.node_id
+            );
+            return vec![(ProblemKind::NotReady, text)];
+        }
         if !member.connected {
             return vec![self.absence(member)];
         }

@@ -13,6 +13,10 @@ use crate::event::NodeInfo;
 use crate::health::NodeHealth;
 use crate::phase::Phase;
 
+/// The first words of the reason for a peer that is set aside. The released forms of a status have
+/// no field for that.
+pub(crate) const SET_ASIDE: &str = "connected, but";
+
 /// The status of the cluster, as this node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -54,6 +58,16 @@ pub struct ClusterStatus {
     pub insecure: bool,
     /// How many guests this node serves; see [`Database::visit`](crate::Database::visit).
     pub guests: u32,
+}
+
+impl ClusterStatus {
+    /// Whether this member runs and reaches the asked node, but is not
+    /// [`connected`](ClusterMember::connected) because one of the two may have lost a part of its
+    /// log. [`waiting_for`](Self::waiting_for) has the reason.
+    pub fn is_set_aside(&self, member: &ClusterMember) -> bool {
+        let mut reasons = self.waiting_for.iter().filter(|(node, _)| *node == member.info.node_id);
+        !member.connected && reasons.any(|(_, why)| why.starts_with(SET_ASIDE))
+    }
 }
 
 /// One node of a [`ClusterStatus`].

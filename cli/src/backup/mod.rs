@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use quorate::doctor::{self, DoctorError};
 use quorate::{
     Backup, BackupInfo, Database, DatabaseParams, Dictionary, Durability, Index, NewFile, Options,
+    StoppedNode,
 };
 
 use self::options::{Action, ActionOptions};
@@ -36,18 +37,25 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
     report::finish(done)
 }
 
-fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams) -> Done {
+/// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,
+/// and its cluster can be asked instead.
+fn read_folder(folder: &Path, params: DatabaseParams) -> Result<Database, Box<dyn Error>> {
     if !folder.join("log").is_dir() {
         return Err(format!("there is no database in the folder {}", folder.display()).into());
     }
     let schema = folder.join("log/schema");
     if !schema.exists() && matches!(doctor::examine(folder), Err(DoctorError::OtherKind)) {
-        return Err(of_node(folder).into());
+        let node = StoppedNode::read_contradicted(folder, params)?;
+        return Ok(node.ok_or_else(|| of_node(folder))?.database);
     }
     let text = fs::read_to_string(&schema).map_err(|error| at(&schema, &error))?;
     let dictionary = Dictionary::parse(&text).map_err(|error| at(&schema, &error))?;
     let name = dictionary.name().to_owned();
-    let database = Database::open_read_only(&name, dictionary, params, folder)?;
+    Ok(Database::open_read_only(&name, dictionary, params, folder)?)
+}
+
+fn save(folder: &Path, file: &Path, since: Option<Index>, params: DatabaseParams) -> Done {
+    let database = read_folder(folder, params)?;
     let mut to = NewFile::create(file).map_err(|error| at(file, &error))?;
     let saved = match since {
         None => database.backup(&mut to),

@@ -52,7 +52,7 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
 
 fn warning(status: &ClusterStatus, from: &str) -> String {
     let node = status.node_id;
-    let gone = status.members.iter().filter(|member| !member.connected);
+    let gone = status.members.iter().filter(|it| !it.connected && !status.is_set_aside(it));
     let gone: Vec<String> = gone.map(|member| member.info.node_id.to_string()).collect();
     let gone = if gone.is_empty() { "none".to_owned() } else { gone.join(", ") };
     format!(

@@ -111,7 +111,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`AdminError::StillQuorum`] if the cluster can go on as it is.
+    /// [`AdminError::StillQuorum`] if the cluster can go on as it is. [`AdminError::Invalid`] if
+    /// this node may have lost a part of its log, and a connected node has a newer one.
     pub fn recover(&self) -> Result<Recovery, AdminError> {
         match self.request(AdminRequest::Recover) {
             AdminAnswer::Recovered(recovery) => Ok(recovery),

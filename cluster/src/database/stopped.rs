@@ -44,17 +44,33 @@ impl StoppedNode {
         dictionary: Dictionary,
         params: DatabaseParams,
     ) -> Result<Self, OpenError> {
-        // Opening would create a missing folder.
-        if !folder.join(LOG).is_dir() {
-            return Err(DurableError::of_folder(folder, LOG)(io::ErrorKind::NotFound.into()).into());
+        Self::load(open_untouched(folder)?, dictionary, params)
+    }
+
+    /// Reads the folder of a node that stopped with
+    /// [`ClusterError::Contradicted`](crate::ClusterError::Contradicted), with the schema that is
+    /// stored in it. Returns `None` for the folder of any other node.
+    ///
+    /// # Errors
+    ///
+    /// As [`StoppedNode::read`].
+    pub fn read_contradicted(
+        folder: &Path,
+        params: DatabaseParams,
+    ) -> Result<Option<Self>, OpenError> {
+        let storage = open_untouched(folder)?;
+        if !storage.is_contradicted() {
+            return Ok(None);
         }
-        let durability = Durability::sync(folder);
-        let checkpoints = Disks::read(folder)?.checkpoints;
-        // Only this kind of disk tells a node's own log from a copy.
-        let log = Folder::open(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
-        let disks = Disks { log: Arc::new(Untouched(Arc::new(log))), checkpoints };
-        let opened = Storage::open(disks, disk::storage_params(&durability));
-        let mut storage = opened.map_err(|error| error.in_folder(folder))?;
+        let dictionary = storage.dictionary()?;
+        Self::load(storage, dictionary, params).map(Some)
+    }
+
+    fn load(
+        mut storage: Storage,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+    ) -> Result<Self, OpenError> {
         let name = dictionary.name().to_owned();
         let database = Database::open(&name, dictionary, params)?;
         let applier = database.applier();
@@ -70,4 +86,18 @@ impl StoppedNode {
             database,
         })
     }
+}
+
+fn open_untouched(folder: &Path) -> Result<Storage, OpenError> {
+    // Opening would create a missing folder.
+    if !folder.join(LOG).is_dir() {
+        return Err(DurableError::of_folder(folder, LOG)(io::ErrorKind::NotFound.into()).into());
+    }
+    let durability = Durability::sync(folder);
+    let checkpoints = Disks::read(folder)?.checkpoints;
+    // Only this kind of disk tells a node's own log from a copy.
+    let log = Folder::open(folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
+    let disks = Disks { log: Arc::new(Untouched(Arc::new(log))), checkpoints };
+    let opened = Storage::open(disks, disk::storage_params(&durability));
+    Ok(opened.map_err(|error| error.in_folder(folder))?)
 }

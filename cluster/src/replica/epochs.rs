@@ -93,6 +93,15 @@ impl Replica {
         if member.has_quorum() && !self.node.witness.is_in_question() {
             return Err(AdminError::StillQuorum);
         }
+        // The log index of a status does not show this: it ends at the newest known commit.
+        if let Some(peer) = self.node.witness.peer_with_more(member.core()) {
+            let what = format!(
+                "node {peer} is connected and has a newer log than this node, perhaps with \
+                 acknowledged commits: use `recover` on node {peer}, or stop that node first to \
+                 give up those commits"
+            );
+            return Err(AdminError::Invalid { what });
+        }
         let known = self.node.applier.applied();
         member.apply_whole_log(&mut self.node);
         if let Some(Err(error)) = member.take_end() {

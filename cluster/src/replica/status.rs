@@ -9,6 +9,7 @@ use super::message::Standing;
 use super::roster::Roster;
 use super::{Replica, Stage};
 use crate::reason::{Nodes, QuorumReason};
+use crate::status::SET_ASIDE;
 
 impl Replica {
     /// The node's current view of its cluster.
@@ -34,6 +35,21 @@ impl Replica {
             ready,
             waiting_for,
         }
+    }
+
+    /// The peers that are connected, but not linked because this node is in question.
+    pub(crate) fn peers_set_aside(&self) -> Vec<(NodeId, String)> {
+        let witness = &self.node.witness;
+        let with_more = self.core().and_then(|core| witness.peer_with_more(core));
+        let describe = |node| {
+            let more = if with_more == Some(node) { "; it has the newest log" } else { "" };
+            (node, format!("{SET_ASIDE} this node takes no part yet{more}"))
+        };
+        let nodes = self.node.roster.iter().map(|(node, _)| node);
+        nodes
+            .filter(|node| witness.is_in_question() && witness.is_aside(*node))
+            .map(describe)
+            .collect()
     }
 
     /// True if this node's unsettled requests are so small that a message queued after them hardly
@@ -182,13 +198,15 @@ impl Replica {
             let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
             for node in nodes.map(|(node, _)| node).filter(absent) {
                 let reason = if self.node.witness.is_aside(node) {
-                    "connected, but its disk was put back to an earlier state, or its files were \
-                     copied, or its log ends in a broken write: it waits until enough others are \
-                     there"
+                    format!(
+                        "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
+                         copied, or its log ends in a broken write: it waits until enough others \
+                         are there"
+                    )
                 } else {
-                    "not connected, and its rank may be needed"
+                    "not connected, and its rank may be needed".to_string()
                 };
-                reasons.push((node, reason.to_string()));
+                reasons.push((node, reason));
             }
             for node in member.without_their_data(&self.node) {
                 let reason = "connected, but without the data it had, and its rank is needed: \

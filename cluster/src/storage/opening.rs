@@ -18,6 +18,7 @@ use quorate_consensus::{EntryIndex, HardState, Term};
 use quorate_durable::{Disks, DurableError, is_of_database};
 use quorate_engine::Applier;
 use quorate_log::{Disk, Log, LogError, Params};
+use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 use tracing::warn;
 
@@ -165,13 +166,29 @@ impl Storage {
         Ok(None)
     }
 
+    /// Whether the node stopped because the cluster contradicted its commits.
+    pub(crate) fn is_contradicted(&self) -> bool {
+        self.life.ending == Ending::Contradicted
+    }
+
+    /// The schema in the newest checkpoint whose head can be read.
+    pub(crate) fn dictionary(&self) -> Result<Dictionary, DurableError> {
+        let is_current = |label: Label| label.generation == self.life.generation;
+        let slots = self.slots.iter().filter(|slot| slot.label.is_some_and(is_current));
+        let heads = slots.filter_map(|slot| Some((slot.label, slot.head().ok()?)));
+        let (_, head) = heads.max_by_key(|(label, _)| *label).ok_or_else(|| {
+            DurableError::NoCheckpoint { first: self.log.range().0, why: "none can be read".into() }
+        })?;
+        Ok(Dictionary::clone(&head.lineage.dictionary))
+    }
+
     fn refuse_contradicted(&self) -> Result<(), DurableError> {
-        if self.life.ending != Ending::Contradicted {
+        if !self.is_contradicted() {
             return Ok(());
         }
         let why = "this node stopped because the cluster contradicted its commits, and this folder \
-                   may be their only copy; nothing was changed; keep the folder, which \
-                   StoppedNode::read can read, and open the node with a new one";
+                   may be their only copy; nothing was changed; keep the folder, save its data \
+                   with `quorate backup save FOLDER FILE`, and open the node with a new folder";
         Err(DurableError::Unfit { why: why.to_owned() })
     }
 

@@ -12,7 +12,7 @@ use quorate_schema::bytes::{Reader, Writer};
 use tracing::warn;
 
 use super::format::Label;
-use crate::replica::{Checkpoint, Memory, Stored, StoredLog};
+use crate::replica::{Checkpoint, ImageHead, Memory, Stored, StoredLog};
 use crate::wire;
 
 /// A slot for a checkpoint.
@@ -86,14 +86,15 @@ impl Slot {
         written
     }
 
+    /// The replicated state other than the data.
+    pub(super) fn head(&self) -> Result<ImageHead, DurableError> {
+        decode_head(self.pieces.read().next().transpose()?.as_deref())
+    }
+
     /// Installs the image into an empty database; returns the state that is stored beside it.
     pub(super) fn install(&self, label: Label, applier: &Applier) -> Result<Stored, DurableError> {
-        let unfit = |why: &str| DurableError::Unfit { why: why.to_owned() };
         let mut pieces = self.pieces.read();
-        let head = pieces.next().ok_or_else(|| unfit("a checkpoint is empty"))??;
-        let mut reader = Reader::new(&head);
-        let head = wire::decode_head(&mut reader);
-        let head = head.map_err(|error| unfit(&error.to_string()))?;
+        let head = decode_head(pieces.next().transpose()?.as_deref())?;
         let dictionary = Arc::clone(&head.lineage.dictionary);
         let mut builder: ImageBuilder = applier.image_builder_of(dictionary);
         for piece in pieces {
@@ -103,6 +104,12 @@ impl Slot {
         let (log, memory) = (StoredLog::default(), Memory::default());
         Ok(Stored { last: label.last, head, log, run: 0, memory })
     }
+}
+
+fn decode_head(first_piece: Option<&[u8]>) -> Result<ImageHead, DurableError> {
+    let unfit = |why: &str| DurableError::Unfit { why: why.to_owned() };
+    let head = first_piece.ok_or_else(|| unfit("a checkpoint is empty"))?;
+    wire::decode_head(&mut Reader::new(head)).map_err(|error| unfit(&error.to_string()))
 }
 
 /// Opens both slots.

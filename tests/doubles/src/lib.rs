@@ -1,5 +1,6 @@
 //! Test doubles that the tests of several crates share. The product must never depend on them.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -7,6 +8,19 @@ use quorate_engine::{
     Access, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
     Database, Index, Refusal, Submission, Tail, TransactionId,
 };
+use quorate_log::{Folder, Log, Params};
+
+/// Overwrites a part of the state of a stopped node's log; `docs/formats.md` has the offsets.
+///
+/// # Panics
+///
+/// If the log cannot be opened or written, or its state is too short.
+pub fn overwrite_state(folder: &Path, offset: usize, bytes: &[u8]) {
+    let disk = Arc::new(Folder::open(folder.join("log")).expect("the node is stopped"));
+    let (mut log, mut found) = Log::open(disk, Params::default()).expect("the log is whole");
+    found.state[offset..][..bytes.len()].copy_from_slice(bytes);
+    log.save_state(&found.state).expect("the disk works");
+}
 
 /// A [`CommitPath`] that keeps every submission for the test.
 ///

@@ -147,6 +147,17 @@ impl World {
                 self.after(ASK_AGAIN_MS, Event::Recover);
                 return Ok(());
             }
+            // The survivor is in question, and knows of a node with a newer log.
+            AdminAnswer::Refused(AdminError::Invalid { .. }) if !is_apart => {
+                let end = |slot: usize| {
+                    let (last, last_term) = self.nodes[slot].as_ref()?.replica.core()?.last();
+                    self.is_current_at(slot).then_some(((last_term, last), slot))
+                };
+                let newest = (0..self.nodes.len()).filter_map(end).max();
+                self.recoveries.survivor = Some(newest.map_or(slot, |(_, slot)| slot));
+                self.after(ASK_AGAIN_MS, Event::Recover);
+                return Ok(());
+            }
             AdminAnswer::Refused(_) if is_apart => {
                 self.recoveries.apart = None;
                 return Ok(());

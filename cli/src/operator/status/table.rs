@@ -101,6 +101,7 @@ fn state(status: &ClusterStatus, member: &ClusterMember) -> String {
         _ if member.info.node_id == status.node_id => "this node",
         true if member.is_silent() => "connected, silent",
         true => "connected",
+        false if status.is_set_aside(member) => "waiting",
         false => "not connected",
     };
     format!("{state}{}", if member.joined { "" } else { ", not joined" })

@@ -222,6 +222,20 @@ impl Witness {
         self.aside.contains_key(&node)
     }
 
+    /// The connected peer with the newest log, if its answer shows a newer one than this node's.
+    /// A peer that is gone does not count: an operator must be able to go on without it.
+    pub(super) fn peer_with_more(&self, core: &Core) -> Option<NodeId> {
+        let (own, own_term) = core.last();
+        let logs =
+            self.aside.values().filter_map(|peer| match self.answers.get(&peer.identity)? {
+                Some(Testimony::Log { last, last_term, .. }) => {
+                    Some(((*last_term, *last), peer.identity.node))
+                }
+                _ => None,
+            });
+        logs.max().filter(|(end, _)| *end > (own_term, own)).map(|(_, node)| node)
+    }
+
     /// The end and the configuration of the newest log known here. Only that configuration counts:
     /// its members could elect the node that has this log, and members of other configurations may
     /// be gone for good.

@@ -2,20 +2,25 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use super::{is_ready_within, machines};
 use crate::support::disks::{Disks, kill};
 use crate::support::mini::disk::{Chance, END_DAMAGES};
 use crate::support::mini::{Machine, Mini, settings};
-use crate::support::{add, amount, dictionary};
+use crate::support::{add, amount, dictionary, eventually};
 use quorate_cluster::replica::{ReplicaSettings, Trust};
 use quorate_cluster::storage::Storage;
-use quorate_cluster::{ClusterError, Phase, StoppedNode};
-use quorate_consensus::Identity;
+use quorate_cluster::{
+    AdminAnswer, AdminClient, AdminError, AdminRequest, ClusterError, Phase, ProblemKind,
+    StoppedNode,
+};
+use quorate_consensus::{Identity, NodeId};
+use quorate_doubles::overwrite_state;
 use quorate_durable::DurableError;
 use quorate_engine::DatabaseParams;
-use quorate_log::{Folder, Log, LogError, Params};
+use quorate_log::LogError;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
@@ -69,6 +74,35 @@ fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started(
         (0..starts).for_each(|_| restart(&mut mini, 0, &mut disks[0]));
         assert_the_commit_survives(&mut mini, &what);
     }
+}
+
+/// Node 0 has lost the commit, node 1 has it, and node 2 is away.
+fn cut_and_waiting() -> Mini {
+    let (mut mini, mut disks) = acknowledged_by_two();
+    disks[0].log.damage_end(3, &mut Chance(0)).unwrap();
+    restart(&mut mini, 0, &mut disks[0]);
+    restart(&mut mini, 1, &mut disks[1]);
+    assert!(!is_ready_within(&mut mini, &[0, 1], 3_000));
+    mini
+}
+
+#[test]
+fn a_cut_node_leaves_the_recovery_to_a_peer_with_a_newer_log() {
+    let mut mini = cut_and_waiting();
+    let answer = mini.operate_now(0, AdminRequest::Recover);
+    let AdminAnswer::Refused(AdminError::Invalid { what }) = answer else { panic!("{answer:?}") };
+    assert!(what.contains("`recover` on node 1"), "{what}");
+    assert!(matches!(mini.operate_now(1, AdminRequest::Recover), AdminAnswer::Recovered(_)));
+    assert!(mini.nodes[1].knows("acknowledged"));
+}
+
+#[test]
+fn a_cut_node_is_recovered_once_the_peer_with_the_newer_log_is_gone() {
+    let mut mini = cut_and_waiting();
+    mini.cut(0, 1);
+    assert!(matches!(mini.operate_now(0, AdminRequest::Recover), AdminAnswer::Recovered(_)));
+    assert!(is_ready_within(&mut mini, &[0], 10_000));
+    assert!(mini.nodes[0].knows("early"));
 }
 
 #[test]
@@ -176,10 +210,7 @@ fn a_node_whose_commit_is_contradicted_stops_and_keeps_it() {
 /// Puts a stopped node into a term that no node has used: entries are told apart by their terms.
 fn raise_term(folder: &Path) {
     const TERM_AT: usize = 51; // see docs/formats.md
-    let disk = Arc::new(Folder::open(folder.join("log")).unwrap());
-    let (mut log, mut found) = Log::open(disk, Params::default()).unwrap();
-    found.state[TERM_AT..][..8].copy_from_slice(&1_000_u64.to_le_bytes());
-    log.save_state(&found.state).unwrap();
+    overwrite_state(folder, TERM_AT, &1_000_u64.to_le_bytes());
 }
 
 /// Nodes 0 and 2 go on without a commit that only node 1 has kept.
@@ -204,4 +235,33 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     assert!(error.contains("contradicted its commits"), "{error}");
     let read = StoppedNode::read(&disks.path(1), dictionary(), DatabaseParams::default()).unwrap();
     assert_eq!(amount(&read.database, "lost"), Some(2));
+    assert!(error.contains("quorate backup save"), "{error}");
+    let read = |id| StoppedNode::read_contradicted(&disks.path(id), DatabaseParams::default());
+    assert_eq!(amount(&read(1).unwrap().unwrap().database, "lost"), Some(2));
+    nodes.into_iter().for_each(kill);
+    assert!(read(0).unwrap().is_none());
+}
+
+#[test]
+fn nodes_that_wait_for_a_third_do_not_report_each_other_as_down() {
+    let disks = Disks::new(3);
+    disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    fs::write(disks.path(0).join("log/seen"), "damaged").unwrap();
+    let nodes = thread::scope(|scope| {
+        let disks = &disks;
+        let opening = [0, 1].map(|id| scope.spawn(move || disks.open(id).unwrap()));
+        for (asked, other) in [(0, 1), (1, 0)] {
+            eventually("only node 2 is down", || {
+                let answer = AdminClient::connect(&disks.addresses[asked], Duration::from_secs(5))
+                    .and_then(|mut client| client.request(&AdminRequest::Status));
+                let Ok(AdminAnswer::Status(status)) = answer else { return false };
+                let down = status.problems().into_iter().filter(|it| it.kind == ProblemKind::Down);
+                let down: Vec<_> = down.filter_map(|problem| problem.node).collect();
+                status.is_set_aside(&status.members[other]) && down == [NodeId(2)]
+            });
+        }
+        let last = disks.open(2).unwrap();
+        opening.map(|node| node.join().unwrap()).into_iter().chain([last]).collect::<Vec<_>>()
+    });
+    nodes.into_iter().for_each(kill);
 }
