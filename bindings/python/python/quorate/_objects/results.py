@@ -137,7 +137,7 @@ class Lender:
         """Views and iterators reach into the object after the method has returned."""
         kind, lend = type(value), self.lend
         is_built_in = kind.__module__ in ("builtins", "itertools", "collections", "_collections")
-        is_lazy = is_built_in and isinstance(value, Iterator | ItemsView | ValuesView)
+        is_lazy = is_built_in and issubclass(kind, Iterator | ItemsView | ValuesView)
         if is_lazy and self.is_frozen and not self._open_parts:
             return value
         if kind is MappingProxyType:

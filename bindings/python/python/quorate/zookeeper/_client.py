@@ -65,7 +65,7 @@ class Client(SessionBase):
         if not isinstance(server, Sequence) and not callable(getattr(server, "session", None)):
             raise TypeError(f"give a Database or ZooKeeper's hosts, not {type(server).__name__}")
         self._server = server
-        self._logins = list(options.pop("auth_data", None) or ())
+        self._logins: list[tuple[str, str]] = list(options.pop("auth_data", None) or ())
         self._options = options
         self._pid = os.getpid()
         self._changed = threading.Condition()
