@@ -65,7 +65,7 @@ mod _native {
         add_node, recover, remove_node, set_address, set_rank, transfer_leadership,
     };
     #[pymodule_export]
-    use super::row::{Row, pending_autoid};
+    use super::row::Row;
     #[pymodule_export]
     use super::schema::Dictionary;
     #[pymodule_export]

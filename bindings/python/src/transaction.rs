@@ -176,6 +176,33 @@ impl Transaction {
         Handle(row.get().handle())
     }
 
+    /// The autoid of a record; None if its class has none. A record that this transaction inserted
+    /// gets its number now, and keeps it at the commit. That may wait for one commit.
+    fn autoid(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<Option<u64>> {
+        let (py, this, handle) = (slf.py(), slf.get(), row.get().handle());
+        if handle.is_provisional() && !row.get().is_of(slf) {
+            let message = "the row is new in another transaction; ask that one for its autoid";
+            return Err(error(py, "UsageError", message));
+        }
+        let result = if this.called_at_ms.is_some() {
+            this.inside(py, |tx| tx.autoid(handle))?
+        } else {
+            // A reservation is a commit: other threads run meanwhile.
+            let mut running = this.leave(py)?;
+            let (running, result) = py.detach(move || {
+                let result = resumed(&mut running, |tx| tx.autoid(handle));
+                (running, result)
+            });
+            *this.state.lock() = State::Running(running);
+            result.or_raise(py)?
+        };
+        let autoid = result.or_raise(py)?;
+        if let Some(autoid) = autoid.filter(|_| handle.is_provisional()) {
+            this.early_autoids.lock().insert(handle.id, autoid);
+        }
+        Ok(autoid)
+    }
+
     /// Changes some fields of a record at once.
     #[pyo3(signature = (row, /, **fields))]
     fn update(
@@ -493,49 +520,23 @@ impl Transaction {
         (!self.written.is_deleted(handle)).then(|| self.lasting(handle))
     }
 
-    pub(crate) fn autoid(&self, handle: quorate::Handle) -> Option<u64> {
+    pub(crate) fn committed_autoid(&self, handle: quorate::Handle) -> Option<u64> {
         self.committed.get()?.autoid(handle)
     }
 
-    /// True if a new record of the open transaction has its autoid already.
-    pub(crate) fn has_autoid(&self, py: Python<'_>, handle: quorate::Handle) -> bool {
-        let has = |tx: &quorate::Transaction<'_>| {
+    /// The autoid that a new record got before the commit.
+    pub(crate) fn early_autoid(&self, py: Python<'_>, handle: quorate::Handle) -> Option<u64> {
+        if !self.is_open() {
+            let shown = self.early_autoids.lock().get(&handle.id).copied();
+            return shown.filter(|_| !self.has_failed());
+        }
+        let read = |tx: &quorate::Transaction<'_>| {
             let record = tx.record(handle).ok()??;
             record.view().unsigned(record.class().autoid?)
         };
-        self.is_open() && matches!(self.inside(py, has), Ok(Some(_)))
-    }
-
-    /// The autoid of a new record, which takes one now if it must; `None` if the transaction is
-    /// over or has deleted the record.
-    pub(crate) fn early_autoid(
-        &self,
-        py: Python<'_>,
-        handle: quorate::Handle,
-    ) -> PyResult<Option<u64>> {
-        if !self.is_open() {
-            let shown = self.early_autoids.lock().get(&handle.id).copied();
-            return Ok(shown.filter(|_| !self.has_failed()));
-        }
-        let result = if self.called_at_ms.is_some() {
-            self.inside(py, |tx| tx.autoid(handle))?
-        } else {
-            // A reservation is a commit: other threads run meanwhile.
-            let mut running = self.leave(py)?;
-            let (running, result) = py.detach(move || {
-                let result = resumed(&mut running, |tx| tx.autoid(handle));
-                (running, result)
-            });
-            *self.state.lock() = State::Running(running);
-            result.or_raise(py)?
-        };
-        if let Ok(Some(autoid)) = result {
-            self.early_autoids.lock().insert(handle.id, autoid);
-        }
-        match result {
-            Err(Error::Gone(_)) => Ok(None),
-            result => result.or_raise(py),
-        }
+        let autoid = self.inside(py, read).ok()??;
+        self.early_autoids.lock().insert(handle.id, autoid);
+        Some(autoid)
     }
 }
 

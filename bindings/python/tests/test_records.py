@@ -120,11 +120,16 @@ def test_a_cursor_goes_both_ways_and_sees_writes(db: quorate.Database) -> None:
         assert cursor.next().name == "d", "it goes on from where the record was"
 
 
-def test_autoids_are_there_when_they_are_read_or_after_the_commit(db: quorate.Database) -> None:
+def test_autoids_are_there_when_they_are_asked_for_or_after_the_commit(db: quorate.Database) -> None:
     with db.transaction() as tx:
         first, second, third = (tx.Ticket.insert(text=text) for text in "abc")
         assert repr(first) == "Ticket(id=..., text='a')"
-        assert second.id == 2
+        with pytest.raises(quorate.UsageError, match="given out at commit"):
+            _ = second.id
+        assert (tx.autoid(second), second.id) == (2, 2)
+        assert tx.autoid(tx.Item.insert(name="none")) is None
+        with db.transaction() as other, pytest.raises(quorate.UsageError, match="another"):
+            other.autoid(third)
         assert (repr(first), repr(third)) == ("Ticket(id=1, text='a')", "Ticket(id=..., text='c')")
         tx.Ticket[2].text = "found"
         assert second.text == "found"
@@ -136,7 +141,7 @@ def test_autoids_are_there_when_they_are_read_or_after_the_commit(db: quorate.Da
         _ = never.id
     tx = db.transaction()
     pending = tx.Ticket.insert(text="pending")
-    shown, handle = pending.id, tx.commit_async()
+    shown, handle = tx.autoid(pending), tx.commit_async()
     assert pending.id == shown
     handle.wait()
 

@@ -257,15 +257,12 @@ class _Failed:
 
 
 def _fields(row: Any) -> dict[str, Any]:
-    """The row's readable fields. Reading a pending autoid would reserve it, and some dates are
-    outside Python's range. A guest asks for such a field when the program reads it."""
-    pending = _native.pending_autoid(row)
-    if pending is None:
-        with contextlib.suppress(FieldError):
-            return dict(iter(row))  # it may have a field `keys`, which `dict` would call
+    """The row's readable fields. An autoid is unknown before the commit, and some dates are outside
+    Python's range. A guest that asks for such a field gets the error then."""
+    with contextlib.suppress(UsageError, FieldError):
+        return dict(iter(row))  # it may have a field `keys`, which `dict` would call
     fields = {}
     for name in dir(row):
-        if name != pending:
-            with contextlib.suppress(FieldError):
-                fields[name] = row[name]
+        with contextlib.suppress(UsageError, FieldError):
+            fields[name] = row[name]
     return fields

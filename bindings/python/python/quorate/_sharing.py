@@ -249,6 +249,9 @@ class Transaction:
     def handle(self, row: Row) -> Any:
         return self._kept.handle(row)
 
+    def autoid(self, row: Row) -> Any:
+        return self._kept.autoid(row)
+
     def update(self, row: Row, /, **fields: Any) -> None:
         self._shared.writes += 1
         self._kept.update(row, **fields)

@@ -296,7 +296,12 @@ class Object(ObjectBase):
         is_found_here = known.past is None and known.transaction is connection._tx
         if row is None or not is_found_here or connection._waiting:
             return known.read(name)
-        value = row[name]
+        try:
+            value = row[name]
+        except UsageError:
+            if known.kind.fields.get(name) != "autoid":
+                raise
+            return known.read(name)
         return value if type(value) in PLAIN else known.given(name, value)
 
     def __setattr__(self, name: str, value: Any) -> None:
@@ -528,7 +533,12 @@ class Cursor(CursorBase):
         assert self._class is not None
         for name, kind in self._class.fields.items():
             if kind == "autoid":
-                return int(row[name])
+                try:
+                    return int(row[name])
+                except UsageError:  # the record is new
+                    autoid = self._connection._transaction().autoid(row)
+                    assert autoid is not None
+                    return autoid
         raise UsageError(f"class {self._class.name} has no autoid")
 
     def checkpoint(self) -> None:

@@ -167,12 +167,11 @@ impl Row {
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
         let text = self.look(py, |shown| {
             let class = shown.class.class();
-            let (mut fields, pending) = (Vec::new(), shown.pending_autoid(py));
+            let mut fields = Vec::new();
             for (position, field) in class.fields.iter().enumerate() {
-                // Printing a row must not reserve a number.
-                let value = match (pending != Some(position)).then(|| shown.value(py, position)) {
-                    Some(Ok(value)) => value.repr()?.to_string(),
-                    _ => "...".to_owned(),
+                let value = match shown.value(py, position) {
+                    Ok(value) => value.repr()?.to_string(),
+                    Err(_) => "...".to_owned(), // an autoid, which the commit assigns
                 };
                 fields.push(format!("{}={value}", field.name));
             }
@@ -180,14 +179,6 @@ impl Row {
         });
         Ok(text.unwrap_or_else(|_| format!("<deleted {}>", self.class().class().name)))
     }
-}
-
-/// The name of a row's autoid, if reading it would make the record take a number.
-#[pyfunction]
-pub(crate) fn pending_autoid(py: Python<'_>, row: &Row) -> PyResult<Option<String>> {
-    row.look(py, |shown| {
-        Ok(shown.pending_autoid(py).map(|at| shown.class.class().fields[at].name.clone()))
-    })
 }
 
 impl Row {

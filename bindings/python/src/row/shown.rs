@@ -1,7 +1,7 @@
 //! The fields of a record as a row shows them.
 //!
 //! Most fields are read from the record's bytes alone. An inserted record gets its handle at the
-//! commit, and its autoid then or when it is first read. The transaction knows them, but the row's
+//! commit, and its autoid then or when the program asks. The transaction knows them, but the row's
 //! bytes do not.
 
 use pyo3::exceptions::PyOverflowError;
@@ -62,26 +62,17 @@ impl Shown<'_> {
         let (class, schema) = (self.class.class(), &self.class.schema);
         let field = &class.fields[position];
         let value = match (self.settled(position), self.writer) {
-            (None, Some(writer)) => writer.early_autoid(py, *self.handle)?.map(Value::Unsigned),
+            (None, Some(writer)) => writer.early_autoid(py, *self.handle).map(Value::Unsigned),
             (value, _) => value,
         };
         let Some(value) = value else {
             let message = format!(
-                "{}.{} is given out at commit, or when it is read in the open transaction; this \
-                 record has had neither",
+                "{}.{} is given out at commit, or earlier by tx.autoid(row)",
                 class.name, field.name
             );
             return Err(error(py, "UsageError", message));
         };
         values::to_python(py, schema, &field.ty, value)
-    }
-
-    /// The position of the autoid, if reading it would make the record take a number.
-    pub(super) fn pending_autoid(&self, py: Python<'_>) -> Option<usize> {
-        let position = self.class.class().autoid?.0 as usize;
-        let is_known =
-            self.settled(position).is_some() || self.writer?.has_autoid(py, *self.handle);
-        (!is_known).then_some(position)
     }
 
     /// The value of a field as it is once its transaction committed; none for an autoid that only
@@ -90,7 +81,8 @@ impl Shown<'_> {
         let (class, field) = (self.class.class(), FieldId(position as u32));
         let Some(writer) = self.writer else { return Some(self.record().value(field)) };
         if class.autoid == Some(field) && self.handle.is_provisional() {
-            let autoid = self.record().unsigned(field).or_else(|| writer.autoid(*self.handle));
+            let autoid =
+                self.record().unsigned(field).or_else(|| writer.committed_autoid(*self.handle));
             return autoid.map(Value::Unsigned);
         }
         let ty = &class.fields[position].ty;

@@ -7,7 +7,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from .. import _moments
-from .._errors import GoneError, UnknownNameError
+from .._errors import GoneError, UnknownNameError, UsageError
 from .dictionary import Class
 
 if TYPE_CHECKING:
@@ -70,7 +70,12 @@ class Known:
             if name in waiting:
                 value = waiting[name]
                 return tx.handle(value) if type(value) is type(row) else self.given(name, value)
-        return self.given(name, row[name])
+        try:
+            return self.given(name, row[name])
+        except UsageError:
+            if self.kind.fields[name] != "autoid" or self.transaction is not self.connection._tx:
+                raise
+        return self.connection._transaction().autoid(row)
 
     def given(self, name: str, value: Any) -> Any:
         """The value of a field as the program gave it."""
