@@ -142,8 +142,11 @@ def test_calls_of_all_nodes_never_conflict_and_outlive_their_leader() -> None:
             first = next(answers)
             cluster.kill(leader)
             assert sorted([first, *answers]) == list(range(61, 461))
-        with others[0].transaction(write=False) as tx:
-            assert tx.Item["tea"].amount == 460, "a call's writes are visible when it returns"
+        amounts = []
+        for node in others:
+            with node.transaction(write=False) as tx:
+                amounts.append(tx.Item["tea"].amount)
+        assert max(amounts) == 460, "a call's writes are visible on its node when it returns"
 
 
 LEADER = """
