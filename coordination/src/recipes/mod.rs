@@ -47,8 +47,8 @@
 //! * An ephemeral znode of a recipe has an owner in memory, which deletes it when it is dropped.
 //! * An answer such as "empty" or "no barrier" comes from a read after a `sync`.
 //! * A wait leaves no watch behind.
-//! * The missing path of a lock or a semaphore ends after its last child, unless a client or another
-//!   recipe has asked for it to stay. All other paths stay.
+//! * The missing path of a lock or a semaphore ends after its last child, unless a client or
+//!   another recipe has asked for it to stay. All other paths stay.
 #![cfg_attr(doctest, doc = include_str!("../../../docs/recipes-rust.md"))]
 
 /// The methods that all recipes with a field `place` share.

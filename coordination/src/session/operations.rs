@@ -48,7 +48,7 @@ impl Session {
         Ok((reader.text()?.to_owned(), reader.stat()?))
     }
 
-    /// Creates the missing znodes of a path, empty and with `acl`. Those that a lock has created
+    /// Creates the missing znodes of a path, empty and with `acl`. Znodes that a lock has created
     /// stay from now on.
     pub fn ensure_path(&self, path: &str, acl: &[Acl]) -> Result<(), Error> {
         each_missing(path, |next| {

@@ -141,7 +141,7 @@ class Znodes(ABC):
         return (path, ZnodeStat(*stat)) if include_data else path
 
     def ensure_path(self, path: str, acl: Sequence[ACL] | None = None) -> None:
-        """Creates the missing znodes of a path. Those that a lock has created stay from now on."""
+        """Creates the missing znodes of a path. Znodes that a lock has created now stay."""
         missing = [path]
         while missing and missing[-1] != "/":
             try:
