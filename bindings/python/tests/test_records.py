@@ -120,7 +120,7 @@ def test_a_cursor_goes_both_ways_and_sees_writes(db: quorate.Database) -> None:
         assert cursor.next().name == "d", "it goes on from where the record was"
 
 
-def test_autoids_are_there_when_they_are_asked_for_or_after_the_commit(db: quorate.Database) -> None:
+def test_autoids_are_there_on_request_or_after_the_commit(db: quorate.Database) -> None:
     with db.transaction() as tx:
         first, second, third = (tx.Ticket.insert(text=text) for text in "abc")
         assert repr(first) == "Ticket(id=..., text='a')"
