@@ -29,16 +29,7 @@ impl Unwritten {
     /// `reads` is from [`Applier::scan_of`].
     pub(super) fn holds(self, writer: &mut Writer, tail: Option<&Tail>, reads: &ReadSet) -> bool {
         let isolation = Isolation::Serializable;
-        let nothing = Footprint {
-            id: TransactionId { origin: 0, sequence: 0 },
-            low_water: 0,
-            points: Vec::new(),
-            memberships: Vec::new(),
-            ordered: Vec::new(),
-            dependencies: Vec::new(),
-            adders: Vec::new(),
-            byte_delta: 0,
-        };
+        let nothing = Footprint::nothing(TransactionId { origin: 0, sequence: 0 }, 0);
         let decided = match tail {
             _ if self.since > writer.root().index => return false,
             Some(tail) => writer.decide(tail, self.since, isolation, &nothing, reads),
