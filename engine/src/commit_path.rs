@@ -49,6 +49,12 @@ pub trait CommitPath: Send + Sync + 'static {
     fn may_send_autoids(&self) -> bool {
         true
     }
+
+    /// Calls `work` once. It keeps the writer's lock for about this many microseconds, so a path
+    /// that must not wait so long can prepare for it.
+    fn keep_writer(&self, _effort_us: u64, work: &mut dyn FnMut()) {
+        work();
+    }
 }
 
 /// Reports the outcome of one submission. One thread at a time calls it, and no thread calls it

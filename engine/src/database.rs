@@ -332,6 +332,20 @@ impl Shared {
         writer.tell(index);
     }
 
+    /// Takes the writer's lock to apply a write set outside of the log, which may take long.
+    pub(crate) fn keep_writer<T>(
+        &self,
+        write_set: &[u8],
+        work: impl FnOnce(&mut Writer) -> T,
+    ) -> T {
+        let Some(path) = &self.commit_path else { return work(&mut self.writer.lock()) };
+        let (mut work, mut result) = (Some(work), None);
+        path.keep_writer(crate::effort_us(write_set), &mut || {
+            result = work.take().map(|work| work(&mut self.writer.lock()));
+        });
+        result.expect("the commit path does the work once")
+    }
+
     /// Ends the oldest readers if they keep too much memory. True if the database stays crowded.
     #[inline]
     fn limit_readers(&self, writer: &mut Writer) -> bool {

@@ -76,4 +76,4 @@ pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Position, Record, Rows, Savepoint, Scan,
     Transaction, panic_message,
 };
-pub use write_set::{MAX_WRITE_SET_BYTES, Submission, WriteSet};
+pub use write_set::{MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};

@@ -6,7 +6,9 @@ use quorate_consensus::{Identity, NodeId, Role, Settings, Term, Ticks};
 use quorate_engine::{
     Acknowledged, CommitError, CommitOptions, Index, Outcome, Submission, TransactionId,
 };
+use quorate_schema::bytes::Writer;
 
+use super::job::{Job, Worked};
 use super::message::PeerMessage;
 use super::planted::ReplicaBug;
 use super::stored::{Checkpoint, Persist};
@@ -96,6 +98,24 @@ pub(super) fn is_of(origin: u128, identity: Identity) -> bool {
     u32::try_from(origin.wrapping_sub(identity.incarnation.0)).is_ok()
 }
 
+/// A local transaction in the form in which it travels to the leader. Its client makes it, since
+/// that takes long for a large one.
+#[derive(Clone, Debug)]
+pub struct Submitted {
+    pub(crate) id: TransactionId,
+    pub(super) bytes: Arc<[u8]>,
+}
+
+impl From<&Submission> for Submitted {
+    fn from(submission: &Submission) -> Self {
+        const FRAMING_BYTES: usize = 16;
+        let bytes = submission.write_set.len() + submission.reads.encoded_bytes();
+        let mut writer = Writer::with_capacity(bytes + FRAMING_BYTES);
+        submission.encode(&mut writer);
+        Self { id: submission.id, bytes: writer.as_slice().into() }
+    }
+}
+
 /// An event that a replica handles.
 #[derive(Clone, Debug)]
 pub enum Input {
@@ -135,7 +155,9 @@ pub enum Input {
     /// its state may be wrong.
     Checkpoint,
     /// A local transaction asks to be committed.
-    Submit(Submission, CommitOptions),
+    Submit(Submitted, CommitOptions),
+    /// The job of an [`Output::Work`] is done.
+    Worked(Worked),
     /// A local client calls a procedure.
     Call {
         /// Identifies the call, also in the log.
@@ -242,6 +264,9 @@ pub enum Output {
     /// Run these calls concurrently with other work, for as long as they take, and answer with
     /// [`Input::Ran`]. Batches of one queue must run in the order of their numbers.
     Run(CallBatch),
+    /// Run this job concurrently with other work, and answer with [`Input::Worked`] in a later
+    /// turn. One job runs at a time, and none before [`take_jobs`](super::Replica::take_jobs).
+    Work(Job),
     /// The outcome of an [`Input::Call`], once for each. `Ok` comes after its writes are visible.
     Called {
         /// The call.

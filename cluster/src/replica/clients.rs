@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use quorate_engine::{CommitError, CommitOptions, Submission, TransactionId};
+use quorate_engine::{CommitError, CommitOptions, TransactionId};
 
-use super::api::{Input, Output};
+use super::api::{Input, Output, Submitted};
 use super::pending::RequestKind;
 use super::{Replica, Stage};
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
@@ -14,7 +14,7 @@ use crate::procedure::CallRequest;
 use crate::reason::QuorumReason;
 
 impl Replica {
-    pub(super) fn submit(&mut self, submission: &Submission, options: CommitOptions) {
+    pub(super) fn submit(&mut self, submission: Submitted, options: CommitOptions) {
         if submission.id.origin != self.node.origin() {
             let reason = "the cluster was formed again meanwhile; begin anew".into();
             let result = Err(CommitError::NoQuorum { reason });
@@ -77,6 +77,7 @@ impl Replica {
             Input::Admin { token, request, id, low_water, random } => {
                 return self.admin(token, (id.sequence, low_water), request, random);
             }
+            Input::Worked(_) => return self.node.applier.take_back(),
             _ => return,
         };
         self.node.complete(id.sequence, kind, Err(CommitError::Stopped));

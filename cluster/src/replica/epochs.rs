@@ -102,6 +102,11 @@ impl Replica {
             );
             return Err(AdminError::Invalid { what });
         }
+        if self.node.applier.is_lent() {
+            let what = "this node is still applying its log, and nothing was changed: use \
+                        `recover` again in a moment";
+            return Err(AdminError::Invalid { what: what.into() });
+        }
         let known = self.node.applier.applied();
         member.apply_whole_log(&mut self.node);
         if let Some(Err(error)) = member.take_end() {

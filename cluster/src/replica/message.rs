@@ -60,6 +60,8 @@ pub enum PeerMessage {
         /// The node that is to lead.
         to: NodeId,
     },
+    /// The leader is busy with a large item, and requests wait for it. Repeated while that lasts.
+    Working,
     /// Certify this and put it into the log.
     Submit {
         /// The term in which the sender believes the receiver leads. A leader of another term

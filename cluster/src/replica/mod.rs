@@ -21,8 +21,10 @@ mod api;
 mod blank;
 mod calls;
 mod clients;
+mod engine;
 mod epochs;
 mod invariants;
+mod job;
 mod joining;
 mod lineage;
 mod member;
@@ -36,6 +38,7 @@ mod roster;
 mod sample;
 mod status;
 mod stored;
+mod verdict;
 mod window;
 mod witness;
 
@@ -61,7 +64,10 @@ pub use crate::counters::Counters;
 pub use crate::event::ClusterEvent;
 pub use crate::limits::NODE_IDS_MAX;
 pub use crate::phase::Phase;
-pub use api::{Headway, Input, MemberStatus, Output, ReplicaSettings, Status, origin_of};
+pub use api::{
+    Headway, Input, MemberStatus, Output, ReplicaSettings, Status, Submitted, origin_of,
+};
+pub use job::{Job, Worked};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
 pub(crate) use member::{ChangeRequest, Progress};
@@ -150,6 +156,26 @@ impl Replica {
         self
     }
 
+    /// From now on work of more than about this many microseconds becomes an [`Output::Work`].
+    pub fn take_jobs(&mut self, step_us: u64) {
+        self.node.applier.limit(step_us);
+    }
+
+    /// True from an [`Output::Work`] until its [`Input::Worked`].
+    pub fn is_working(&self) -> bool {
+        self.node.applier.is_lent()
+    }
+
+    /// Leaves the engine alone until an [`Input::Worked`], as for a job with this estimate. False
+    /// if the node is no member, which has no heartbeats to keep up.
+    pub(crate) fn lend(&mut self, now: Ticks, effort_us: u64) -> bool {
+        let is_member = matches!(self.stage, Stage::Member(_));
+        if is_member {
+            self.node.applier.lend(now, Some(effort_us));
+        }
+        is_member
+    }
+
     /// The context for the batch of an [`Output::Run`]; none if the node no longer waits for it.
     pub fn batch_context(&self, number: u64) -> Option<BatchContext> {
         let Stage::Member(member) = &self.stage else { return None };
@@ -213,6 +239,9 @@ impl Replica {
             if let Some(end) = member.take_end() {
                 self.end(end);
             }
+        }
+        if is_turn_over {
+            self.node.applier.end_turn();
         }
         self.assert_invariants(was_member);
         self.node.drain(out);
@@ -300,10 +329,14 @@ impl Replica {
             Input::DiskTrouble(trouble) => self.disk_trouble(trouble),
             Input::Checkpoint => {
                 if let Stage::Member(member) = &mut self.stage {
-                    member.checkpoint_due(&mut self.node);
+                    member.want_checkpoint(&mut self.node);
                 }
             }
-            Input::Submit(submission, options) => self.submit(&submission, options),
+            Input::Submit(submission, options) => self.submit(submission, options),
+            Input::Worked(worked) => match &mut self.stage {
+                Stage::Member(member) => member.worked(&mut self.node, worked),
+                _ => self.node.applier.take_back(), // an image replaces whatever the job did
+            },
             Input::Call { id, request, limit_ms } => self.call(id.sequence, request, limit_ms),
             Input::Ran(ran) => {
                 if let Stage::Member(member) = &mut self.stage {
@@ -389,6 +422,9 @@ impl Replica {
     fn receive(&mut self, from: Identity, message: PeerMessage) {
         if self.hear_of_disks(from, &message) {
             return;
+        }
+        if matches!(message, PeerMessage::Image(_)) && self.is_working() {
+            return; // the sender asks what has arrived, and goes on from there
         }
         if let PeerMessage::DiskTrouble(trouble) = message {
             let link = self.node.links.get_mut(&from.node).expect("linked, as just checked");

@@ -8,6 +8,7 @@ use quorate_engine::{Acknowledged, Applier, CommitError, Index, Outcome, Transac
 use quorate_schema::Dictionary;
 
 use super::api::{Output, ReplicaSettings};
+use super::engine::Engine;
 use super::lineage::Lineage;
 use super::message::{PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
@@ -61,7 +62,7 @@ pub(super) enum Ending {
 /// The state that all stages share.
 pub(super) struct Node {
     pub(super) settings: ReplicaSettings,
-    pub(super) applier: Applier,
+    pub(super) applier: Engine,
     /// The program's own dictionary.
     pub(super) brought: Arc<Dictionary>,
     /// The program can work with the cluster's dictionary.
@@ -113,7 +114,7 @@ impl Node {
             roster,
             epoch: Epoch::default(),
             settings,
-            applier,
+            applier: Engine::new(applier),
             lineage: Lineage::new(Arc::clone(&dictionary)),
             brought: dictionary,
             schema_settled: false,

@@ -40,6 +40,8 @@ struct Waiting {
     wait: CommitWait,
     /// `None` once the caller got `InDoubt`.
     kind: Option<RequestKind>,
+    /// If long work does not count against its deadline: how much of it the deadline allows for.
+    excused_ms: Option<Ticks>,
 }
 
 /// The kind of a request, with the data that its answer needs. Answering consumes it, so a caller
@@ -92,6 +94,8 @@ pub(super) struct Pending {
     deadlines: BTreeSet<(Ticks, u64)>,
     /// The newest applied term for which lost requests were resolved.
     resolved: Term,
+    /// The time that all long work has taken so far, ms.
+    excused_ms: Ticks,
 }
 
 /// The requests that passed their deadline.
@@ -130,7 +134,7 @@ impl Waiting {
     }
 
     fn assert_invariants(&self, sequence: u64) {
-        let Self { request, asked, copies, wait, kind } = self;
+        let Self { request, asked, copies, wait, kind, .. } = self;
         debug_assert!(asked.is_none() || *copies > 0, "{sequence} is asked without a copy");
         debug_assert!(kind.is_some() || asked.is_some(), "{sequence} is in doubt but not asked");
         let is_commit = matches!(request, Request::Transaction(_));
@@ -158,11 +162,24 @@ impl Pending {
         kind: RequestKind,
         wait: CommitWait,
     ) {
-        let waiting = Waiting { request, asked: None, copies: 0, wait, kind: Some(kind) };
+        let (kind, excused_ms) = (Some(kind), None);
+        let waiting = Waiting { request, asked: None, copies: 0, wait, kind, excused_ms };
         let before = self.requests.insert(sequence, waiting);
         assert!(before.is_none(), "sequence {sequence} was submitted twice");
         self.waiting.insert(sequence);
         self.deadlines.insert((wait.deadline, sequence));
+    }
+
+    /// Long work does not count against the deadline of this request.
+    pub(super) fn be_patient(&mut self, sequence: u64) {
+        if let Some(request) = self.requests.get_mut(&sequence) {
+            request.excused_ms = Some(self.excused_ms);
+        }
+    }
+
+    /// Long work has kept requests waiting for this much longer.
+    pub(super) fn excuse(&mut self, work_ms: Ticks) {
+        self.excused_ms += work_ms;
     }
 
     /// True if all requests together take no more than about `limit_bytes` on the wire. Takes time
@@ -313,6 +330,13 @@ impl Pending {
                 break;
             }
             let request = self.requests.get_mut(&sequence).expect("unanswered requests exist");
+            if let Some(before) = request.excused_ms.filter(|before| *before < self.excused_ms) {
+                request.wait.deadline = deadline + (self.excused_ms - before);
+                request.excused_ms = Some(self.excused_ms);
+                self.deadlines.pop_first();
+                self.deadlines.insert((request.wait.deadline, sequence));
+                continue;
+            }
             let kind = request.kind.take().expect("a request with a deadline is unanswered");
             if request.asked.is_some() {
                 self.deadlines.remove(&(deadline, sequence));
@@ -424,6 +448,17 @@ mod tests {
         assert_eq!(pending.next_deadline(), Some(100));
         assert_eq!(pending.expire(100), expired(&[6], &[]));
         assert_eq!(pending.next_deadline(), Some(200));
+    }
+
+    #[test]
+    fn long_work_delays_only_the_deadlines_of_patient_requests_that_waited_for_it() {
+        let mut pending = pending(&[1, 2]);
+        pending.excuse(1_000);
+        pending.be_patient(1);
+        pending.excuse(30);
+        assert_eq!(pending.expire(100), expired(&[2], &[]));
+        assert_eq!(pending.next_deadline(), Some(130));
+        assert_eq!(pending.expire(130), expired(&[1], &[]));
     }
 
     #[test]

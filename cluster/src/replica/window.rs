@@ -70,6 +70,17 @@ pub(super) enum Item<'a> {
     Dictionary(&'a str),
 }
 
+impl<'a> Item<'a> {
+    /// The write set that it carries, if any.
+    pub(super) fn write_set(&self) -> Option<&'a [u8]> {
+        match self {
+            Self::Transaction(bytes) => Some(bytes),
+            Self::Calls { write_set, .. } => *write_set,
+            _ => None,
+        }
+    }
+}
+
 /// A window that is still open: items are added at the end.
 #[derive(Debug, Default)]
 pub(super) struct OpenWindow {
@@ -90,6 +101,9 @@ impl OpenWindow {
 
     /// Adds an item at the end.
     pub(super) fn push(&mut self, item: &Item<'_>) {
+        if self.count == 0 {
+            self.writer.u32(0); // the count, which `close` fills in
+        }
         self.count += 1;
         match item {
             Item::Transaction(bytes) => self.write(KIND_TRANSACTION, bytes),
@@ -139,16 +153,23 @@ impl OpenWindow {
         self.writer.raw(body);
     }
 
-    /// Closes it: the payload of its entry and the number of items.
-    pub(super) fn close(self) -> (Payload, u32) {
-        let mut bytes = self.count.to_le_bytes().to_vec();
-        bytes.extend_from_slice(&self.writer.finish());
+    /// Closes it, after at least one item: the payload of its entry and the number of items.
+    pub(super) fn close(&mut self) -> (Payload, u32) {
+        let Self { mut writer, count } = std::mem::take(self);
+        writer.set_u32(0, count);
         debug_assert_eq!(
-            items(&bytes).map(|all| all.len()),
-            Ok(self.count as usize),
+            items(writer.as_slice()).map(|all| all.len()),
+            Ok(count as usize),
             "a window does not decode to its items"
         );
-        (bytes.into(), self.count)
+        (writer.as_slice().into(), count)
+    }
+
+    /// The payload of a window with one item.
+    pub(super) fn only(item: &Item<'_>) -> Payload {
+        let mut window = Self::default();
+        window.push(item);
+        window.close().0
     }
 }
 

@@ -159,7 +159,7 @@ impl Runtime {
             leader_changes: self.status_log.leader_changes,
             misplaced_at: self.checkups.misplaced_at.lock().clone(),
             unreachable: members.filter(|one| !one.connected).map(|one| one.node).collect(),
-            ..NodeHealth::alone(database.name(), &database.statistics(), storage)
+            ..NodeHealth::alone(database.name(), &self.statistics(), storage)
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_engine::{CommitOptions, Submission, TransactionId};
+use quorate_engine::{CommitOptions, TransactionId};
 
 use super::admin::AdminReply;
 use super::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
@@ -10,7 +10,7 @@ use crate::admin::AdminRequest;
 use crate::error::ClusterError;
 use crate::fresh::Freshness;
 use crate::procedure::{CallRequest, RanBatch, Reply};
-use crate::replica::{ChangeRequest, Progress};
+use crate::replica::{ChangeRequest, Progress, Submitted, Worked};
 use crate::status::ClusterStatus;
 use crate::wire::guest::Standing;
 
@@ -18,13 +18,17 @@ use crate::wire::guest::Standing;
 #[derive(Debug)]
 pub(super) enum Command {
     /// A client commits a transaction.
-    Submit(Submission, CommitOptions, Arc<CommitSlot>),
+    Submit(Submitted, CommitOptions, Arc<CommitSlot>),
     /// A client asks for the outcome of the transaction `wanted`.
     Outcome { id: TransactionId, wanted: TransactionId, limit_ms: u64, slot: Arc<OutcomeSlot> },
     /// A client calls a procedure.
     Call { id: TransactionId, request: Arc<CallRequest>, limit_ms: Option<u64>, reply: Reply },
     /// The node's procedures were run.
     Ran(RanBatch),
+    /// The engine is back from a job or a borrower, or the job has panicked.
+    Worked(std::thread::Result<Worked>),
+    /// A thread wants the engine for work of this estimate, us, and is told whether it was lent.
+    Borrow(u64, Arc<Slot<bool>>),
     /// The node is to end: in order with the others, or alone. Answered when the listener has
     /// ended, or at once if the request is refused.
     End { orderly: bool, slot: Arc<Slot<Result<(), ClusterError>>> },

@@ -54,6 +54,7 @@ impl Runtime {
         if self.transport.take().is_none() {
             return; // ended before
         }
+        self.worker.end();
         if let Some(mut keeper) = self.keeper.take() {
             keeper.end(Self::ending(&result));
         }

@@ -74,6 +74,7 @@ impl Runtime {
         while let Some(command) = self.commands.pop_front() {
             self.command(now, command);
         }
+        self.serve_borrowers(now);
     }
 
     fn command(&mut self, now: Ticks, command: Command) {
@@ -96,6 +97,11 @@ impl Runtime {
                 Input::Call { id, request, limit_ms }
             }
             Command::Ran(ran) => Input::Ran(ran),
+            Command::Worked(worked) => {
+                self.job_ended();
+                Input::Worked(worked.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            }
+            Command::Borrow(effort_us, slot) => return self.worker.add_borrower(effort_us, slot),
             Command::Persisted { sequence } => Input::Persisted { sequence },
             Command::EndOfDoubt => return self.replica.end_of_doubt_is_stored(),
             Command::CheckpointDue => Input::Checkpoint,

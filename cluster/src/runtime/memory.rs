@@ -15,6 +15,9 @@ impl Runtime {
     /// Called when the node list changes, or a node connects and announces its segment size.
     pub(super) fn compare_memory(&self) {
         let Some(transport) = &self.transport else { return };
+        if self.is_engine_away() {
+            return; // called again when it is back
+        }
         let counts = |info: &&NodeInfo| info.qrank > 0 && info.node_id != self.own;
         let voters = self.nodes.iter().flatten().filter(counts);
         let sizes = voters.filter_map(|info| transport.segment_bytes(info.node_id));

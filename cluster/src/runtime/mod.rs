@@ -48,6 +48,7 @@ mod status;
 mod status_log;
 mod waiting;
 mod whereabouts;
+mod worker;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -77,6 +78,7 @@ use lease::Lone;
 use linger::Linger;
 use status_log::StatusLog;
 use waiting::Waiting;
+use worker::Worker;
 
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
@@ -114,6 +116,7 @@ pub(crate) struct Runtime {
     has_quorum_callback: bool,
     waiting: Waiting,
     runner: Runner,
+    worker: Worker,
     /// The node's disk, if it has one.
     keeper: Option<Keeper>,
     run: u32,

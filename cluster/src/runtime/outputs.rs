@@ -44,6 +44,7 @@ impl Runtime {
                 Output::Outcome { id, result } => answers.push((key(id), Answer::Outcome(result))),
                 Output::Called { id, result } => answers.push((key(id), Answer::Call(result))),
                 Output::Run(batch) => self.run_batch(batch),
+                Output::Work(job) => self.start_job(job),
                 Output::Through { id } => self.through(id),
                 Output::Settled { id, committed } => {
                     self.shared.doubt_settled(id.sequence, committed);

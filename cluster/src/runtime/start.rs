@@ -26,6 +26,7 @@ use super::shared::Shared;
 use super::status_log::StatusLog;
 use super::waiting::Waiting;
 use super::whereabouts::{Patience, folder_of};
+use super::worker::{STEP_US, Worker};
 use crate::cancel::Canceller;
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, RejectReason};
@@ -133,7 +134,8 @@ impl Runtime {
             keeper = Some(Keeper::start(disk.storage, disk.mode, Arc::clone(&shared))?);
         }
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
-        let replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
+        let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
+        replica.take_jobs(STEP_US);
         transport.say_segment(applier.segment_size_bytes());
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,
@@ -152,6 +154,7 @@ impl Runtime {
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
+            worker: Worker::default(),
             keeper,
             run: birth.run,
             newest_reader: 0,

@@ -58,6 +58,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::AskDisk => "AskDisk",
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",
+        PeerMessage::Working => "Working",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }
 }

@@ -13,8 +13,8 @@ use super::state::State;
 use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
-    Card, Checkup, FrameWriter, Kind, PAYLOAD_BYTES_MAX, READS_COMPRESSED, READS_DISKS,
-    READS_HEALTH, Stamp, encode_for,
+    Card, Checkup, FrameWriter, Kind, PAYLOAD_BYTES_MAX, READS_AUTOIDS, READS_COMPRESSED,
+    READS_DISKS, READS_HEALTH, Stamp, encode_for,
 };
 
 impl Transport {
@@ -31,6 +31,9 @@ impl Transport {
         let Some(token) = way.filter(|_| linked) else { return };
         let connection = &self.connections[&token];
         if matches!(message, PeerMessage::DiskTrouble(_)) && connection.reads & READS_DISKS == 0 {
+            return;
+        }
+        if matches!(message, PeerMessage::Working) && connection.reads & READS_AUTOIDS == 0 {
             return;
         }
         let mut frame = FrameWriter::new();

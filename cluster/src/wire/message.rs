@@ -89,6 +89,7 @@ wire_enum!(PeerMessage, "no such message", {
     50 => AskDisk,
     51 => Disk(testimony),
     52 => Holds { entry },
+    70 => Working,
 });
 
 wire_enum!(Standing, "no such standing", {

@@ -38,7 +38,7 @@ fn a_conflict_is_told_where_the_winner_shows() {
         mini.hold(|_, _, message| is_entries(message));
         let winner = mini.submit(leader, &name);
         mini.settle();
-        mini.step(node, Input::Submit(late, CommitOptions::default()));
+        mini.step(node, Input::Submit((&late).into(), CommitOptions::default()));
         mini.run(20);
         assert!(!has_lost(&mini, node, id, &name), "the winner is nowhere yet");
         mini.release();
@@ -54,7 +54,7 @@ fn a_loser_in_the_winners_turn_is_answered_at_the_end_of_that_turn() {
     let late = mini.prepare(0, "a");
     let id = late.id;
     mini.submit(0, "a");
-    mini.step(0, Input::Submit(late, CommitOptions::default()));
+    mini.step(0, Input::Submit((&late).into(), CommitOptions::default()));
     assert!(!has_lost(&mini, 0, id, "a"));
     mini.step(0, Input::Flush);
     assert!(has_lost(&mini, 0, id, "a"));
@@ -70,7 +70,7 @@ fn no_loser_waits_for_a_winner_that_is_lost_with_its_leader() {
     mini.hold(|_, _, message| is_entries(message));
     let winner = mini.submit(leader, "a");
     mini.settle();
-    mini.step(node, Input::Submit(late, CommitOptions::default()));
+    mini.step(node, Input::Submit((&late).into(), CommitOptions::default()));
     mini.settle();
     for other in (0..3).filter(|other| *other != leader) {
         mini.cut(leader, other);
@@ -94,7 +94,7 @@ fn a_node_without_quorum_and_one_that_ends_tell_at_once() {
         let id = late.id;
         mini.hold(|_, _, message| is_entries(message));
         mini.submit(leader, "a");
-        mini.step(leader, Input::Submit(late, CommitOptions::default()));
+        mini.step(leader, Input::Submit((&late).into(), CommitOptions::default()));
         mini.settle();
         assert!(!mini.nodes[leader].completed.contains_key(&id));
         for other in (0..3).filter(|other| *other != leader) {
@@ -119,7 +119,7 @@ fn a_transaction_that_yields_to_a_reservation_is_answered_after_a_commit_or_a_ti
         let id = loser.id;
         mini.commit(leader, &taken);
         mini.run(50);
-        mini.step(node, Input::Submit(loser, CommitOptions::default()));
+        mini.step(node, Input::Submit((&loser).into(), CommitOptions::default()));
         mini.run_until("an answer", |mini| has_lost(mini, node, id, &taken));
     }
     for other in [leader, node] {

@@ -27,6 +27,7 @@ mod impostors;
 mod keeping;
 mod knobs;
 mod local_classes;
+mod long_work;
 mod losers;
 mod members;
 mod membership;

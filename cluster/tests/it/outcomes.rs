@@ -163,7 +163,7 @@ fn an_own_pending_transaction_can_be_given_up() {
     let prepared = mini.prepare(origin, "fenced before it began");
     let id = prepared.id;
     assert_eq!(mini.outcome(origin, id), Outcome::NotCommitted);
-    mini.step(origin, Input::Submit(prepared, CommitOptions::default()));
+    mini.step(origin, Input::Submit((&prepared).into(), CommitOptions::default()));
     mini.run(5);
     assert_eq!(mini.nodes[origin].completed[&id], Err(CommitError::Fenced(id)));
     let question = TransactionId { sequence: id.sequence + 2, ..id };

@@ -110,7 +110,7 @@ impl World {
         let at = self.random.below(self.begun.len());
         let (node, name, submission) = self.begun.swap_remove(at);
         self.submitted.push((node, name, submission.id));
-        self.mini.step(node, Input::Submit(submission, CommitOptions::default()));
+        self.mini.step(node, Input::Submit((&submission).into(), CommitOptions::default()));
     }
 
     fn cut(&mut self) {
@@ -244,7 +244,7 @@ fn a_commit_that_is_submitted_again_after_a_schema_change_is_not_refused() {
     });
     let submission = mini.prepare(late, "once");
     let id = submission.id;
-    mini.step(late, Input::Submit(submission, CommitOptions::default()));
+    mini.step(late, Input::Submit((&submission).into(), CommitOptions::default()));
     mini.run_until("it is committed", |mini| mini.nodes[leader].knows("once"));
     let mut own = settings(newer as u32, &[1; 5]);
     own.identity.incarnation.0 = 77_000;

@@ -163,19 +163,23 @@ impl Applier {
             return Err(CommitError::Rejected { reason: crate::transaction::OLDER_NODE.into() });
         }
         let footprint = write_set.footprint_in(dictionary, shared.key_points);
-        let mut writer = shared.writer.lock();
-        if !Arc::ptr_eq(dictionary, self.dictionary()) {
-            return Err(CommitError::SnapshotTooOld { floor: writer.floor() });
-        }
-        let (snapshot, no_reads) = (submission.snapshot, ReadSet::default());
-        let decided = writer.decide_at_once(snapshot, Isolation::Snapshot, &footprint, &no_reads);
-        let tried = match decided.and_then(|()| writer.make_room(&write_set)) {
-            Ok(()) => writer.try_out(dictionary, &write_set),
-            // The leader finds the same conflict, and has to count it for its reservations.
-            Err(Refusal::Conflict) => Ok(()),
-            Err(refusal) => return Err(refusal.into_commit_error()),
-        };
-        drop((writer, write_set));
-        tried.map(|()| submission).map_err(rejected)
+        shared
+            .keep_writer(&submission.write_set, |writer| {
+                if !Arc::ptr_eq(dictionary, self.dictionary()) {
+                    return Err(CommitError::SnapshotTooOld { floor: writer.floor() });
+                }
+                let (snapshot, reads) = (submission.snapshot, ReadSet::default());
+                let decided =
+                    writer.decide_at_once(snapshot, Isolation::Snapshot, &footprint, &reads);
+                match decided.and_then(|()| writer.make_room(&write_set)) {
+                    Ok(()) => Ok(writer.try_out(dictionary, &write_set)),
+                    // The leader finds the same conflict, and has to count it for its reservations.
+                    Err(Refusal::Conflict) => Ok(Ok(())),
+                    Err(refusal) => Err(refusal.into_commit_error()),
+                }
+            })?
+            .map_err(rejected)?;
+        drop(write_set);
+        Ok(submission)
     }
 }

@@ -13,7 +13,7 @@ use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
 use crate::write_set::{
     Addition, Counter, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES,
-    RemovedKey, kept, stamp,
+    RemovedKey, effort_us, kept, stamp,
 };
 use crate::writer::LocalSubmission;
 use crate::{
@@ -25,6 +25,10 @@ use std::sync::atomic::Ordering;
 
 /// The node number of a standalone database.
 const ALONE: u32 = 0;
+
+/// A transaction with more work than this, us, is not certified before it is sent: that would keep
+/// the writer's lock for long, and its node's listener waiting.
+const EARLY_US_MAX: u64 = 10_000;
 
 /// A transaction that committed.
 #[derive(Clone, Debug)]
@@ -202,7 +206,8 @@ impl Transaction<'_> {
         let reads = state.reads.clone();
         self.check_local_reads(state)?;
         // A frequent loser must reach the leader, which makes the reservations.
-        if self.retries.attempts < RESERVE_ATTEMPTS {
+        let is_short = effort_us(&write_set) + reads.encoded_bytes() as u64 / 8 <= EARLY_US_MAX;
+        if self.retries.attempts < RESERVE_ATTEMPTS && is_short {
             self.abort_early(draft, &reads)?;
         }
         let (id, low_water) = path.next_id();
@@ -257,13 +262,13 @@ impl Transaction<'_> {
             reads: state.reads.clone(),
             local_reads: state.local_reads.clone(),
         };
-        let mut writer = shared.writer.lock();
-        let applied = writer.commit_local(self.dictionary(), &submission, shared.key_points);
-        // Publish even after a conflict, so that a retry sees the winning commit.
-        shared.publish(&mut writer);
+        let (applied, index) = shared.keep_writer(&submission.write_set, |writer| {
+            let applied = writer.commit_local(self.dictionary(), &submission, shared.key_points);
+            // Publish even after a conflict, so that a retry sees the winning commit.
+            shared.publish(writer);
+            (applied, writer.root().index)
+        });
         let given = applied.map_err(Refusal::into_commit_error)?;
-        let index = writer.root().index;
-        drop(writer);
         Ok(committed(state, index.into(), None, Some(given)))
     }
 

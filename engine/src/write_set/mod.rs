@@ -29,6 +29,7 @@
 mod counter;
 mod decode;
 mod draft;
+mod effort;
 pub(crate) mod kept;
 mod operation;
 mod submission;
@@ -45,6 +46,7 @@ use crate::{Footprint, Index, Isolation, TransactionId};
 
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, DraftChange, RemovedKey, stamp};
+pub use effort::effort_us;
 pub(crate) use operation::{Operation, Operator, operated, refusal};
 pub(crate) use submission::MAX_READS_BYTES;
 pub use submission::Submission;

@@ -33,6 +33,7 @@ mod rolling;
 mod traffic;
 mod transport;
 mod waits;
+mod work;
 mod world;
 
 pub use bugs::Planted;

@@ -57,6 +57,10 @@ impl World {
             Output::AdminAnswer { token, answer } => self.admin_answered(slot, token, &answer),
             Output::Through { .. } => Ok(()),
             Output::Run(batch) => self.run_batch(slot, &batch),
+            Output::Work(job) => {
+                self.start_job(slot, job);
+                Ok(())
+            }
             Output::Called { id, result } => self.called(slot, id, result),
             Output::Fresh { .. } | Output::Outcome { .. } if !self.is_current_at(slot) => {
                 self.waits.answered_aside(&output);

@@ -71,6 +71,10 @@ pub struct Report {
     pub conflicts: u64,
     /// Conflicts that were checked against their node's state at that moment.
     pub losers_seen: u64,
+    /// Jobs that were done beside a replica.
+    pub jobs: u64,
+    /// Jobs that took half an election timeout or more.
+    pub long_jobs: u64,
     /// Refused for want of a quorum.
     pub no_quorum: u64,
     /// Answered as in doubt.
@@ -272,8 +276,8 @@ impl Report {
             // Runs with disks switch these faults off: see `Mix::give_disks`.
             name if has_disks && NOT_WITH_DISKS.contains(&name) => 0,
             "segments" => 100_000,
-            "acknowledged" | "cut_bytes" | "dependencies" => 5_000,
-            "replays" | "links_ended" | "half_open" | "cuts" => 100,
+            "acknowledged" | "cut_bytes" | "dependencies" | "jobs" => 5_000,
+            "replays" | "links_ended" | "half_open" | "cuts" | "long_jobs" => 100,
             "early_commits" | "leader_changes" | "odd_messages" => 100,
             "conflicts" | "losers_seen" | "partitions" | "crashes" | "images_cut" => 50,
             "jumps" | "bursts" | "doubles" | "chains" | "doubles_refused" => 20,
@@ -313,6 +317,8 @@ impl Report {
             ("acknowledged", &mut self.acknowledged),
             ("conflicts", &mut self.conflicts),
             ("losers_seen", &mut self.losers_seen),
+            ("jobs", &mut self.jobs),
+            ("long_jobs", &mut self.long_jobs),
             ("no_quorum", &mut self.no_quorum),
             ("in_doubt", &mut self.in_doubt),
             ("in_doubt_committed", &mut self.in_doubt_committed),

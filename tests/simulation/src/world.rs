@@ -31,6 +31,7 @@ use crate::rng::Rng;
 use crate::rolling::Rolling;
 use crate::transport::Frame;
 use crate::waits::Waits;
+use crate::work::{Effort, Working};
 
 /// Something that is going to happen.
 #[derive(Clone, Debug)]
@@ -43,6 +44,7 @@ pub(crate) enum Event {
     Store { slot: usize, life: u64 },
     EndDoubt { slot: usize, life: u64 },
     Ran { slot: usize, life: u64, ran: Box<RanBatch> },
+    Worked { slot: usize, life: u64, working: Working },
     Connect { a: usize, b: usize },
     Break { a: usize, b: usize, link: LinkId },
     LinkDown { slot: usize, peer: usize, link: LinkId },
@@ -67,6 +69,7 @@ pub(crate) struct World {
     pub(crate) rng: Rng,
     pub(crate) mix: Mix,
     pub(crate) options: Options,
+    pub(crate) effort: Effort,
     /// How often the program was changed so far; none if it stays as it is.
     releases: Option<usize>,
     /// Calls are spread over several queues.
@@ -121,6 +124,7 @@ impl World {
             rng,
             mix,
             options: options.clone(),
+            effort: Effort::new(seed),
             has_queues: seed.is_multiple_of(4),
             releases: (Rng::new(seed.rotate_left(16)).below(4) == 0).then_some(0),
             now: 0,
@@ -205,6 +209,7 @@ impl World {
             Event::Store { slot, life } => self.store(slot, life)?,
             Event::EndDoubt { slot, life } => self.end_doubt(slot, life),
             Event::Ran { slot, life, ran } => self.ran(slot, life, ran)?,
+            Event::Worked { slot, life, working } => self.end_job(slot, life, working)?,
             Event::Connect { a, b } => self.connect(a, b)?,
             Event::Break { a, b, link } if self.network.link(a, b) == Some(link) => {
                 self.break_link(a, b, 20);

@@ -21,19 +21,24 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_consensus::{Identity, Term, Ticks};
-use quorate_engine::{CommitError, DecodedWriteSet, Index, Outcome, Refusal, TransactionId};
+use quorate_consensus::{Identity, Payload, Term, Ticks};
+use quorate_engine::{
+    CommitError, DecodedWriteSet, Index, Outcome, Refusal, Reservations, TransactionId,
+};
 
 use super::super::api::{Output, is_of};
 use super::super::calls::Line;
+use super::super::job::Asked;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{CommitWait, RequestKind};
 use super::super::planted::ReplicaBug;
 use super::super::sample::sample;
+use super::super::verdict::reason;
 use super::super::window::{Item, is_transaction};
 use super::Member;
-use super::leading::{Leading, reason};
+use super::deferred::{Certifying, Deferred};
+use super::leading::Leading;
 use crate::procedure::{BatchContext, CallAnswer, CallBatch, CallRequest, QueueId, RanBatch};
 
 /// The longest pause after a conflict, ms.
@@ -200,12 +205,15 @@ impl Member {
             return node.complete(sequence, kind, Err(error));
         }
         let id = node.transaction_id(sequence);
-        if node.applier.outcome(id) == Outcome::NotCommitted {
+        if self.is_fenced(node, sequence) {
             return node.complete(sequence, kind, Err(CommitError::Fenced(id)));
         }
-        let limit_ms = limit_ms.unwrap_or(node.settings.commit_limit_ms);
-        let wait = CommitWait { deadline: node.now.saturating_add(limit_ms), everywhere: false };
+        let deadline = node.now.saturating_add(limit_ms.unwrap_or(node.settings.commit_limit_ms));
+        let wait = CommitWait { deadline, everywhere: false };
         node.pending.insert(sequence, Request::Call(request), kind, wait);
+        if limit_ms.is_none() {
+            node.pending.be_patient(sequence);
+        }
         self.give_waiting(node);
     }
 
@@ -235,6 +243,9 @@ impl Member {
 
     /// Starts a batch in each queue that is idle and has the log applied as far as it needs.
     pub(super) fn run_calls(&mut self, node: &mut Node) {
+        if node.applier.is_lent() {
+            return;
+        }
         if self.digests.is_disputed() {
             return self.refuse_waiting_calls(node);
         }
@@ -272,8 +283,14 @@ impl Member {
         }
     }
 
-    /// Certifies and logs a batch that has run.
+    /// A batch has run.
     pub(in super::super) fn ran(&mut self, node: &mut Node, ran: RanBatch) {
+        self.take_in_turn(node, Deferred::Batch(ran));
+    }
+
+    /// Certifies and logs a batch in its turn. `large` is the estimate of its work, if that needs a
+    /// job.
+    pub(super) fn take_batch(&mut self, node: &mut Node, ran: RanBatch, large: Option<u64>) {
         let Some(leading) = &mut self.leading else { return };
         let Some(queue) = leading.calls.running(ran.number) else {
             return; // the batch belongs to a past term
@@ -292,12 +309,25 @@ impl Member {
         if calls.iter().any(given_up) || self.digests.is_disputed() || is_closed_off {
             return leading.calls.queue(queue).again(calls);
         }
-        let RanBatch { time_ms, answers, submission, .. } = ran;
+        let RanBatch { number, time_ms, answers, submission } = ran;
         let Some(mut submission) = submission else {
             return leading.calls.queue(queue).again(calls);
         };
         submission.attempts = leading.calls.queue(queue).attempts;
         submission.series = CALLS_SERIES - queue.0;
+        let lines = (calls.iter().zip(answers))
+            .map(|(call, answer)| Line { id: call.id, low_water: call.request.low_water, answer })
+            .collect::<Vec<_>>();
+        let time_ms = time_ms.max(leading.calls.time_ms);
+        if let Some(effort_us) = large {
+            leading.calls.queue(queue).running = Some(Running { number, calls });
+            let asked = Asked::Batch { submission, time_ms, lines };
+            return self.certify_beside(
+                node,
+                (Certifying::Batch(queue, time_ms), asked),
+                effort_us,
+            );
+        }
         let Leading { tail, reservations, .. } = leading;
         let (applier, now) = (&node.applier, node.now);
         let decoded = applier.decode(&submission.write_set).ok();
@@ -311,15 +341,38 @@ impl Member {
         {
             return self.batch_lost(node, queue, calls, refusal);
         }
-        let lines = (calls.iter().zip(answers))
-            .map(|(call, answer)| Line { id: call.id, low_water: call.request.low_water, answer })
-            .collect::<Vec<_>>();
         let write_set = Some(&*submission.write_set).filter(|bytes| !bytes.is_empty());
-        let time_ms = time_ms.max(leading.calls.time_ms);
         let item = Item::Calls { time_ms, lines, write_set };
         leading.observe_calls(node, &item, decoded).expect("this process made it a moment ago");
         leading.log_calls(node, &item, queue, &calls);
         self.close_full_window(node);
+    }
+
+    /// A job has its verdict on a large batch.
+    pub(super) fn batch_certified(
+        &mut self,
+        node: &mut Node,
+        verdict: Result<Payload, Refusal>,
+        reservations: Reservations,
+    ) {
+        let Some((Certifying::Batch(id, time_ms), effort_us, _)) = self.certified(reservations)
+        else {
+            return;
+        };
+        let Some(leading) = &mut self.leading else { return };
+        let queue = leading.calls.queue(id);
+        let calls = queue.running.take().expect("it runs until it has its verdict").calls;
+        match verdict {
+            Ok(_) if self.digests.is_disputed() => queue.again(calls),
+            Ok(payload) => {
+                (queue.attempts, queue.behind) = (0, leading.tail.next());
+                leading.calls.forget(&calls);
+                leading.calls.note_time(time_ms);
+                let requests = calls.iter().map(|call| (call.from, call.id)).collect();
+                self.log_large(node, (payload, effort_us), requests);
+            }
+            Err(refusal) => self.batch_lost(node, id, calls, refusal),
+        }
     }
 
     fn batch_lost(

@@ -68,6 +68,9 @@ impl Replica {
     pub(crate) fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
         let open = Progress::Open(self.applied());
         let Stage::Member(member) = &mut self.stage else { return open };
+        if self.node.applier.is_lent() {
+            return open;
+        }
         let node = &mut self.node;
         node.now = node.now.max(now);
         let data = &node.lineage.dictionary;

@@ -37,6 +37,7 @@ impl Member {
         self.losers.assert_invariants(node);
         self.operators.assert_invariants(node);
         self.renewal.assert_invariants();
+        self.work.assert_invariants(node);
     }
 
     /// The applied state and the leader's tail agree with the core.

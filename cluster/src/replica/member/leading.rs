@@ -6,25 +6,29 @@
 //! certified and enters the tail and the open window in one step. So the applied history and the
 //! tail together always cover exactly the log and the open window.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
-use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, Term, Ticks};
+use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, Payload, Term, Ticks};
 use quorate_engine::{
-    Certified, DecodedWriteSet, Index, Outcome, Refusal, Reservations, Submission, Tail,
-    TransactionId, WriteSet,
+    Certified, DecodedWriteSet, Index, Outcome, Reservations, Tail, TransactionId, WriteSet,
+    effort_us,
 };
-use quorate_schema::bytes::{Malformed, Reader};
+use quorate_schema::bytes::Malformed;
 
 use super::super::api::{NEVER, is_of};
+use super::super::job::Asked;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
 use super::super::roster::{Roster, RosterChange};
 use super::super::sample::sample;
+use super::super::verdict::{self, Loss};
 use super::super::window::{Item, OpenWindow, items};
 use super::Member;
 use super::calls::Calls;
+use super::deferred::{Certifying, Deferred};
 use super::renewal::Barrier;
 use super::under_way::UnderWay;
 
@@ -46,6 +50,12 @@ pub(super) struct Leading {
     pub(super) reservations: Reservations,
     pub(super) calls: Calls,
     pub(super) barrier: Barrier,
+    /// The requests that wait for the barrier or for the engine, oldest first.
+    pub(super) deferred: VecDeque<Deferred>,
+    /// The large request that a job certifies, with the estimate of its work.
+    pub(super) certifying: Option<(Certifying, u64)>,
+    /// See [`Leading::time_of_large_item`].
+    pub(super) large_item: Option<Range<Ticks>>,
     pub(super) open: OpenWindow,
     open_since: Ticks,
     pub(super) under_way: UnderWay,
@@ -57,11 +67,16 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// Builds the tail of a new leader from the entries after its applied one.
+    /// Builds the tail of a new leader from the entries after its applied one. The barrier closes
+    /// where reading on is impossible, or would take long.
     ///
     /// # Errors
     /// [`Malformed`] if the log holds a window that no leader writes.
-    pub(super) fn rebuild(node: &Node, term: Term, entries: &[Entry]) -> Result<Self, Malformed> {
+    pub(super) fn rebuild<'a>(
+        node: &Node,
+        term: Term,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> Result<Self, Malformed> {
         let mut leading = Self {
             term,
             tail: Tail::new(Index(node.applier.applied().0 + 1)),
@@ -71,15 +86,28 @@ impl Leading {
             reservations: Reservations::new(node.settings.commit_limit_ms),
             calls: Calls::new(node.logged_time_ms),
             barrier: Barrier::default(),
+            deferred: VecDeque::new(),
+            certifying: None,
+            large_item: None,
             open: OpenWindow::default(),
             open_since: 0,
             under_way: UnderWay::default(),
             refused: BTreeMap::new(),
             open_requests: Vec::new(),
         };
+        if node.applier.is_lent() {
+            leading.barrier.index = Some(leading.tail.last());
+            return Ok(leading);
+        }
+        let mut spent_us = 0;
         for entry in entries {
             let Body::Window { payload, .. } = &entry.body else { continue };
             for item in items(payload)? {
+                spent_us += item.write_set().map_or(0, effort_us);
+                if node.applier.is_long(spent_us) {
+                    leading.close_off();
+                    return Ok(leading);
+                }
                 match item {
                     Item::Transaction(bytes) => {
                         let write_set = WriteSet::decode(bytes, node.applier.dictionary())?;
@@ -105,10 +133,12 @@ impl Leading {
         Ok(leading)
     }
 
-    /// Keeps the refusals and calls that this leader had before it was rebuilt.
+    /// Keeps all that this leader knew of its term before it was rebuilt.
     pub(super) fn take_over(&mut self, before: Self) {
         debug_assert_eq!(self.term, before.term, "refusals and calls belong to one term");
-        self.refused = before.refused;
+        (self.refused, self.deferred) = (before.refused, before.deferred);
+        // After a schema change a reservation may name other keys. That costs a retry at most.
+        (self.reservations, self.under_way) = (before.reservations, before.under_way);
         self.calls = before.calls.behind_those(&self.calls);
     }
 
@@ -166,14 +196,6 @@ impl Leading {
         let _ = self.roster.apply(change);
     }
 
-    /// The detailed reason for a transaction that was just refused with a conflict.
-    fn conflict(&self, node: &Node, asked: (&Submission, &DecodedWriteSet)) -> RefusalReason {
-        match node.applier.rival_of_decoded(&self.tail, asked) {
-            Some(to) => RefusalReason::Lost { to },
-            None => RefusalReason::Reserved { next: self.tail.next() },
-        }
-    }
-
     /// Nothing with this id may be logged from here on.
     pub(super) fn fence(&mut self, node: &Node, fenced: TransactionId) {
         let next = self.tail.next();
@@ -207,7 +229,8 @@ impl Leading {
 
     pub(super) fn assert_invariants(&self, node: &Node) {
         self.calls.assert_invariants(node);
-        self.barrier.assert_invariants();
+        let may_wait = self.barrier.index.is_some() || node.applier.is_lent();
+        debug_assert!(may_wait || self.deferred.is_empty(), "requests wait for nothing");
         let (open, last) = (u64::from(self.open.count()), self.tail.last());
         debug_assert!(
             open > 0 || self.open_requests.is_empty(),
@@ -246,23 +269,47 @@ impl Member {
         {
             return;
         }
-        if let Some(reason) = self.leading.as_ref().and_then(|leading| leading.refusal(id, term)) {
+        if leads_it {
+            return self.take_in_turn(node, Deferred::Request(from, id, request));
+        }
+        self.take_of_term(node, (from, id), term, request, None);
+    }
+
+    /// Handles a request of this leader's term in its turn. `large` is the estimate of its work, if
+    /// that needs a job.
+    pub(super) fn take(
+        &mut self,
+        node: &mut Node,
+        from: Identity,
+        id: TransactionId,
+        request: Request,
+        large: Option<u64>,
+    ) {
+        let Some(leading) = &self.leading else { return };
+        let term = leading.term;
+        if let Some(reason) = leading.refusal(id, term) {
             return self.refuse(node, from, id, term, reason);
         }
-        if leads_it
-            && !matches!(request, Request::Stop | Request::Return | Request::Renew(_))
+        if !matches!(request, Request::Stop | Request::Return | Request::Renew(_))
             && self.may_not_log(node, id)
         {
             return self.refuse(node, from, id, term, RefusalReason::Disputed);
         }
-        if leads_it
-            && let Some(leading) = &mut self.leading
-            && leading.barrier.is_closed(node)
-        {
-            return leading.barrier.put_off(from, term, id, request);
-        }
+        self.take_of_term(node, (from, id), term, request, large);
+    }
+
+    fn take_of_term(
+        &mut self,
+        node: &mut Node,
+        (from, id): (Identity, TransactionId),
+        term: Term,
+        request: Request,
+        large: Option<u64>,
+    ) {
         let refusal = match request {
-            Request::Transaction(bytes) => self.take_transaction(node, from, term, id, &bytes),
+            Request::Transaction(bytes) => {
+                self.take_transaction(node, (from, id), term, bytes, large)
+            }
             Request::Stop => self.take_mark(node, term, &Item::Stopped(from)),
             Request::Return => self.take_mark(node, term, &Item::Returned(from)),
             Request::Change { low_water, change } => {
@@ -287,39 +334,31 @@ impl Member {
     fn take_transaction(
         &mut self,
         node: &mut Node,
-        from: Identity,
+        (from, id): (Identity, TransactionId),
         term: Term,
-        id: TransactionId,
-        bytes: &Arc<[u8]>,
+        bytes: Arc<[u8]>,
+        large: Option<u64>,
     ) -> Result<(), RefusalReason> {
         self.check_term(node, term)?;
         if !is_of(id.origin, from) {
             return Err(RefusalReason::Malformed);
         }
+        if let Some(effort_us) = large {
+            let asked = (Certifying::Transaction(from, id), Asked::Transaction { id, bytes });
+            self.certify_beside(node, asked, effort_us);
+            return Ok(());
+        }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
-        let (submission, decoded) = match decode(node, bytes) {
-            Ok(read) => read,
-            // The first copy is in the log, before a schema change: the log decides its outcome.
-            Err(_) if leading.knows(node, id) != Outcome::Unknown => {
-                node.counters.duplicates += 1;
-                return Ok(());
-            }
-            Err(_) => return Err(unreadable(node, bytes)),
-        };
-        if submission.id != id {
-            return Err(RefusalReason::Malformed);
-        }
-        let Leading { tail, reservations, .. } = leading;
-        let asked = (&submission, &decoded);
-        match node.applier.certify_decoded(tail, asked, reservations, node.now) {
-            Ok(()) => {}
-            Err(Refusal::Known(_)) => {
-                node.counters.duplicates += 1;
-                return Ok(()); // the log decides the outcome, as for the first copy
-            }
-            Err(Refusal::Conflict) => return Err(leading.conflict(node, asked)),
-            Err(refusal) => return Err(reason(refusal)),
-        }
+        let (tail, reservations) = (&leading.tail, (&mut leading.reservations, node.now));
+        let (submission, decoded) =
+            match verdict::of_transaction(&node.applier, tail, reservations, id, &bytes) {
+                Ok(winner) => winner,
+                Err(Loss::Duplicate) => {
+                    node.counters.duplicates += 1;
+                    return Ok(());
+                }
+                Err(Loss::Refused(reason)) => return Err(reason),
+            };
         leading.opened(node.now);
         leading.observe(decoded);
         leading.open.push(&Item::Transaction(&submission.write_set));
@@ -425,10 +464,18 @@ impl Member {
 
     pub(super) fn close_window(&mut self, node: &mut Node) {
         let Some(leading) = &mut self.leading else { return };
-        let open = std::mem::take(&mut leading.open);
-        let waiting = std::mem::take(&mut leading.open_requests);
-        let (payload, count) = open.close();
-        debug_assert!(count > 0, "an empty window is proposed");
+        let (window, waiting) = (leading.open.close(), std::mem::take(&mut leading.open_requests));
+        self.propose(node, window, waiting);
+    }
+
+    /// Logs the window of the last items of the tail, or else refuses the requests that wait for it.
+    pub(super) fn propose(
+        &mut self,
+        node: &mut Node,
+        (payload, count): (Payload, u32),
+        waiting: Vec<(Identity, TransactionId)>,
+    ) {
+        let Some(leading) = &mut self.leading else { return };
         let first_index = leading.tail.next().0 - u64::from(count);
         let term = leading.term;
         let before = self.core.last().0;
@@ -444,15 +491,16 @@ impl Member {
         if self.is_leading() {
             // The tail includes a window that was never logged.
             self.abandoned_windows += 1;
-            let mut refused = BTreeMap::new();
+            let mut kept = Default::default();
             if let Some(mut leading) = self.leading.take() {
-                refused = std::mem::take(&mut leading.refused);
+                kept =
+                    (std::mem::take(&mut leading.refused), std::mem::take(&mut leading.deferred));
                 self.abandon(node, leading);
             }
             self.role_changed(node);
-            // The term goes on, and so do its refusals.
+            // The term goes on, and so do its refusals and the requests that wait.
             if let Some(leading) = self.leading.as_mut().filter(|leading| leading.term == term) {
-                leading.refused = refused;
+                (leading.refused, leading.deferred) = kept;
             }
         }
     }
@@ -486,33 +534,5 @@ impl Member {
         } else {
             node.send(to, PeerMessage::Refused { id, copy, term, reason });
         }
-    }
-}
-
-fn decode(node: &Node, bytes: &[u8]) -> Result<(Submission, DecodedWriteSet), Malformed> {
-    let mut reader = Reader::new(bytes);
-    let read = node.applier.decode_submission(&mut reader)?;
-    reader.finish()?;
-    Ok(read)
-}
-
-/// A write set of an older schema cannot be read any more: its transaction must begin again.
-fn unreadable(node: &Node, bytes: &[u8]) -> RefusalReason {
-    let floor = node.applier.floor();
-    let snapshot = Submission::peek_snapshot(&mut Reader::new(bytes));
-    match snapshot {
-        Ok(snapshot) if snapshot < floor => RefusalReason::SnapshotTooOld { floor: floor.0 },
-        _ => RefusalReason::Malformed,
-    }
-}
-
-pub(super) fn reason(refusal: Refusal) -> RefusalReason {
-    match refusal {
-        Refusal::Conflict => RefusalReason::Conflict,
-        Refusal::SnapshotTooOld { floor } => RefusalReason::SnapshotTooOld { floor: floor.0 },
-        Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
-            RefusalReason::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
-        }
-        _ => RefusalReason::Conflict,
     }
 }

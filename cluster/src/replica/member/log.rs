@@ -2,11 +2,14 @@
 
 use std::collections::VecDeque;
 
-use quorate_consensus::{Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Role};
-use quorate_engine::{Certified, Index, WriteSet};
+use quorate_consensus::{
+    Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Payload, Role,
+};
+use quorate_engine::{Certified, Index, WriteSet, effort_us};
 use quorate_schema::bytes::Malformed;
 
 use super::super::calls::Line;
+use super::super::job::{Finished, Job, Task};
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
@@ -15,6 +18,7 @@ use super::Member;
 use super::leading::Leading;
 use super::requests::Done;
 use super::transfer::Hold;
+use super::work::bytes_of;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 
@@ -25,8 +29,16 @@ pub(super) struct Kept {
     bytes: usize,
 }
 
-/// The approximate memory cost of an entry besides its payload.
-const ENTRY_OVERHEAD_BYTES: usize = 128;
+/// The state of one pass over committed entries.
+struct Applying {
+    /// This node proved the commit itself.
+    early: bool,
+    /// The result of the job that came back, until its item has taken it.
+    finished: Option<Finished>,
+    done: Vec<Done>,
+    /// The job at which the pass ends.
+    job: Option<Job>,
+}
 
 impl Member {
     /// Steps the core and carries out its outputs, until there are no more.
@@ -92,9 +104,7 @@ impl Member {
         node.counters.elections_won += 1;
         debug_assert!(term >= self.last_led, "leads {term:?} after {:?}", self.last_led);
         self.last_led = term;
-        let entries: Vec<Entry> =
-            self.core.entries_from(self.applied_entry.next()).cloned().collect();
-        match Leading::rebuild(node, term, &entries) {
+        match Leading::rebuild(node, term, self.core.entries_from(self.applied_entry.next())) {
             Ok(leading) => self.leading = Some(leading),
             Err(malformed) => self.fail(malformed),
         }
@@ -103,56 +113,83 @@ impl Member {
     /// Applies the committed entries up to `upto`, then publishes, then answers.
     pub(super) fn apply(&mut self, node: &mut Node, upto: EntryIndex, early: bool) {
         assert!(upto <= self.core.last().0, "committed {upto:?} beyond the log");
-        if upto <= self.applied_entry || self.end.is_some() {
+        if upto > self.applied_entry && !node.applier.is_lent() {
+            self.apply_after(node, None, (upto, early));
+        }
+    }
+
+    /// Goes on with the committed entries when the engine is back, after the item of its job.
+    pub(super) fn resume_applying(&mut self, node: &mut Node, finished: Option<Finished>) {
+        self.apply_after(node, finished, (self.core.commit(), false));
+    }
+
+    fn apply_after(
+        &mut self,
+        node: &mut Node,
+        finished: Option<Finished>,
+        (upto, early): (EntryIndex, bool),
+    ) {
+        if self.end.is_some() {
             return;
         }
-        let unapplied = self.core.entries_from(self.applied_entry.next());
-        let entries: Vec<Entry> = unapplied.take_while(|e| e.index <= upto).cloned().collect();
-        let (mut done, before) = (Vec::new(), node.counters.applied);
-        for entry in &entries {
+        let mut applying = Applying { early, finished, done: Vec::new(), job: None };
+        let before = (node.counters.applied, node.applier.applied());
+        while self.applied_entry < upto {
+            let entry = self.core.entries_from(self.applied_entry.next()).next().cloned();
+            let entry = entry.expect("the log holds the committed entries");
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
-            if let Err(malformed) = self.apply_entry(node, entry, early, &mut done) {
+            if let Err(malformed) = self.apply_entry(node, &entry, &mut applying) {
                 return self.fail(malformed);
             }
-            self.applied_entry = entry.index;
-            self.applied_term = entry.term;
+            if applying.job.is_some() {
+                break;
+            }
+            (self.applied_entry, self.applied_term) = (entry.index, entry.term);
             self.note_end();
-            self.kept.push(entry);
+            self.kept.push(&entry);
+            self.work.entry_applied(&entry);
             node.counters.early_commits += u64::from(early);
-            if !self.entry_digested(node, entry) {
+            if !self.entry_digested(node, &entry) {
                 return; // nothing of this becomes visible or is answered
             }
+            self.make_wanted_images(node);
         }
-        assert_eq!(self.applied_entry, upto, "the log holds the committed entries");
         node.applier.publish();
-        if entries.iter().any(|entry| matches!(entry.body, Body::Window { .. })) {
+        let applied = node.applier.applied();
+        if applied > before.1 || node.counters.applied > before.0 {
             self.transfers.note_commit(node.now);
         }
         if let Some(leading) = &mut self.leading {
-            leading.settle(node.applier.applied());
+            leading.settle(applied);
             leading.under_way.committed(upto, node.now);
-            leading.under_way.answered(node.counters.applied - before, leading.open.count());
+            leading.under_way.answered(node.counters.applied - before.0, leading.open.count());
         }
-        self.answer(node, done);
+        self.answer(node, applying.done);
+        self.check_fences(node);
         self.answer_reads(node);
         self.notify_apply_watchers(node);
         self.resolve(node);
         self.compact(node);
+        if let Some(job) = applying.job {
+            node.start(job);
+        }
     }
 
     /// Treats the whole log as committed, to begin a new epoch with it.
     pub(in super::super) fn apply_whole_log(&mut self, node: &mut Node) {
         let (last, _) = self.core.last();
         self.digests.silence();
+        let step_us = node.applier.limit(u64::MAX); // no other node waits for this one
         self.apply(node, last, false);
+        node.applier.limit(step_us);
     }
 
+    /// Applies the rest of an entry, or its items up to one that needs a job.
     fn apply_entry(
         &mut self,
         node: &mut Node,
         entry: &Entry,
-        early: bool,
-        done: &mut Vec<Done>,
+        applying: &mut Applying,
     ) -> Result<(), Malformed> {
         match &entry.body {
             Body::Noop => Ok(()),
@@ -176,38 +213,80 @@ impl Member {
             }
             Body::Window { first_index, count, payload } => {
                 let mut items = items(payload)?;
-                let next = node.applier.applied().0 + 1;
-                if items.len() != *count as usize || *first_index != next {
+                let by_job = applying.finished.as_ref().is_some_and(Finished::is_of_item);
+                let next = first_index.saturating_add(self.work.items_applied as u64);
+                if items.len() != *count as usize || !by_job && next != node.applier.applied().0 + 1
+                {
                     return Err(Malformed { what: "indexes of a window", offset: 0 });
                 }
-                if early && node.settings.planted(ReplicaBug::ApplyOutOfOrder) {
+                if applying.early && node.settings.planted(ReplicaBug::ApplyOutOfOrder) {
                     items.reverse();
                 }
-                for item in items {
-                    self.apply_item(node, item, done)?;
+                let rest = items.into_iter().enumerate().skip(self.work.items_applied);
+                for (index, (position, item)) in (next..).map(Index).zip(rest) {
+                    let finished = applying.finished.take().filter(Finished::is_of_item);
+                    if finished.is_none() {
+                        applying.job = self.job_for(node, index, &item, (payload, position))?;
+                        if applying.job.is_some() {
+                            break;
+                        }
+                    }
+                    self.apply_item(node, (index, item), finished, &mut applying.done)?;
+                    self.work.items_applied += 1;
                 }
                 Ok(())
             }
         }
     }
 
+    /// The job that applies the next item, or that ends the turn before it; none if it is applied
+    /// at once.
+    fn job_for(
+        &mut self,
+        node: &mut Node,
+        index: Index,
+        item: &Item<'_>,
+        (payload, position): (&Payload, usize),
+    ) -> Result<Option<Job>, Malformed> {
+        if let Item::Dictionary(text) = item {
+            return self.job_for_dictionary(node, index, text);
+        }
+        let effort_us = item.write_set().map_or(0, effort_us);
+        if node.applier.is_long(effort_us) {
+            let task = Task::Apply { index, payload: Payload::clone(payload), position };
+            return Ok(Some(Job::new(task, effort_us)));
+        }
+        let rest = node.applier.needs_rest().then(Job::rest);
+        node.applier.spend(effort_us + 1);
+        Ok(rest)
+    }
+
+    /// Applies an item. `finished` is there if a job has done the engine's part.
     fn apply_item(
         &mut self,
         node: &mut Node,
-        item: Item<'_>,
+        (index, item): (Index, Item<'_>),
+        finished: Option<Finished>,
         done: &mut Vec<Done>,
     ) -> Result<(), Malformed> {
-        let index = Index(node.applier.applied().0 + 1);
-        if node.settings.planted(ReplicaBug::LosesTheTenth) && index == Index(10) {
+        if node.settings.planted(ReplicaBug::LosesTheTenth)
+            && index == Index(10)
+            && finished.is_none()
+        {
             node.applier.skip(index);
             return Ok(());
         }
+        let (applied, renewed) = match finished {
+            Some(Finished::Applied(result)) => (Some(result), None),
+            Some(Finished::Renewed(result)) => (None, Some(result)),
+            _ => (None, None),
+        };
         let mut nothing = Certified::default();
         let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
         match item {
             Item::Transaction(bytes) => {
                 let id = WriteSet::peek_id(bytes)?;
-                node.applier.apply_certified(index, bytes, certified)?;
+                applied.unwrap_or_else(|| node.applier.apply_certified(index, bytes, certified))?;
                 node.counters.applied += 1;
                 if id.origin == node.origin() {
                     done.push((id.sequence, Ok(index)));
@@ -233,11 +312,13 @@ impl Member {
                 }
             }
             Item::Calls { time_ms, lines, write_set } => {
-                let settled: Vec<_> = lines.iter().map(Line::settled).collect();
-                node.applier.apply_certified_batch(index, write_set, &settled, certified)?;
+                applied.unwrap_or_else(|| {
+                    let settled: Vec<_> = lines.iter().map(Line::settled).collect();
+                    node.applier.apply_certified_batch(index, write_set, &settled, certified)
+                })?;
                 self.calls_applied(node, time_ms, lines, index, done);
             }
-            Item::Dictionary(text) => self.apply_dictionary(node, index, text)?,
+            Item::Dictionary(_) => self.apply_dictionary(node, index, renewed)?,
             Item::Fence { id, fenced } => {
                 if node.settings.planted(ReplicaBug::FenceNotRemembered) {
                     node.applier.skip(index);
@@ -279,12 +360,8 @@ impl Kept {
     fn push(&mut self, entry: &Entry) {
         let follows = |(last, _): &(EntryIndex, usize)| last.next() == entry.index;
         debug_assert!(self.entries.back().is_none_or(follows), "a gap before {:?}", entry.index);
-        let payload = match &entry.body {
-            Body::Window { payload, .. } => payload.len(),
-            Body::Noop | Body::Config(_) => 0,
-        };
-        self.entries.push_back((entry.index, payload + ENTRY_OVERHEAD_BYTES));
-        self.bytes += payload + ENTRY_OVERHEAD_BYTES;
+        self.entries.push_back((entry.index, bytes_of(entry)));
+        self.bytes += bytes_of(entry);
     }
 
     /// Drops the oldest entries until the rest fits the limit, and returns the newest one dropped.
@@ -317,7 +394,6 @@ impl Kept {
     pub(super) fn assert_invariants(&self, first: EntryIndex, applied: EntryIndex) {
         let (count, bytes) = (self.entries.len(), self.bytes);
         assert_eq!(count == 0, bytes == 0, "{count} kept entries take {bytes} bytes");
-        debug_assert!(bytes >= count * ENTRY_OVERHEAD_BYTES, "{count} entries take {bytes} bytes");
         let (Some((oldest, _)), Some((newest, _))) = (self.entries.front(), self.entries.back())
         else {
             return;
@@ -337,7 +413,7 @@ mod tests {
         let entry = |index| Entry { index: EntryIndex(index), term: Term(1), body: Body::Noop };
         let mut kept = Kept::default();
         (1..=10).for_each(|index| kept.push(&entry(index)));
-        let bytes = |entries: usize| entries * ENTRY_OVERHEAD_BYTES;
+        let bytes = |entries: usize| entries * bytes_of(&entry(1));
         let hold =
             |from, entries| Some(Hold { from: EntryIndex(from), limit_bytes: bytes(entries) });
         assert_eq!(kept.beyond(bytes(20), None), None);

@@ -6,14 +6,15 @@
 //! `requests` (local requests in flight), `reads` (fresh reads, on both the reader's and the
 //! leader's side), `losers` (local transactions that wait for the winner of their conflict),
 //! `arrival` (whether a restarted node has caught up), `renewal` (schema changes), `admission` (new
-//! incarnations), `transfer` (images), `digests` (comparing states) and `farewell` (stop and
-//! detach).
+//! incarnations), `transfer` (images), `digests` (comparing states), `work` (long work in another
+//! thread), `deferred` (requests that wait for it) and `farewell` (stop and detach).
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
-//! * the engine holds exactly the transactions of the entries up to `applied_entry`;
-//! * `leading` exists iff the core leads, and its tail covers exactly the windows of the log after
-//!   `applied_entry`, and the open one;
+//! * unless it is lent, the engine holds exactly the transactions of the entries up to
+//!   `applied_entry`, and these are all committed ones;
+//! * `leading` exists iff the core leads. Unless its barrier is closed, its tail covers exactly the
+//!   windows of the log after `applied_entry`, and the open one;
 //! * a write that the core requests is reported persisted before the messages that wait for it
 //!   leave (in memory mode: at once).
 
@@ -21,6 +22,7 @@ mod admission;
 mod arrival;
 mod calls;
 mod changes;
+mod deferred;
 mod digests;
 mod everywhere;
 mod farewell;
@@ -38,6 +40,7 @@ mod requests;
 mod storing;
 mod transfer;
 mod under_way;
+mod work;
 
 use std::collections::BTreeMap;
 
@@ -71,6 +74,7 @@ use reads::Reads;
 use renewal::Renewal;
 use transfer::Transfers;
 pub(super) use transfer::{ReceivedImage, Receiving, receive_piece};
+use work::Work;
 
 /// See the module.
 pub(super) struct Member {
@@ -107,6 +111,7 @@ pub(super) struct Member {
     announced: Announced,
     operators: Operators,
     renewal: Renewal,
+    work: Work,
     /// Requests that came more than once, with the number of the newest copy.
     repeated: BTreeMap<TransactionId, u32>,
     /// Waiting requests may find a leader now.
@@ -183,6 +188,7 @@ impl Member {
             announced: Announced::default(),
             operators: Operators::default(),
             renewal: Renewal::default(),
+            work: Work::default(),
             repeated: BTreeMap::new(),
             retry_waiting: false,
             config_changed: false,
@@ -258,6 +264,7 @@ impl Member {
             self.last_round = node.now;
             self.round(node);
         }
+        self.look_at_work(node);
         self.expire(node);
         self.expire_reads(node);
         self.expire_everywhere(node);
@@ -310,6 +317,7 @@ impl Member {
             return;
         }
         match message {
+            PeerMessage::Core(message) if !self.has_room_for(node, &message) => {}
             PeerMessage::Core(message) => {
                 let is_append = matches!(message.body, MessageBody::Append { .. });
                 self.arrival.heard(from, &message);
@@ -351,6 +359,7 @@ impl Member {
             PeerMessage::Left { entry, term } => self.told_left(node, entry, term),
             PeerMessage::Removed => self.removed(),
             PeerMessage::Transfer { to } => self.hand_over(node, to),
+            PeerMessage::Working => self.told_working(node, from),
             PeerMessage::Goodbye => self.farewell.goodbye_from(from),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
             PeerMessage::Applied { index } => self.applied_told(from, index),
@@ -373,7 +382,7 @@ impl Member {
     }
 
     pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
-        self.drive(node, CoreInput::Veto { on });
+        self.drive(node, CoreInput::Veto { on: on || self.work.is_overdue() });
     }
 
     /// This node's disk lacks promises that others count on.
@@ -387,7 +396,8 @@ impl Member {
         if self.has_diverged() {
             return;
         }
-        self.lift_barrier(node);
+        self.look_at_schema(node);
+        self.take_deferred(node);
         self.refuse_without_quorum(node);
         self.announce(node);
         let able = self.may_commit(node) && self.core.leader().is_some();
@@ -404,6 +414,7 @@ impl Member {
             // checks below must come afterwards.
             self.settle_reads(node);
             self.close_window_if_due(node);
+            self.take_deferred(node);
             self.run_calls(node);
         }
         self.settle_losers(node);
@@ -439,7 +450,7 @@ impl Member {
         let piece = if disputed { NEVER } else { self.transfers.next_piece_at(node) };
         let calls = self.leading.as_ref().and_then(|leading| leading.calls.next_run(node.now));
         let waits = reads.min(everywhere).min(deadline).min(calls.unwrap_or(NEVER));
-        let waits = waits.min(self.losers.next_deadline());
+        let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
         self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
     }
 

@@ -29,7 +29,7 @@ impl Member {
     ) {
         let sequence = id.sequence;
         let kind = RequestKind::Outcome(wanted);
-        if node.applier.outcome(wanted) != Outcome::Unknown {
+        if !node.applier.is_lent() && node.applier.outcome(wanted) != Outcome::Unknown {
             return node.complete(sequence, kind, Ok(node.applier.applied()));
         }
         if node.ending != Ending::No {

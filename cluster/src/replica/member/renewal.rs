@@ -24,13 +24,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_consensus::{Entry, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
-use quorate_engine::{EvolveError, Index, TransactionId, dictionary_digest};
+use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_engine::{EvolveError, Index, dictionary_digest};
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 use tracing::warn;
 
-use super::super::lineage::{Verdict, parse};
+use super::super::job::{Job, Task};
+use super::super::lineage::{Lineage, Verdict, parse};
 use super::super::message::{RefusalReason, Request};
 use super::super::node::Node;
 use super::super::planted::ReplicaBug;
@@ -61,6 +62,9 @@ const TOLD_MS: Ticks = 3 * TELL_MS;
 /// nodes of the first release refuse because the text is not canonical.
 const PROGRAM: &str = "// The program of node ";
 
+/// The bytes of records and keys that a schema change converts in a microsecond.
+const CONVERTED_BYTES_PER_US: u64 = 100;
+
 /// How many refused schema changes are remembered.
 pub(super) const REFUSALS_KEPT: usize = 16;
 
@@ -83,13 +87,20 @@ pub(super) struct Renewal {
     has_dropped: bool,
 }
 
-/// A leader's state for schema changes: the pending change and the requests that it defers.
+/// A logged schema change between the reading of its item and the conversion of the records.
+#[derive(Debug)]
+pub(super) struct Conversion {
+    wanted: Dictionary,
+    next: Lineage,
+    /// As this node's program sees it: errors about records use the names that it knows.
+    dictionary: Arc<Dictionary>,
+}
+
+/// A leader's state for schema changes, and for other items that its tail does not cover.
 #[derive(Debug, Default)]
 pub(super) struct Barrier {
-    /// The log index of a schema change that is logged and not applied.
+    /// Nothing is logged until this log index is applied: see `deferred`.
     pub(super) index: Option<Index>,
-    /// The deferred requests: no more than the nodes may have in flight.
-    put_off: Vec<(Identity, Term, TransactionId, Request)>,
     /// The reported dictionaries of programs that need less than the cluster has, with the time of
     /// each report.
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
@@ -117,25 +128,13 @@ impl Barrier {
     pub(super) fn link_broke(&mut self, peer: Identity) {
         self.programs.remove(&peer);
     }
-
-    pub(super) fn put_off(&mut self, from: Identity, term: Term, id: TransactionId, what: Request) {
-        debug_assert!(self.index.is_some(), "request {id} is deferred without a barrier");
-        self.put_off.push((from, term, id, what));
-    }
-
-    pub(super) fn assert_invariants(&self) {
-        debug_assert!(
-            self.index.is_some() || self.put_off.is_empty(),
-            "deferred without a barrier"
-        );
-    }
 }
 
 impl Member {
     /// Checks whether the cluster's dictionary serves this node's program, and requests a schema
     /// change if the program needs more.
     pub(super) fn settle_dictionary(&mut self, node: &mut Node) {
-        if node.schema_settled || self.end.is_some() {
+        if node.schema_settled || self.end.is_some() || node.applier.is_lent() {
             return;
         }
         match node.lineage.judge(&node.brought) {
@@ -277,23 +276,36 @@ impl Member {
         Ok(())
     }
 
-    /// Converts the state to a newer dictionary, which a leader logged at `index`.
+    /// Reads a logged schema change, and returns the job that converts the state, if there are jobs
+    /// and the dictionary is newer.
+    pub(super) fn job_for_dictionary(
+        &mut self,
+        node: &Node,
+        index: Index,
+        text: &str,
+    ) -> Result<Option<Job>, Malformed> {
+        let wanted = parse(text).ok_or(malformed("a schema that is none"))?;
+        let Some((next, dictionary)) = node.lineage.next(&wanted) else { return Ok(None) };
+        let dictionary = Arc::new(dictionary.seen_by(&node.brought));
+        let task = Task::Renew { index, dictionary: Arc::clone(&dictionary) };
+        self.work.conversion = Some(Conversion { wanted, next, dictionary });
+        let effort_us = node.applier.used_bytes() / CONVERTED_BYTES_PER_US;
+        Ok(node.applier.takes_jobs().then(|| Job::new(task, effort_us)))
+    }
+
+    /// Applies the schema change that was read last. `renewed` is there if a job has converted the
+    /// state.
     pub(super) fn apply_dictionary(
         &mut self,
         node: &mut Node,
         index: Index,
-        text: &str,
+        renewed: Option<Result<(), EvolveError>>,
     ) -> Result<(), Malformed> {
-        debug_assert_eq!(index.0, node.applier.applied().0 + 1, "a schema change out of order");
-        let malformed = |what| Malformed { what, offset: 0 };
-        let wanted = parse(text).ok_or(malformed("a schema that is none"))?;
-        let Some((next, dictionary)) = node.lineage.next(&wanted) else {
+        let Some(Conversion { wanted, next, dictionary }) = self.work.conversion.take() else {
             node.applier.skip(index);
             return Ok(());
         };
-        // Errors about records use the names that the program knows.
-        let dictionary = Arc::new(dictionary.seen_by(&node.brought));
-        match node.applier.renew(index, &dictionary) {
+        match renewed.unwrap_or_else(|| node.applier.renew(index, &dictionary)) {
             Ok(()) => {
                 node.lineage = next;
                 node.counters.dictionaries += 1;
@@ -316,60 +328,51 @@ impl Member {
         Ok(())
     }
 
-    /// Resumes logging once the schema change is applied: the later entries can be read now, and
-    /// the deferred requests are handled.
-    pub(super) fn lift_barrier(&mut self, node: &mut Node) {
+    /// Runs after every input: looks at the cluster's dictionary, and at the last change.
+    pub(super) fn look_at_schema(&mut self, node: &mut Node) {
+        if node.applier.is_lent() {
+            return;
+        }
         self.look_at_dictionary(node);
         if std::mem::take(&mut self.renewal.has_dropped) {
             // The first release cannot read such an item. With a checkpoint after it, this node's
             // folder can be downgraded to that release.
-            self.checkpoint_due(node);
+            self.want_checkpoint(node);
         }
-        let applied = node.applier.applied();
-        let is_applied = |leading: &Leading| leading.barrier.index.is_some_and(|at| at <= applied);
-        let Some(leading) = self.leading.take_if(|leading| is_applied(leading)) else { return };
-        let entries: Vec<Entry> =
-            self.core.entries_from(self.applied_entry.next()).cloned().collect();
-        match leading.go_on(node, &entries) {
-            Ok((leading, put_off)) => {
+    }
+
+    /// Resumes logging if the item at the barrier is applied: the later entries can be read now.
+    pub(super) fn lift_barrier(&mut self, node: &mut Node) -> bool {
+        let is_applied = |leading: &mut Leading| {
+            leading.barrier.index.is_some_and(|at| at <= node.applier.applied())
+        };
+        let Some(mut before) = self.leading.take_if(is_applied) else { return false };
+        assert_eq!(before.open.count(), 0, "something was logged behind a barrier");
+        let entries = self.core.entries_from(self.applied_entry.next());
+        match Leading::rebuild(node, before.term(), entries) {
+            Ok(mut leading) => {
+                leading.barrier.programs = std::mem::take(&mut before.barrier.programs);
+                leading.take_over(before);
                 self.leading = Some(leading);
-                for (from, term, id, request) in put_off {
-                    self.request_from(node, from, term, id, request);
-                }
             }
             Err(malformed) => self.fail(malformed),
         }
+        true
     }
 }
 
 impl Leading {
-    /// Gives the next log index to a schema change. Nothing is logged after it until it is applied.
+    /// Gives the next log index to an item that the tail does not cover. Nothing is logged after it
+    /// until it is applied.
     pub(super) fn close_off(&mut self) {
         let index = self.tail.next();
         self.tail.skip(index);
         self.barrier.index = Some(index);
     }
+}
 
-    /// Rebuilds this leader after its barrier, up to the next one if any. Also returns the deferred
-    /// requests.
-    #[allow(clippy::type_complexity)] // it is taken apart at once
-    fn go_on(
-        mut self,
-        node: &Node,
-        entries: &[Entry],
-    ) -> Result<(Self, Vec<(Identity, Term, TransactionId, Request)>), Malformed> {
-        debug_assert!(
-            self.barrier.index.is_some_and(|at| at <= node.applier.applied()),
-            "the barrier at {:?} is lifted before it is applied",
-            self.barrier.index
-        );
-        assert_eq!(self.open.count(), 0, "something was logged behind a barrier");
-        let Barrier { put_off, programs, .. } = std::mem::take(&mut self.barrier);
-        let mut next = Self::rebuild(node, self.term(), entries)?;
-        next.barrier.programs = programs;
-        next.take_over(self);
-        Ok((next, put_off))
-    }
+fn malformed(what: &'static str) -> Malformed {
+    Malformed { what, offset: 0 }
 }
 
 /// Parses the text after [`PROGRAM`]: the node, and the dictionary of its program.

@@ -1,15 +1,11 @@
 //! This node's own transactions: given to the leader, answered by the log.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_consensus::{Identity, Term, Ticks};
-use quorate_engine::{
-    Acknowledge, CommitError, CommitOptions, Index, Outcome, Submission, TransactionId,
-};
-use quorate_schema::bytes::Writer;
+use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
 
-use super::super::api::is_of;
+use super::super::api::{Submitted, is_of};
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{Asked, CommitWait, Ended, Freed, RequestKind};
@@ -22,6 +18,10 @@ pub(super) type Done = (u64, Result<Index, CommitError>);
 /// How many repeated requests are remembered.
 pub(super) const REPEATED_MAX: usize = 1 << 16;
 
+/// The default time limit of a commit grows by the time that it takes to reach the leader at this
+/// rate.
+const UPLOAD_BYTES_PER_MS: usize = 8 << 10;
+
 /// The reason given for a dispute that only the leader has seen.
 const DISPUTED: &str = "the leader's state differs from that of other nodes, and no quorum has the \
     same; its status says more";
@@ -31,7 +31,7 @@ impl Member {
     pub(in super::super) fn submit(
         &mut self,
         node: &mut Node,
-        submission: &Submission,
+        submission: Submitted,
         options: CommitOptions,
     ) {
         debug_assert_eq!(submission.id.origin, node.origin(), "a transaction of another origin");
@@ -43,18 +43,19 @@ impl Member {
             node.counters.no_quorum += 1;
             return node.complete(sequence, kind, Err(self.no_quorum(node)));
         }
-        if node.applier.outcome(submission.id) == Outcome::NotCommitted {
+        if self.is_fenced(node, sequence) {
             return node.complete(sequence, kind, Err(CommitError::Fenced(submission.id)));
         }
-        let mut writer = Writer::new();
-        submission.encode(&mut writer);
-        let limit_ms = options.limit.map_or(node.settings.commit_limit_ms, ticks);
+        let upload_ms = (submission.bytes.len() / UPLOAD_BYTES_PER_MS) as Ticks;
+        let limit_ms = options.limit.map_or(node.settings.commit_limit_ms + upload_ms, ticks);
         let wait = CommitWait {
             deadline: node.now.saturating_add(limit_ms),
             everywhere: options.acknowledge == Acknowledge::AllLive,
         };
-        let request = Request::Transaction(Arc::from(writer.finish()));
-        node.pending.insert(sequence, request, kind, wait);
+        node.pending.insert(sequence, Request::Transaction(submission.bytes), kind, wait);
+        if options.limit.is_none() {
+            node.pending.be_patient(sequence);
+        }
         self.give_waiting(node);
     }
 

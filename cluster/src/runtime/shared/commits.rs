@@ -17,6 +17,7 @@ use super::super::slot::{CommitResult, CommitSlot, Slot};
 use super::{Absent, Inbox, Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::reason::QuorumReason;
+use crate::replica::Submitted;
 
 /// A commit under way, as the listener knows it.
 #[derive(Debug)]
@@ -98,13 +99,15 @@ impl Shared {
             let limit_bytes = WRITE_SET_BYTES_MAX as u64;
             return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
+        let submitted = Submitted::from(&submission);
+        drop(submission);
         let start = Instant::now();
         let mut inbox = self.admitted(options)?;
         options.limit = options.limit.map(|limit| limit.saturating_sub(start.elapsed()));
         inbox.in_flight += 1;
         let slot = Slot::among(inbox.cohorts.join());
         let is_alone = inbox.in_flight == 1;
-        let command = Command::Submit(submission, options, Arc::clone(&slot));
+        let command = Command::Submit(submitted, options, Arc::clone(&slot));
         self.push_urgent(inbox, command, is_alone);
         Ok(slot)
     }
@@ -151,5 +154,9 @@ impl CommitPath for Shared {
 
     fn may_send_autoids(&self) -> bool {
         !self.has_older_node.load(Ordering::Relaxed)
+    }
+
+    fn keep_writer(&self, effort_us: u64, work: &mut dyn FnMut()) {
+        self.with_engine(effort_us, work);
     }
 }

@@ -9,6 +9,7 @@ use super::super::command::Command;
 use super::super::slot::CommitSlot;
 use super::{Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;
+use crate::replica::Submitted;
 
 impl Shared {
     /// Submits a commit whose id is [reserved](Shared::reserve); `slot` gets the answer. Gives the
@@ -20,6 +21,7 @@ impl Shared {
         slot: &Arc<CommitSlot>,
     ) -> Option<Submission> {
         let (bytes, limit_bytes) = (submission.write_set.len() as u64, WRITE_SET_BYTES_MAX as u64);
+        let submitted = Submitted::from(&submission);
         let mut inbox = self.inbox.lock();
         let (limit, everywhere) =
             (self.limits.in_flight, options.acknowledge == Acknowledge::AllLive);
@@ -36,7 +38,7 @@ impl Shared {
             },
             Stage::Listening => {
                 inbox.in_flight += 1;
-                self.push(&mut inbox, Command::Submit(submission, options, Arc::clone(slot)));
+                self.push(&mut inbox, Command::Submit(submitted, options, Arc::clone(slot)));
                 return None;
             }
         };

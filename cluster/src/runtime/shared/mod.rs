@@ -224,6 +224,16 @@ impl Shared {
         }
     }
 
+    /// Hands a command in; false if no thread runs the listener.
+    pub(super) fn tell_listener(&self, command: Command) -> bool {
+        let mut inbox = self.inbox.lock();
+        let is_listening = matches!(inbox.stage, Stage::Listening);
+        if is_listening {
+            self.push(&mut inbox, command);
+        }
+        is_listening
+    }
+
     /// The listener is about to wait: true if it may, false if commands are there.
     pub(super) fn fall_asleep(&self) -> bool {
         let mut inbox = self.inbox.lock();
@@ -278,6 +288,7 @@ impl Shared {
                     calls.push((id.sequence, reply, Err(CallError::Stopped)));
                 }
                 Command::Status(slot) => slot.fill(status.clone()),
+                Command::Borrow(_, is_lent) => is_lent.fill(false),
                 Command::Change(.., slot) => slot.fill(None),
                 Command::End { slot, .. } => slot.fill(result.clone()),
                 Command::Admin(_, AdminReply::Slot(slot)) => {
@@ -287,6 +298,7 @@ impl Shared {
                 | Command::Standing(_) // its thread ends
                 | Command::Verdict { .. }
                 | Command::Ran(_)
+                | Command::Worked(_)
                 | Command::Persisted { .. }
                 | Command::EndOfDoubt
                 | Command::CheckpointDue

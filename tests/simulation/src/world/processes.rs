@@ -82,6 +82,7 @@ impl World {
         let dictionary = release_of(self.releases.unwrap_or(0));
         let mut process =
             Process::start(identity, mix, list, bug, &dictionary, seed, clock, keeping)?;
+        process.replica.take_jobs(self.effort.step_us);
         process.opened_behind = self.waits.newest();
         self.nodes[slot] = Some(process);
         self.checkers.values_mut().for_each(|checker| checker.started(identity, is_same));

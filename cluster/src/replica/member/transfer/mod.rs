@@ -140,6 +140,9 @@ impl Member {
         if !node.is_linked(to) || self.transfers.sending.contains_key(&to) {
             return;
         }
+        if self.puts_off_image(node, to) {
+            return;
+        }
         let stream = node.applier.image_stream();
         let last = self.applied_entry;
         let head = self.image_head(node);

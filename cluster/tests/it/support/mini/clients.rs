@@ -44,7 +44,7 @@ impl Mini {
     ) -> TransactionId {
         let submission = self.prepare(node, name);
         let id = submission.id;
-        self.step(node, Input::Submit(submission, options));
+        self.step(node, Input::Submit((&submission).into(), options));
         id
     }
 
@@ -112,7 +112,7 @@ impl Mini {
     pub fn commit_all(&mut self, node: usize, names: &[&str]) -> Index {
         let submission = self.prepare_all(node, names);
         let id = submission.id;
-        self.step(node, Input::Submit(submission, CommitOptions::default()));
+        self.step(node, Input::Submit((&submission).into(), CommitOptions::default()));
         self.run_until("a commit", |mini| mini.nodes[node].completed.contains_key(&id));
         self.nodes[node].completed[&id].clone().unwrap().index
     }

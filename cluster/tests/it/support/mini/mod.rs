@@ -239,6 +239,18 @@ impl Mini {
         }
     }
 
+    /// From now on work of more than `step_us` becomes a job, which waits for `finish_job`.
+    pub fn hold_jobs(&mut self, step_us: u64) {
+        self.nodes.iter_mut().for_each(|node| node.replica.take_jobs(step_us));
+    }
+
+    /// Runs the node's job, if it has one.
+    pub fn finish_job(&mut self, node: usize) {
+        let Some(job) = self.nodes[node].job.take() else { return };
+        let worked = job.run(&self.nodes[node].database.applier());
+        self.step(node, Input::Worked(worked));
+    }
+
     /// Holds the messages that match from now on, and releases all others.
     pub fn hold(&mut self, hold: impl Fn(usize, usize, &PeerMessage) -> bool + 'static) {
         self.hold = Some(Box::new(hold));
@@ -342,6 +354,7 @@ impl Mini {
                     assert!(before.is_none(), "call {id} was answered twice");
                 }
                 Output::Run(batch) => this.batches.push_back(batch),
+                Output::Work(job) => assert!(this.job.replace(job).is_none(), "two jobs"),
                 Output::Through { id } => this.through.push(id),
                 Output::Settled { id, committed } => {
                     let before = this.settled.insert(id, committed);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_cluster::replica::{
-    Checkpoint, Memory, Persist, Provenance, Replica, ReplicaSettings, origin_of,
+    Checkpoint, Job, Memory, Persist, Provenance, Replica, ReplicaSettings, origin_of,
 };
 use quorate_cluster::storage::{Past, Storage, StorageParams};
 use quorate_cluster::{
@@ -92,6 +92,7 @@ pub struct MiniNode {
     pub clock_ms: u64,
     /// Batches it wants run, while they are held.
     pub batches: VecDeque<CallBatch>,
+    pub job: Option<Job>,
     /// The results of calls.
     pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
     /// How it ended.
@@ -164,6 +165,7 @@ impl MiniNode {
             procedures,
             clock_ms: 1_000,
             batches: VecDeque::new(),
+            job: None,
             called: BTreeMap::new(),
             finished: None,
             next_token: 0,

@@ -1,0 +1,87 @@
+//! The leader's verdict on a transaction, and the reason that the loser's node is told.
+
+use quorate_consensus::Ticks;
+use quorate_engine::{
+    Applier, DecodedWriteSet, Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
+};
+use quorate_schema::bytes::{Malformed, Reader};
+
+use super::message::RefusalReason;
+
+/// Why a transaction does not enter the log.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Loss {
+    /// A copy of it is there already, and the log decides its outcome.
+    Duplicate,
+    Refused(RefusalReason),
+}
+
+/// Decodes and certifies the submission of transaction `id`.
+pub(super) fn of_transaction(
+    applier: &Applier,
+    tail: &Tail,
+    (reservations, now): (&mut Reservations, Ticks),
+    id: TransactionId,
+    bytes: &[u8],
+) -> Result<(Submission, DecodedWriteSet), Loss> {
+    let (submission, decoded) = match decode(applier, bytes) {
+        Ok(read) => read,
+        // The first copy is in the log, before a schema change.
+        Err(_) if applier.known(tail, id) != Outcome::Unknown => return Err(Loss::Duplicate),
+        Err(_) => return Err(Loss::Refused(unreadable(applier, bytes))),
+    };
+    if submission.id != id {
+        return Err(Loss::Refused(RefusalReason::Malformed));
+    }
+    let asked = (&submission, &decoded);
+    match applier.certify_decoded(tail, asked, reservations, now) {
+        Ok(()) => Ok((submission, decoded)),
+        Err(Refusal::Known(_)) => Err(Loss::Duplicate),
+        Err(Refusal::Conflict) => Err(Loss::Refused(match applier.rival_of_decoded(tail, asked) {
+            Some(to) => RefusalReason::Lost { to },
+            None => RefusalReason::Reserved { next: tail.next() },
+        })),
+        Err(refusal) => Err(Loss::Refused(reason(refusal))),
+    }
+}
+
+/// The work of [`of_transaction`] and of applying the winner, us.
+pub(super) fn effort_us(submission: &[u8]) -> u64 {
+    let from = &mut Reader::new(submission);
+    let write_set = from.bytes().unwrap_or_default();
+    effort_of(write_set, from.remaining())
+}
+
+/// The same for a write set with reads of this size.
+pub(super) fn effort_of(write_set: &[u8], reads_bytes: usize) -> u64 {
+    /// The bytes of reads that are decoded and looked up in a microsecond.
+    const READ_BYTES_PER_US: usize = 64;
+    quorate_engine::effort_us(write_set) + (reads_bytes / READ_BYTES_PER_US) as u64
+}
+
+fn decode(applier: &Applier, bytes: &[u8]) -> Result<(Submission, DecodedWriteSet), Malformed> {
+    let mut reader = Reader::new(bytes);
+    let read = applier.decode_submission(&mut reader)?;
+    reader.finish()?;
+    Ok(read)
+}
+
+/// A write set of an older schema cannot be read any more: its transaction must begin again.
+fn unreadable(applier: &Applier, bytes: &[u8]) -> RefusalReason {
+    let floor = applier.floor();
+    let snapshot = Submission::peek_snapshot(&mut Reader::new(bytes));
+    match snapshot {
+        Ok(snapshot) if snapshot < floor => RefusalReason::SnapshotTooOld { floor: floor.0 },
+        _ => RefusalReason::Malformed,
+    }
+}
+
+pub(super) fn reason(refusal: Refusal) -> RefusalReason {
+    match refusal {
+        Refusal::SnapshotTooOld { floor } => RefusalReason::SnapshotTooOld { floor: floor.0 },
+        Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
+            RefusalReason::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
+        }
+        _ => RefusalReason::Conflict,
+    }
+}

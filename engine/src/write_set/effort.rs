@@ -1,0 +1,69 @@
+//! An estimate of the work that a write set causes, made without decoding it.
+//!
+//! A node decides by it whether a write set may be handled in the thread that sends heartbeats. The
+//! estimate only has to be right within a small factor, and no result depends on it.
+
+use quorate_schema::bytes::{Malformed, Reader};
+
+use super::decode::{DELETE, PATCH};
+
+/// The time to decode, certify and apply the change of one record on an ordinary machine, us.
+const RECORD_US: usize = 3;
+
+/// The bytes that are checked, copied and hashed in a microsecond.
+const BYTES_PER_US: usize = 256;
+
+/// The same for a write set that consists of the shortest records.
+const DENSE_BYTES_PER_US: usize = 20;
+
+/// Counting the records of a longer write set would itself take too long, and counting those of a
+/// shorter one is not worth it.
+const COUNTED_BYTES: std::ops::Range<usize> = 4 << 10..4 << 20;
+
+/// Version, kind, isolation, id, low water, snapshot and byte delta.
+const HEADER_BYTES: usize = 3 + 24 + 3 * 8;
+
+/// About how many microseconds it takes to decode, certify and apply this write set. Any bytes have
+/// an estimate, and it takes a few milliseconds at most.
+#[inline]
+pub fn effort_us(write_set: &[u8]) -> u64 {
+    let bytes = write_set.len();
+    let counted = if COUNTED_BYTES.contains(&bytes) { records(write_set).ok() } else { None };
+    let dense = bytes / DENSE_BYTES_PER_US;
+    counted.map_or(dense, |records| records * RECORD_US + bytes / BYTES_PER_US) as u64
+}
+
+/// How many records a write set changes.
+fn records(write_set: &[u8]) -> Result<usize, Malformed> {
+    let from = &mut Reader::new(write_set);
+    from.raw(HEADER_BYTES)?;
+    let dependencies = from.count(8)?;
+    from.raw(8 * dependencies)?;
+    let changes = from.count(1)?;
+    for _ in 0..changes {
+        skip_change(from)?;
+    }
+    let inserts = from.count(1)?;
+    for _ in 0..inserts {
+        from.u32()?;
+        from.bytes()?;
+    }
+    Ok(changes + inserts + from.count(1)?)
+}
+
+fn skip_change(from: &mut Reader<'_>) -> Result<(), Malformed> {
+    let operation = from.u8()?;
+    from.raw(4 + 8 + 8)?; // class, id, creation
+    if operation != DELETE {
+        from.bytes()?;
+    }
+    if operation == PATCH {
+        let kept = from.count(4)?;
+        from.raw(4 * kept)?;
+    }
+    for _ in 0..from.count(1)? {
+        from.raw(4 + 1)?; // the index, and whether the key has a null
+        from.bytes()?;
+    }
+    Ok(())
+}
