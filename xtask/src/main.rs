@@ -73,6 +73,8 @@ COMMANDS
                         three nodes in memory beside Redis, ZooKeeper, etcd and MariaDB Galera,
                         into benches/results; `scale` 1 to 7 nodes; `--only`, `--workload` and
                         `--clients` choose a part
+  bench leader [COMMITS]
+                        the leader's instructions for a commit, by stage, counted by callgrind
   bench failover        write gaps after faults of real processes; needs root
   deny [--advisories]   licences, sources and banned crates by cargo-deny (installed if missing);
                         with --advisories also known vulnerabilities, which needs GitHub
@@ -198,6 +200,7 @@ fn bench(args: &[String]) -> Result<(), String> {
             forward(&["run", "--release", "--package", "quorate-faults", "--", "gaps"], rest)
         }
         Some((first, rest)) if first == "engine" => engine::run(rest),
+        Some((first, rest)) if first == "leader" => leader(rest),
         Some((first, rest)) if first == "disk" => disk(rest),
         Some((first, rest)) if first == "cluster" => cluster(rest),
         Some((first, rest)) if first == "zookeeper" => zookeeper::bench(rest),
@@ -206,6 +209,14 @@ fn bench(args: &[String]) -> Result<(), String> {
             forward(&[&["run", "--release"][..], &figures].concat(), args)
         }
     }
+}
+
+fn leader(args: &[String]) -> Result<(), String> {
+    if !tools::valgrind() {
+        return Err("apt-get could not install valgrind".to_string());
+    }
+    let package = ["--package", "quorate-benches", "--bin", "leader", "--"];
+    forward(&[&["run", "--profile", "shipped"][..], &package].concat(), args)
 }
 
 /// The bench leaves out a contender that is not installed, and says so.
