@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Access, BeginError, CommitError, Index, Submission, TransactionId};
+use crate::{Access, BeginError, CommitError, DecodedWriteSet, Index, Submission, TransactionId};
 
 /// Orders the commits of replicated classes, in place of a standalone database's built-in order.
 ///
@@ -27,6 +27,25 @@ pub trait CommitPath: Send + Sync + 'static {
         submission: Submission,
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError>;
+
+    /// True if this process is likely to certify a write set of this size itself, and to gain by
+    /// [`CommitPath::submit_decoded`].
+    fn takes_decoded(&self, _write_set: &[u8]) -> bool {
+        false
+    }
+
+    /// As [`CommitPath::submit`], with a write set that the client's thread has decoded.
+    ///
+    /// # Errors
+    ///
+    /// As [`CommitPath::submit`].
+    fn submit_decoded(
+        &self,
+        (submission, _): (Submission, DecodedWriteSet),
+        options: CommitOptions,
+    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
+        self.submit(submission, options)
+    }
 
     /// The id for the next commit, and the low water mark to advertise: all sequences below it are
     /// settled. Each id is passed to [`CommitPath::submit`] exactly once, right after this.

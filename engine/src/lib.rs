@@ -40,6 +40,7 @@ mod open_writers;
 mod outcome;
 mod params;
 mod pending;
+mod ring;
 mod room;
 mod statistics;
 mod store;
@@ -71,6 +72,7 @@ pub use outcome::{Outcome, Settled};
 pub use params::Bug;
 pub use params::DatabaseParams;
 pub use quorate_schema::bytes::Malformed;
+pub use ring::Ring;
 pub use statistics::{ClassStatistics, IndexStatistics, Statistics};
 pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Position, Record, Rows, Savepoint, Scan,

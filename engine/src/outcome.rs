@@ -20,7 +20,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Index, TransactionId};
+use crate::{Index, Ring, TransactionId};
 
 /// How many origins are remembered. Each start of a diskless node adds one. We assume fewer than
 /// 1024 starts with commits between the first try and the repeat of one transaction.
@@ -67,7 +67,7 @@ pub(crate) struct Origin {
     pub(crate) low_water: u64,
     /// The log index of its newest commit or fence.
     pub(crate) last: Index,
-    fates: BTreeMap<u64, Fate>,
+    fates: Ring<u64, Fate>,
     /// How many of the outcomes are fences.
     fences: usize,
 }
@@ -114,10 +114,10 @@ impl Origin {
         }
         let Origin { low_water, last, fates, fences } = self;
         debug_assert!(*fences <= fates.len(), "{fences} fences in {} outcomes", fates.len());
-        if let Some((oldest, _)) = fates.first_key_value() {
-            debug_assert!(oldest >= low_water, "{oldest} is remembered below {low_water}");
+        if let Some(oldest) = fates.first() {
+            debug_assert!(oldest >= *low_water, "{oldest} is remembered below {low_water}");
         }
-        if let Some((_, Fate::Committed(index))) = fates.last_key_value() {
+        if let Some((_, Fate::Committed(index))) = fates.iter().next_back() {
             debug_assert!(
                 index <= last,
                 "a commit at {index}, after the origin's newest item {last}"
@@ -126,7 +126,7 @@ impl Origin {
     }
 
     /// By sequence.
-    pub(crate) fn fates(&self) -> &BTreeMap<u64, Fate> {
+    pub(crate) fn fates(&self) -> &Ring<u64, Fate> {
         &self.fates
     }
 
@@ -134,8 +134,8 @@ impl Origin {
     pub(crate) fn remember(&mut self, sequence: u64, fate: Fate) {
         debug_assert!(sequence >= self.low_water, "{sequence} is below {}", self.low_water);
         debug_assert!(fate != Fate::Committed(Index(0)), "{sequence} would be stored as a fence");
-        let before = self.fates.insert(sequence, fate);
-        debug_assert_eq!(before, None, "the outcome of {sequence} never changes");
+        let is_new = self.fates.insert(sequence, fate);
+        debug_assert!(is_new, "the outcome of {sequence} never changes");
         self.fences += usize::from(fate == Fate::Fenced);
     }
 }
@@ -146,7 +146,7 @@ impl ExactlyOnce {
         if id.sequence < origin.low_water {
             return Outcome::Forgotten;
         }
-        origin.fates.get(&id.sequence).map_or(Outcome::Unknown, |fate| (*fate).into())
+        origin.fates.get(id.sequence).map_or(Outcome::Unknown, |fate| (*fate).into())
     }
 
     /// Panics if the table exceeds its bound. Each origin is checked when it changes.
@@ -174,7 +174,7 @@ impl ExactlyOnce {
     pub(crate) fn transaction_at(&self, index: Index) -> Option<TransactionId> {
         self.origins.iter().find_map(|(origin, known)| {
             let found = known.fates.iter().find(|(_, fate)| **fate == Fate::Committed(index));
-            found.map(|(sequence, _)| TransactionId { origin: *origin, sequence: *sequence })
+            found.map(|(sequence, _)| TransactionId { origin: *origin, sequence })
         })
     }
 
@@ -186,16 +186,11 @@ impl ExactlyOnce {
     /// Remembers that `id` committed at `index`, unless it has an outcome, and forgets the
     /// sequences below `low_water`.
     pub(crate) fn observe(&mut self, id: TransactionId, low_water: u64, index: Index) {
-        self.settle(id, Fate::Committed(index), index);
-        let origin = self.origins.entry(id.origin).or_default();
+        let origin = self.settle(id, Fate::Committed(index), index);
         origin.low_water = origin.low_water.max(low_water);
-        while let Some((sequence, _)) = origin.fates.first_key_value() {
-            if *sequence >= origin.low_water {
-                break;
-            }
-            let sequence = *sequence;
-            let fate = origin.fates.remove(&sequence);
-            origin.fences -= usize::from(fate == Some(Fate::Fenced));
+        while origin.fates.first().is_some_and(|sequence| sequence < origin.low_water) {
+            origin.fences -=
+                usize::from(matches!(origin.fates.pop_first(), Some((_, Fate::Fenced))));
         }
         origin.assert_invariants();
     }
@@ -213,8 +208,8 @@ impl ExactlyOnce {
         self.settle(id, Fate::Fenced, index);
     }
 
-    fn settle(&mut self, id: TransactionId, fate: Fate, index: Index) {
-        if !self.origins.contains_key(&id.origin) && self.origins.len() >= ORIGINS_MAX {
+    fn settle(&mut self, id: TransactionId, fate: Fate, index: Index) -> &mut Origin {
+        if self.origins.len() >= ORIGINS_MAX && !self.origins.contains_key(&id.origin) {
             let oldest = self.origins.iter().min_by_key(|(_, origin)| origin.last);
             let oldest = *oldest.expect("the table is full, so it is not empty").0;
             self.origins.remove(&oldest);
@@ -222,11 +217,11 @@ impl ExactlyOnce {
         let origin = self.origins.entry(id.origin).or_default();
         debug_assert!(index >= origin.last, "an item at {index}, after one at {}", origin.last);
         origin.last = index;
-        if id.sequence >= origin.low_water && !origin.fates.contains_key(&id.sequence) {
+        if id.sequence >= origin.low_water && !origin.fates.contains(id.sequence) {
             origin.remember(id.sequence, fate);
         }
         origin.assert_invariants();
-        debug_assert_ne!(self.outcome(id), Outcome::Unknown, "the item left {id} unsettled");
+        origin
     }
 
     /// The number of rows in the table: origins and their outcomes.

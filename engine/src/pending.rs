@@ -1,7 +1,6 @@
 //! Passes the numbers that new records got from the applier to the waiting transaction.
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use parking_lot::Mutex;
 
 use crate::TransactionId;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use quorate_consensus::{Identity, NodeId, Role, Settings, Term, Ticks};
 use quorate_engine::{
-    Acknowledged, CommitError, CommitOptions, Index, Outcome, Submission, TransactionId,
+    Acknowledged, CommitError, CommitOptions, DecodedWriteSet, Index, Outcome, Submission,
+    TransactionId,
 };
 use quorate_schema::bytes::Writer;
 
@@ -100,10 +101,19 @@ pub(super) fn is_of(origin: u128, identity: Identity) -> bool {
 
 /// A local transaction in the form in which it travels to the leader. Its client makes it, since
 /// that takes long for a large one.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Submitted {
     pub(crate) id: TransactionId,
     pub(super) bytes: Arc<[u8]>,
+    /// The same, decoded: it spares a leader that work for its own clients.
+    pub(super) decoded: Option<Box<(Submission, DecodedWriteSet)>>,
+}
+
+impl Submitted {
+    pub(crate) fn new(submission: Submission, decoded: Option<DecodedWriteSet>) -> Self {
+        let encoded = Self::from(&submission);
+        Self { decoded: decoded.map(|decoded| Box::new((submission, decoded))), ..encoded }
+    }
 }
 
 impl From<&Submission> for Submitted {
@@ -112,12 +122,12 @@ impl From<&Submission> for Submitted {
         let bytes = submission.write_set.len() + submission.reads.encoded_bytes();
         let mut writer = Writer::with_capacity(bytes + FRAMING_BYTES);
         submission.encode(&mut writer);
-        Self { id: submission.id, bytes: writer.as_slice().into() }
+        Self { id: submission.id, bytes: writer.as_slice().into(), decoded: None }
     }
 }
 
 /// An event that a replica handles.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Input {
     /// Time passed; `random` feeds election jitter.
     Tick {

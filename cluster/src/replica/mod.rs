@@ -228,14 +228,25 @@ impl Replica {
         self.node.now = self.node.now.max(now);
         let was_member = matches!(self.stage, Stage::Member(_));
         let is_turn_over = matches!(input, Input::Flush);
+        // Most steps are of this kind. They leave the rest of the work to the end of the turn.
+        let is_commit = matches!(
+            input,
+            Input::Submit(..) | Input::Receive { message: PeerMessage::Submit { .. }, .. }
+        );
         self.take(input);
-        self.attend_witnesses();
+        if !is_commit {
+            self.attend_witnesses();
+        }
         if let Stage::Blank(blank) = &mut self.stage {
             let next = blank.try_propose(&mut self.node, self.cluster_id_seed);
             self.follow(next);
         }
         if let Stage::Member(member) = &mut self.stage {
-            member.settle(&mut self.node, is_turn_over);
+            if is_commit {
+                member.take_deferred(&mut self.node);
+            } else {
+                member.settle(&mut self.node, is_turn_over);
+            }
             if let Some(end) = member.take_end() {
                 self.end(end);
             }

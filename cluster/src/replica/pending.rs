@@ -17,10 +17,9 @@
 //! * `waiting` holds the sequences of the unanswered requests without a term;
 //! * `deadlines` holds exactly the unanswered requests.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use quorate_consensus::{Term, Ticks};
-use quorate_engine::TransactionId;
+use quorate_engine::{Ring, TransactionId};
+use smallvec::SmallVec;
 
 use super::message::Request;
 use super::operator_request::OperatorRequest;
@@ -88,10 +87,10 @@ pub(super) struct Ended {
 /// All requests of this node, by sequence.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    requests: BTreeMap<u64, Waiting>,
-    waiting: BTreeSet<u64>,
+    requests: Ring<u64, Waiting>,
+    waiting: Ring<u64>,
     /// The unanswered requests, by deadline.
-    deadlines: BTreeSet<(Ticks, u64)>,
+    deadlines: Ring<(Ticks, u64)>,
     /// The newest applied term for which lost requests were resolved.
     resolved: Term,
     /// The time that all long work has taken so far, ms.
@@ -164,15 +163,15 @@ impl Pending {
     ) {
         let (kind, excused_ms) = (Some(kind), None);
         let waiting = Waiting { request, asked: None, copies: 0, wait, kind, excused_ms };
-        let before = self.requests.insert(sequence, waiting);
-        assert!(before.is_none(), "sequence {sequence} was submitted twice");
-        self.waiting.insert(sequence);
-        self.deadlines.insert((wait.deadline, sequence));
+        let is_new = self.requests.insert(sequence, waiting);
+        assert!(is_new, "sequence {sequence} was submitted twice");
+        self.waiting.insert(sequence, ());
+        self.deadlines.insert((wait.deadline, sequence), ());
     }
 
     /// Long work does not count against the deadline of this request.
     pub(super) fn be_patient(&mut self, sequence: u64) {
-        if let Some(request) = self.requests.get_mut(&sequence) {
+        if let Some(request) = self.requests.get_mut(sequence) {
             request.excused_ms = Some(self.excused_ms);
         }
     }
@@ -186,7 +185,7 @@ impl Pending {
     /// linear in the limit, however many requests there are.
     pub(super) fn fits_into(&self, limit_bytes: usize) -> bool {
         const FRAME_BYTES: usize = 128;
-        let take = |left: usize, waiting: &Waiting| {
+        let take = |left: usize, (_, waiting): (u64, &Waiting)| {
             let bytes = match &waiting.request {
                 Request::Transaction(bytes) => bytes.len(),
                 Request::Call(call) => call.name.len() + call.args.len(),
@@ -195,7 +194,11 @@ impl Pending {
             };
             left.checked_sub(FRAME_BYTES + bytes)
         };
-        self.requests.values().try_fold(limit_bytes, take).is_some()
+        self.requests.iter().try_fold(limit_bytes, take).is_some()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.requests.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -204,7 +207,7 @@ impl Pending {
 
     /// True until the request is settled.
     pub(super) fn contains(&self, sequence: u64) -> bool {
-        self.requests.contains_key(&sequence)
+        self.requests.contains(sequence)
     }
 
     /// True if some request waits for a leader.
@@ -213,11 +216,10 @@ impl Pending {
     }
 
     /// Marks every waiting request as given to the leader of `term`, and returns them.
-    pub(super) fn ask_all(&mut self, term: Term) -> Vec<Asked> {
-        let waiting = std::mem::take(&mut self.waiting);
-        let mut asked = Vec::with_capacity(waiting.len());
-        for sequence in waiting {
-            let request = self.requests.get_mut(&sequence).expect("waiting requests exist");
+    pub(super) fn ask_all(&mut self, term: Term) -> SmallVec<[Asked; 1]> {
+        let mut asked = SmallVec::new();
+        while let Some((sequence, ())) = self.waiting.pop_first() {
+            let request = self.requests.get_mut(sequence).expect("waiting requests exist");
             assert!(request.kind.is_some(), "answered request {sequence} waited");
             debug_assert_eq!(request.asked, None, "waiting request {sequence} is asked");
             request.asked = Some(term);
@@ -229,33 +231,33 @@ impl Pending {
     /// The requests given to the leader of `term` so far, which get another copy each.
     pub(super) fn ask_again(&mut self, term: Term) -> Vec<Asked> {
         let asked = self.requests.iter_mut().filter(|(_, request)| request.asked == Some(term));
-        asked.map(|(&sequence, request)| request.another_copy(sequence)).collect()
+        asked.map(|(sequence, request)| request.another_copy(sequence)).collect()
     }
 
     /// The leader of `term` refused this copy and all earlier ones, so none of them ever enters a
     /// log. A later copy that is in flight still may.
     pub(super) fn wait_again(&mut self, sequence: u64, (term, copy): (Term, u32)) -> Freed {
-        let Some(request) = self.requests.get_mut(&sequence) else { return Freed::Unknown };
+        let Some(request) = self.requests.get_mut(sequence) else { return Freed::Unknown };
         if request.asked != Some(term) || request.copies != copy {
             return Freed::Unknown;
         }
         if request.kind.is_none() {
-            self.requests.remove(&sequence);
+            self.requests.remove(sequence);
             return Freed::Settled;
         }
         request.asked = None;
-        self.waiting.insert(sequence);
+        self.waiting.insert(sequence, ());
         Freed::Waiting
     }
 
     /// True if a copy of the request is with the leader of `term`.
     pub(super) fn is_asked(&self, sequence: u64, term: Term) -> bool {
-        self.requests.get(&sequence).is_some_and(|request| request.asked == Some(term))
+        self.requests.get(sequence).is_some_and(|request| request.asked == Some(term))
     }
 
     /// The transaction that a request fences, if the request is a fence.
     pub(super) fn fence(&self, sequence: u64) -> Option<TransactionId> {
-        match self.requests.get(&sequence)?.request {
+        match self.requests.get(sequence)?.request {
             Request::Fence(fenced) => Some(fenced),
             _ => None,
         }
@@ -263,7 +265,7 @@ impl Pending {
 
     /// Keeps the applied answer of a call until its caller is answered.
     pub(super) fn note_answer(&mut self, sequence: u64, answer: CallAnswer) {
-        let kind = self.requests.get_mut(&sequence).and_then(|request| request.kind.as_mut());
+        let kind = self.requests.get_mut(sequence).and_then(|request| request.kind.as_mut());
         if let Some(RequestKind::Call(place)) = kind {
             *place = Some(answer);
         }
@@ -271,30 +273,30 @@ impl Pending {
 
     /// True if a leader may have a copy.
     pub(super) fn was_asked(&self, sequence: u64) -> bool {
-        self.requests.get(&sequence).is_some_and(|request| request.asked.is_some())
+        self.requests.get(sequence).is_some_and(|request| request.asked.is_some())
     }
 
     /// Ends a request, if it was there.
     pub(super) fn remove(&mut self, sequence: u64) -> Option<Ended> {
-        let request = self.requests.remove(&sequence)?;
-        self.waiting.remove(&sequence);
-        self.deadlines.remove(&(request.wait.deadline, sequence));
+        let request = self.requests.remove(sequence)?;
+        self.waiting.remove(sequence);
+        self.deadlines.remove((request.wait.deadline, sequence));
         Some(Ended { wait: request.wait, kind: request.kind })
     }
 
     /// All sequences that have not been settled.
     pub(super) fn sequences(&self) -> Vec<u64> {
-        self.requests.keys().copied().collect()
+        self.requests.iter().map(|(sequence, _)| sequence).collect()
     }
 
     /// Ends every waiting request: without a quorum none can be taken.
     pub(super) fn refuse_waiting(&mut self) -> Vec<(u64, RequestKind)> {
         let waiting = std::mem::take(&mut self.waiting);
-        let end = |sequence| {
+        let end = |(sequence, ()): (u64, &())| {
             let kind = self.remove(sequence).and_then(|ended| ended.kind);
             (sequence, kind.expect("waiting requests exist and are unanswered"))
         };
-        waiting.into_iter().map(end).collect()
+        waiting.iter().map(end).collect()
     }
 
     /// The log is applied up to an entry of `term`. So requests that were asked in earlier terms
@@ -306,17 +308,17 @@ impl Pending {
         }
         self.resolved = term;
         let earlier = |request: &Waiting| request.asked.is_some_and(|asked| asked < term);
-        for (&sequence, request) in self.requests.iter_mut().filter(|(_, r)| earlier(r)) {
+        for (sequence, request) in self.requests.iter_mut().filter(|(_, r)| earlier(r)) {
             request.asked = None;
             if request.kind.is_none() {
                 lost.settled.push(sequence);
             } else {
                 lost.again += 1;
-                self.waiting.insert(sequence);
+                self.waiting.insert(sequence, ());
             }
         }
         for sequence in &lost.settled {
-            self.requests.remove(sequence); // answered, so neither waiting nor with a deadline
+            self.requests.remove(*sequence); // answered, so neither waiting nor with a deadline
         }
         lost
     }
@@ -325,21 +327,21 @@ impl Pending {
     /// answered. A request that a leader may have logged stays until it is settled.
     pub(super) fn expire(&mut self, now: Ticks) -> Expired {
         let mut expired = Expired::default();
-        while let Some(&(deadline, sequence)) = self.deadlines.first() {
+        while let Some((deadline, sequence)) = self.deadlines.first() {
             if deadline > now {
                 break;
             }
-            let request = self.requests.get_mut(&sequence).expect("unanswered requests exist");
+            let request = self.requests.get_mut(sequence).expect("unanswered requests exist");
             if let Some(before) = request.excused_ms.filter(|before| *before < self.excused_ms) {
                 request.wait.deadline = deadline + (self.excused_ms - before);
                 request.excused_ms = Some(self.excused_ms);
                 self.deadlines.pop_first();
-                self.deadlines.insert((request.wait.deadline, sequence));
+                self.deadlines.insert((request.wait.deadline, sequence), ());
                 continue;
             }
             let kind = request.kind.take().expect("a request with a deadline is unanswered");
             if request.asked.is_some() {
-                self.deadlines.remove(&(deadline, sequence));
+                self.deadlines.remove((deadline, sequence));
                 expired.in_doubt.push((sequence, kind));
             } else {
                 self.remove(sequence);
@@ -351,25 +353,25 @@ impl Pending {
 
     /// The earliest deadline of an unanswered request.
     pub(super) fn next_deadline(&self) -> Option<Ticks> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.deadlines.first().map(|(deadline, _)| deadline)
     }
 
     pub(super) fn assert_invariants(&self) {
         let (waiting, unanswered) = (self.waiting.len(), self.deadlines.len());
         assert!(waiting <= unanswered, "{waiting} requests wait, and {unanswered} are unanswered");
         assert!(unanswered <= self.requests.len(), "{unanswered} deadlines for fewer requests");
-        for (&sequence, request) in sample(&self.requests) {
+        for (sequence, request) in sample(self.requests.iter()) {
             request.assert_invariants(sequence);
             let Waiting { asked, wait, kind, .. } = request;
-            debug_assert_eq!(self.waiting.contains(&sequence), asked.is_none(), "{sequence} waits");
-            let has_deadline = self.deadlines.contains(&(wait.deadline, sequence));
+            debug_assert_eq!(self.waiting.contains(sequence), asked.is_none(), "{sequence} waits");
+            let has_deadline = self.deadlines.contains((wait.deadline, sequence));
             debug_assert_eq!(has_deadline, kind.is_some(), "request {sequence} has a deadline");
         }
-        for sequence in sample(&self.waiting) {
-            debug_assert!(self.contains(*sequence), "settled request {sequence} waits");
+        for (sequence, ()) in sample(self.waiting.iter()) {
+            debug_assert!(self.contains(sequence), "settled request {sequence} waits");
         }
-        for &(deadline, sequence) in sample(&self.deadlines) {
-            let own = self.requests.get(&sequence).map(|request| request.wait.deadline);
+        for ((deadline, sequence), ()) in sample(self.deadlines.iter()) {
+            let own = self.requests.get(sequence).map(|request| request.wait.deadline);
             debug_assert_eq!(own, Some(deadline), "the deadline of request {sequence}");
         }
     }
@@ -500,8 +502,8 @@ mod tests {
     fn time_over_means_refused_only_while_no_leader_has_a_copy() {
         let mut pending = pending(&[1, 2]);
         assert_eq!(pending.expire(99), Expired::default());
-        pending.waiting.remove(&2);
-        pending.requests.get_mut(&2).expect("inserted").asked = Some(Term(1));
+        pending.waiting.remove(2);
+        pending.requests.get_mut(2).expect("inserted").asked = Some(Term(1));
         assert_eq!(pending.expire(100), expired(&[1], &[2]));
         assert_eq!(pending.sequences(), [2]);
     }

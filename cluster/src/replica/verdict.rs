@@ -33,9 +33,19 @@ pub(super) fn of_transaction(
     if submission.id != id {
         return Err(Loss::Refused(RefusalReason::Malformed));
     }
-    let asked = (&submission, &decoded);
+    of_decoded(applier, tail, (reservations, now), (&submission, &decoded))?;
+    Ok((submission, decoded))
+}
+
+/// Certifies a submission whose write set is decoded under the applied dictionary.
+pub(super) fn of_decoded(
+    applier: &Applier,
+    tail: &Tail,
+    (reservations, now): (&mut Reservations, Ticks),
+    asked: (&Submission, &DecodedWriteSet),
+) -> Result<(), Loss> {
     match applier.certify_decoded(tail, asked, reservations, now) {
-        Ok(()) => Ok((submission, decoded)),
+        Ok(()) => Ok(()),
         Err(Refusal::Known(_)) => Err(Loss::Duplicate),
         Err(Refusal::Conflict) => Err(Loss::Refused(match applier.rival_of_decoded(tail, asked) {
             Some(to) => RefusalReason::Lost { to },

@@ -30,6 +30,9 @@ const KIND_DICTIONARY: u8 = 7;
 /// The smallest item: a kind without a body, and its length.
 const ITEM_BYTES_MIN: usize = 5;
 
+/// A new window has room for as many bytes as the one before, up to this many.
+const RESERVED_BYTES_MAX: usize = 64 << 10;
+
 /// One item of a window. Each takes one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Item<'a> {
@@ -155,7 +158,8 @@ impl OpenWindow {
 
     /// Closes it, after at least one item: the payload of its entry and the number of items.
     pub(super) fn close(&mut self) -> (Payload, u32) {
-        let Self { mut writer, count } = std::mem::take(self);
+        let next = Writer::with_capacity(self.writer.len().min(RESERVED_BYTES_MAX));
+        let Self { mut writer, count } = std::mem::replace(self, Self { writer: next, count: 0 });
         writer.set_u32(0, count);
         debug_assert_eq!(
             items(writer.as_slice()).map(|all| all.len()),

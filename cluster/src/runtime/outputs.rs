@@ -1,6 +1,9 @@
 //! The way out of the replica: its outputs become messages, work for the disk and for procedures,
 //! and answers to clients.
 
+use std::sync::atomic::Ordering;
+
+use quorate_consensus::Role;
 use quorate_engine::TransactionId;
 use tracing::{info, warn};
 
@@ -13,7 +16,11 @@ impl Runtime {
     /// Carries out all outputs except the answers to clients. These are returned, to be given once
     /// the frames have left.
     pub(super) fn carry_out(&mut self) -> Vec<(Key, Answer)> {
-        let mut answers = Vec::new();
+        let is_leading = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
+        if self.shared.is_leading.load(Ordering::Relaxed) != is_leading {
+            self.shared.is_leading.store(is_leading, Ordering::Relaxed);
+        }
+        let mut answers = Vec::with_capacity(self.outputs.len());
         let key = |id: TransactionId| Key::request(id.sequence);
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {

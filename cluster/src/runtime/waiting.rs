@@ -3,10 +3,10 @@
 //! A client is added when the listener takes its command. It is removed when the replica answers,
 //! or when the node ends, so that no client is left waiting.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use foldhash::HashMap;
 use quorate_engine::{CommitError, Index, Outcome};
 
 use super::Runtime;
@@ -111,7 +111,7 @@ impl Runtime {
         }
         self.arrivals.answered = answers.len();
         let now = Instant::now();
-        let (mut commits, mut calls) = (Vec::new(), Vec::new());
+        let (mut commits, mut calls) = (Vec::with_capacity(answers.len()), Vec::new());
         for (key, answer) in answers {
             let Some(client) = self.waiting.remove(key) else { continue };
             match (client, answer) {

@@ -15,6 +15,7 @@ use quorate_schema::Dictionary;
 use quorate_schema::bytes::{Malformed, Reader};
 
 use super::Applier;
+use crate::database::Shared;
 use crate::digest::KeyPoints;
 use crate::{Footprint, Index, Refusal, Reservations, Settled, Submission, Tail, WriteSet};
 
@@ -51,6 +52,16 @@ pub struct Certified {
 }
 
 impl DecodedWriteSet {
+    /// Decodes a write set under the newest applied dictionary.
+    pub(crate) fn new(shared: &Shared, write_set: &Arc<[u8]>) -> Result<Self, Malformed> {
+        let (dictionary, key_points) =
+            (&shared.dictionaries.applied().dictionary, shared.key_points);
+        let bytes =
+            Bytes::try_new(Arc::clone(write_set), |bytes| WriteSet::decode(bytes, dictionary))?;
+        let footprint = bytes.with_dependent(|_, set| set.footprint_in(dictionary, key_points));
+        Ok(DecodedWriteSet { bytes, footprint, dictionary: Arc::clone(dictionary), key_points })
+    }
+
     /// Its footprint, for [`Tail::observe`].
     pub fn footprint(&self) -> &Footprint {
         &self.footprint
@@ -61,7 +72,7 @@ impl DecodedWriteSet {
     }
 
     /// True if `applier` would now decode `bytes` to this write set.
-    fn stands_for(&self, bytes: &[u8], applier: &Applier) -> bool {
+    pub fn stands_for(&self, bytes: &[u8], applier: &Applier) -> bool {
         let own: &[u8] = self.bytes.borrow_owner();
         Arc::ptr_eq(&self.dictionary, applier.dictionary())
             && self.key_points == applier.database.shared.key_points
@@ -122,11 +133,7 @@ impl Certified {
 impl Applier {
     /// Decodes a write set under the newest applied dictionary, as [`WriteSet::decode`] does.
     pub fn decode(&self, write_set: &Arc<[u8]>) -> Result<DecodedWriteSet, Malformed> {
-        let (dictionary, key_points) = (self.dictionary(), self.database.shared.key_points);
-        let bytes =
-            Bytes::try_new(Arc::clone(write_set), |bytes| WriteSet::decode(bytes, dictionary))?;
-        let footprint = bytes.with_dependent(|_, set| set.footprint_in(dictionary, key_points));
-        Ok(DecodedWriteSet { bytes, footprint, dictionary: Arc::clone(dictionary), key_points })
+        DecodedWriteSet::new(&self.database.shared, write_set)
     }
 
     /// [`Submission::decode`] under the newest applied dictionary, with its decoded write set.

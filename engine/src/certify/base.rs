@@ -36,7 +36,7 @@ use std::sync::Arc;
 
 use super::footprint::{Footprint, RangeRead, adder_point, raise};
 use super::history::{self, Generation, History};
-use super::points::Points;
+use super::points::{Points, sorted};
 use super::runs::Runs;
 use crate::Index;
 
@@ -264,8 +264,7 @@ impl Open {
     }
 
     fn close(self, end: Index) -> Generation {
-        let mut points: Vec<(u64, Index)> = self.points.into_iter().collect();
-        points.sort_unstable();
+        let points = sorted(&self.points);
         let ordered = self.ordered.into_sorted();
         let closed = Generation { start: self.start, end, points, ordered, noted: self.noted };
         closed.assert_invariants();

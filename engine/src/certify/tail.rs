@@ -9,10 +9,12 @@
 //! * a point or key is in the maps exactly if an entry wrote it, with the newest such log index;
 //! * the first outcome recorded for an id is final, as in `outcome`.
 
+use std::collections::hash_map::Entry as Place;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::BuildHasher;
 
 use quorate_schema::IndexId;
+use smallvec::SmallVec;
 
 use super::footprint::{Footprint, KeyPrefix, RangeRead, adder_point, raise};
 use super::points::Points;
@@ -29,21 +31,30 @@ pub struct Tail {
     points: Points,
     ordered: BTreeMap<(IndexId, KeyPrefix), Index>,
     /// The outcome of each id, with the log index of the entry that settled it.
-    known: HashMap<TransactionId, (Index, Fate)>,
+    known: foldhash::HashMap<TransactionId, (Index, Fate)>,
     /// The newest log index that added to a record, or a later one.
     last_adder: Index,
     /// By origin: its highest low water mark here, and the log index of its newest entry with a
     /// mark.
-    low_waters: HashMap<u128, (u64, Index)>,
+    low_waters: foldhash::HashMap<u128, (u64, Index)>,
 }
 
 /// The item at one log index.
 #[derive(Clone, Debug)]
 enum Entry {
-    Transaction(Footprint),
+    Transaction(Writes),
     /// An item that has an id but changes no records.
     Note(TransactionId),
     Fence(TransactionId),
+}
+
+/// The part of a footprint that has to be taken out of the tail again.
+#[derive(Clone, Debug)]
+struct Writes {
+    id: TransactionId,
+    byte_delta: i64,
+    points: SmallVec<[u64; 3]>,
+    ordered: Vec<(IndexId, KeyPrefix)>,
 }
 
 impl Tail {
@@ -61,9 +72,9 @@ impl Tail {
             byte_delta: 0,
             points: Points::default(),
             ordered: BTreeMap::new(),
-            known: HashMap::new(),
+            known: HashMap::default(),
             last_adder: Index(0),
-            low_waters: HashMap::new(),
+            low_waters: HashMap::default(),
         }
     }
 
@@ -85,8 +96,10 @@ impl Tail {
     /// If `index` is below [`Tail::next`].
     pub fn observe(&mut self, index: Index, footprint: &Footprint) {
         self.skip(index);
+        let mut points = SmallVec::new();
         for point in footprint.written() {
             raise(self.points.entry(point).or_default(), index);
+            points.push(point);
         }
         for key in &footprint.ordered {
             raise(self.ordered.entry(*key).or_default(), index);
@@ -96,7 +109,9 @@ impl Tail {
         }
         self.commit(index, footprint.id, footprint.low_water);
         self.byte_delta += i128::from(footprint.byte_delta);
-        self.entries.push_back((index, Entry::Transaction(footprint.clone())));
+        let (id, byte_delta, ordered) = (footprint.id, footprint.byte_delta, &footprint.ordered);
+        let writes = Writes { id, byte_delta, points, ordered: ordered.clone() };
+        self.entries.push_back((index, Entry::Transaction(writes)));
         self.assert_invariants();
     }
 
@@ -140,10 +155,10 @@ impl Tail {
     }
 
     fn commit(&mut self, index: Index, id: TransactionId, low_water: u64) {
-        if self.outcome(id) == Outcome::Unknown {
-            self.known.insert(id, (index, Fate::Committed(index)));
-        }
         let newest = self.low_waters.entry(id.origin).or_default();
+        if id.sequence >= newest.0 {
+            self.known.entry(id).or_insert((index, Fate::Committed(index)));
+        }
         *newest = (newest.0.max(low_water), index);
         debug_assert_ne!(self.outcome(id), Outcome::Unknown, "the item left {id} unsettled");
     }
@@ -162,12 +177,12 @@ impl Tail {
     pub fn settle(&mut self, upto: Index) {
         while self.entries.front().is_some_and(|(index, _)| *index <= upto) {
             let (index, entry) = self.entries.pop_front().expect("there is a front");
-            if let Entry::Transaction(footprint) = &entry {
-                self.settle_writes(index, footprint);
+            if let Entry::Transaction(writes) = &entry {
+                self.settle_writes(index, writes);
             }
             let id = entry.id();
-            remove_if(&mut self.known, &id, |(settled, _)| *settled == index);
-            remove_if(&mut self.low_waters, &id.origin, |(_, last)| *last == index);
+            remove_if(&mut self.known, id, |(settled, _)| *settled == index);
+            remove_if(&mut self.low_waters, id.origin, |(_, last)| *last == index);
         }
         self.assert_invariants();
     }
@@ -189,16 +204,16 @@ impl Tail {
         }
     }
 
-    fn settle_writes(&mut self, index: Index, footprint: &Footprint) {
-        for point in footprint.written() {
-            remove_if(&mut self.points, &point, |last| *last == index);
+    fn settle_writes(&mut self, index: Index, writes: &Writes) {
+        for point in &writes.points {
+            remove_if(&mut self.points, *point, |last| *last == index);
         }
-        for key in &footprint.ordered {
+        for key in &writes.ordered {
             if self.ordered.get(key) == Some(&index) {
                 self.ordered.remove(key);
             }
         }
-        self.byte_delta -= i128::from(footprint.byte_delta);
+        self.byte_delta -= i128::from(writes.byte_delta);
     }
 
     /// The outcome of a transaction according to the tail alone. Committed here means that it has
@@ -264,14 +279,14 @@ impl Tail {
 impl Entry {
     fn id(&self) -> TransactionId {
         match self {
-            Entry::Transaction(footprint) => footprint.id,
+            Entry::Transaction(writes) => writes.id,
             Entry::Note(id) | Entry::Fence(id) => *id,
         }
     }
 
     fn byte_delta(&self) -> i64 {
         match self {
-            Entry::Transaction(footprint) => footprint.byte_delta,
+            Entry::Transaction(writes) => writes.byte_delta,
             Entry::Note(_) | Entry::Fence(_) => 0,
         }
     }
@@ -279,11 +294,13 @@ impl Entry {
 
 fn remove_if<K: std::hash::Hash + Eq, V, S: BuildHasher>(
     map: &mut HashMap<K, V, S>,
-    key: &K,
+    key: K,
     condition: impl FnOnce(&V) -> bool,
 ) {
-    if map.get(key).is_some_and(condition) {
-        map.remove(key);
+    if let Place::Occupied(place) = map.entry(key)
+        && condition(place.get())
+    {
+        place.remove();
     }
 }
 

@@ -460,21 +460,21 @@ impl ImageStream {
 
     fn fates(&self, piece: &mut Piece, origin: u128, next: u64) -> Step {
         let fates = self.exactly_once.origins[&origin].fates();
-        debug_assert!(fates.range(next..).next().is_some(), "no outcome from {next} on");
+        debug_assert!(fates.iter_from(next).next().is_some(), "no outcome from {next} on");
         let mut last = 0;
         let count = piece.run(
-            fates.range(next..),
+            fates.iter_from(next),
             |_| (16, 1),
             |to, (sequence, fate)| {
-                to.u64(*sequence);
+                to.u64(sequence);
                 to.u64(fate.to_number());
-                last = *sequence;
+                last = sequence;
             },
         );
         if count == 0 {
             return Step::Full;
         }
-        if fates.last_key_value().is_some_and(|(sequence, _)| *sequence > last) {
+        if fates.iter().next_back().is_some_and(|(sequence, _)| sequence > last) {
             return Step::Part(Section::Fates { origin, next: last + 1 });
         }
         Step::Done(self.origin_after(Some(origin)))

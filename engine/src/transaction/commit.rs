@@ -17,8 +17,8 @@ use crate::write_set::{
 };
 use crate::writer::LocalSubmission;
 use crate::{
-    Acknowledge, Acknowledged, CommitError, CommitHandle, CommitOptions, Handle, Index, Isolation,
-    ReadSet, Refusal, Submission, TransactionId, alone,
+    Acknowledge, Acknowledged, CommitError, CommitHandle, CommitOptions, DecodedWriteSet, Handle,
+    Index, Isolation, ReadSet, Refusal, Submission, TransactionId, alone,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -223,7 +223,13 @@ impl Transaction<'_> {
             series: self.retries.series,
         };
         shared.pending.expect(id);
-        match path.submit(submission, options) {
+        let decoded = (path.takes_decoded(&submission.write_set))
+            .then(|| DecodedWriteSet::new(shared, &submission.write_set));
+        let submitted = match decoded {
+            Some(Ok(decoded)) => path.submit_decoded((submission, decoded), options),
+            _ => path.submit(submission, options),
+        };
+        match submitted {
             Ok(ticket) => {
                 let numbers = numbers(&state.overlay);
                 let shared = Arc::clone(shared);

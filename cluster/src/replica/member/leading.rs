@@ -7,13 +7,14 @@
 //! tail together always cover exactly the log and the open window.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::mem::replace;
 use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_consensus::{Body, Entry, Identity, Input as CoreInput, Payload, Term, Ticks};
 use quorate_engine::{
-    Certified, DecodedWriteSet, Index, Outcome, Reservations, Tail, TransactionId, WriteSet,
-    effort_us,
+    Certified, DecodedWriteSet, Index, Outcome, Reservations, Submission, Tail, TransactionId,
+    WriteSet, effort_us,
 };
 use quorate_schema::bytes::Malformed;
 
@@ -350,15 +351,22 @@ impl Member {
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         let (tail, reservations) = (&leading.tail, (&mut leading.reservations, node.now));
-        let (submission, decoded) =
-            match verdict::of_transaction(&node.applier, tail, reservations, id, &bytes) {
-                Ok(winner) => winner,
-                Err(Loss::Duplicate) => {
-                    node.counters.duplicates += 1;
-                    return Ok(());
-                }
-                Err(Loss::Refused(reason)) => return Err(reason),
-            };
+        let is_this = |(submission, decoded): &mut (Submission, DecodedWriteSet)| {
+            submission.id == id && decoded.stands_for(&submission.write_set, &node.applier)
+        };
+        let verdict = match self.decoded.take_if(|own| is_this(own)) {
+            Some(own) => verdict::of_decoded(&node.applier, tail, reservations, (&own.0, &own.1))
+                .map(|()| *own),
+            None => verdict::of_transaction(&node.applier, tail, reservations, id, &bytes),
+        };
+        let (submission, decoded) = match verdict {
+            Ok(winner) => winner,
+            Err(Loss::Duplicate) => {
+                node.counters.duplicates += 1;
+                return Ok(());
+            }
+            Err(Loss::Refused(reason)) => return Err(reason),
+        };
         leading.opened(node.now);
         leading.observe(decoded);
         leading.open.push(&Item::Transaction(&submission.write_set));
@@ -464,7 +472,8 @@ impl Member {
 
     pub(super) fn close_window(&mut self, node: &mut Node) {
         let Some(leading) = &mut self.leading else { return };
-        let (window, waiting) = (leading.open.close(), std::mem::take(&mut leading.open_requests));
+        let next = Vec::with_capacity(leading.open_requests.len());
+        let (window, waiting) = (leading.open.close(), replace(&mut leading.open_requests, next));
         self.propose(node, window, waiting);
     }
 

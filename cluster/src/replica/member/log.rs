@@ -29,6 +29,9 @@ pub(super) struct Kept {
     bytes: usize,
 }
 
+/// A pass has room for the answers to this many requests from the start.
+const DONE_MAX: usize = 64;
+
 /// The state of one pass over committed entries.
 struct Applying {
     /// This node proved the commit itself.
@@ -132,7 +135,8 @@ impl Member {
         if self.end.is_some() {
             return;
         }
-        let mut applying = Applying { early, finished, done: Vec::new(), job: None };
+        let done = Vec::with_capacity(node.pending.len().min(DONE_MAX));
+        let mut applying = Applying { early, finished, done, job: None };
         let before = (node.counters.applied, node.applier.applied());
         while self.applied_entry < upto {
             let entry = self.core.entries_from(self.applied_entry.next()).next().cloned();

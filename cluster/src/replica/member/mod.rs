@@ -48,7 +48,7 @@ use quorate_consensus::{
     Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, MessageBody, Role, Start,
     Term, Ticks,
 };
-use quorate_engine::TransactionId;
+use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
 
 use super::api::NEVER;
 use super::message::{Genesis, PeerMessage, Standing};
@@ -112,6 +112,8 @@ pub(super) struct Member {
     operators: Operators,
     renewal: Renewal,
     work: Work,
+    /// While a local transaction is submitted: its decoded form, if its client made one.
+    decoded: Option<Box<(Submission, DecodedWriteSet)>>,
     /// Requests that came more than once, with the number of the newest copy.
     repeated: BTreeMap<TransactionId, u32>,
     /// Waiting requests may find a leader now.
@@ -189,6 +191,7 @@ impl Member {
             operators: Operators::default(),
             renewal: Renewal::default(),
             work: Work::default(),
+            decoded: None,
             repeated: BTreeMap::new(),
             retry_waiting: false,
             config_changed: false,
@@ -390,7 +393,7 @@ impl Member {
         self.drive(node, what);
     }
 
-    /// Runs after every input: sends requests that have a leader now, reports events, and checks
+    /// Runs after every input but a commit: sends requests that have a leader now, reports events, and checks
     /// for the node's end. When the turn is over, it also sends the turn's batched work.
     pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {
         if self.has_diverged() {

@@ -56,7 +56,9 @@ impl Member {
         if options.limit.is_none() {
             node.pending.be_patient(sequence);
         }
+        self.decoded = submission.decoded;
         self.give_waiting(node);
+        self.decoded = None;
     }
 
     /// Gives the waiting requests to the leader, if there is one.
@@ -66,6 +68,7 @@ impl Member {
             return;
         }
         let term = self.core.term();
+        // A request that is refused here waits again, and must not be given again at once.
         for asked in node.pending.ask_all(term) {
             self.give(node, leader, term, asked);
         }

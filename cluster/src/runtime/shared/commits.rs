@@ -8,12 +8,13 @@ use std::time::Instant;
 use parking_lot::MutexGuard;
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket,
-    Submission, TransactionId,
+    DecodedWriteSet, Submission, TransactionId, effort_us,
 };
 
 use super::super::command::Command;
 use super::super::lease::LoneTicket;
 use super::super::slot::{CommitResult, CommitSlot, Slot};
+use super::super::worker::STEP_US;
 use super::{Absent, Inbox, Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::reason::QuorumReason;
@@ -91,7 +92,7 @@ impl Shared {
 
     fn submit_admitted(
         &self,
-        submission: Submission,
+        (submission, decoded): (Submission, Option<DecodedWriteSet>),
         mut options: CommitOptions,
     ) -> Result<Arc<CommitSlot>, CommitError> {
         let bytes = submission.write_set.len();
@@ -99,8 +100,7 @@ impl Shared {
             let limit_bytes = WRITE_SET_BYTES_MAX as u64;
             return Err(CommitError::TooLarge { bytes: bytes as u64, limit_bytes });
         }
-        let submitted = Submitted::from(&submission);
-        drop(submission);
+        let submitted = Submitted::new(submission, decoded);
         let start = Instant::now();
         let mut inbox = self.admitted(options)?;
         options.limit = options.limit.map(|limit| limit.saturating_sub(start.elapsed()));
@@ -110,6 +110,25 @@ impl Shared {
         let command = Command::Submit(submitted, options, Arc::clone(&slot));
         self.push_urgent(inbox, command, is_alone);
         Ok(slot)
+    }
+
+    fn ticket_for(
+        &self,
+        asked: (Submission, Option<DecodedWriteSet>),
+        options: CommitOptions,
+    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
+        let sequence = asked.0.id.sequence;
+        match self.submit_admitted(asked, options) {
+            Ok(slot) if self.lease.is_running() => {
+                let shared = self.itself.upgrade().expect("the caller holds it");
+                Ok(Arc::new(LoneTicket { slot, shared }))
+            }
+            Ok(slot) => Ok(slot),
+            Err(error) => {
+                self.settled(sequence);
+                Err(error)
+            }
+        }
     }
 }
 
@@ -130,18 +149,19 @@ impl CommitPath for Shared {
         submission: Submission,
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let sequence = submission.id.sequence;
-        match self.submit_admitted(submission, options) {
-            Ok(slot) if self.lease.is_running() => {
-                let shared = self.itself.upgrade().expect("the caller holds it");
-                Ok(Arc::new(LoneTicket { slot, shared }))
-            }
-            Ok(slot) => Ok(slot),
-            Err(error) => {
-                self.settled(sequence);
-                Err(error)
-            }
-        }
+        self.ticket_for((submission, None), options)
+    }
+
+    fn takes_decoded(&self, write_set: &[u8]) -> bool {
+        self.is_leading.load(Ordering::Relaxed) && effort_us(write_set) <= STEP_US
+    }
+
+    fn submit_decoded(
+        &self,
+        (submission, decoded): (Submission, DecodedWriteSet),
+        options: CommitOptions,
+    ) -> Result<Arc<dyn CommitTicket>, CommitError> {
+        self.ticket_for((submission, Some(decoded)), options)
     }
 
     fn next_id(&self) -> (TransactionId, u64) {

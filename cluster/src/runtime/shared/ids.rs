@@ -1,9 +1,9 @@
 //! The ids of this node's own transactions: which are settled, and how those in doubt ended.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use quorate_engine::{Index, Outcome, TransactionId};
+use quorate_engine::{Index, Outcome, Ring, TransactionId};
 
 use super::Shared;
 
@@ -16,7 +16,7 @@ pub(super) struct Ids {
     /// The node's incarnation.
     origin: u128,
     next: u64,
-    unsettled: BTreeSet<u64>,
+    unsettled: Ring<u64>,
     /// Sequences that guests have, and until when: the low water stays below them.
     reserved: BTreeMap<u64, Instant>,
     /// The outcomes of the newest transactions that were in doubt, for clients that ask.
@@ -33,8 +33,8 @@ impl Ids {
     pub(super) fn give_out(&mut self) -> (TransactionId, u64) {
         let sequence = self.next;
         self.next += 1;
-        self.unsettled.insert(sequence);
-        let mut low_water = *self.unsettled.first().expect("the new sequence is in it");
+        self.unsettled.insert(sequence, ());
+        let mut low_water = self.unsettled.first().expect("the new sequence is in it");
         while let Some(oldest) = self.reserved.first_entry() {
             if Instant::now() < *oldest.get() {
                 low_water = low_water.min(*oldest.key());
@@ -48,11 +48,11 @@ impl Ids {
     /// A guest's commit is submitted. False if the low water may have passed its id.
     pub(super) fn claim(&mut self, id: TransactionId) -> bool {
         let is_reserved = id.origin == self.origin && self.reserved.contains_key(&id.sequence);
-        is_reserved && self.unsettled.insert(id.sequence)
+        is_reserved && self.unsettled.insert(id.sequence, ())
     }
 
     pub(super) fn settle(&mut self, sequence: u64) {
-        self.unsettled.remove(&sequence);
+        self.unsettled.remove(sequence);
     }
 }
 
@@ -86,7 +86,7 @@ impl Shared {
     pub(in super::super) fn reborn(&self, origin: u128) {
         let mut ids = self.ids.lock();
         ids.origin = origin;
-        ids.unsettled.clear();
+        ids.unsettled = Ring::default();
         ids.reserved.clear();
         ids.outcomes.clear();
     }

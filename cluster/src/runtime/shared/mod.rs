@@ -111,6 +111,8 @@ pub(crate) struct Shared {
     pub(super) all_read_patches: AtomicBool,
     /// A node of the list is known not to read early autoids.
     pub(super) has_older_node: AtomicBool,
+    /// The node led at the end of its last turn.
+    pub(super) is_leading: AtomicBool,
 }
 
 /// The limits that clients are held to.
@@ -173,6 +175,7 @@ impl Shared {
             limits,
             all_read_patches: AtomicBool::new(false),
             has_older_node: AtomicBool::new(false),
+            is_leading: AtomicBool::new(false),
         })
     }
 
