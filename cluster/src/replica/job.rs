@@ -30,6 +30,8 @@ pub(super) enum Task {
     Rest,
     /// Applies the transaction or batch at this position of a window.
     Apply { index: Index, payload: Payload, position: usize },
+    /// Does the long part of beginning an image.
+    PrepareImages,
     /// Applies a schema change.
     Renew { index: Index, dictionary: Arc<Dictionary> },
     /// Certifies a request against the applied state. The leader's tail is empty meanwhile.
@@ -50,6 +52,7 @@ pub struct Worked(pub(super) Box<Finished>);
 #[derive(Clone, Debug)]
 pub(super) enum Finished {
     Nothing,
+    ImagesPrepared,
     Applied(Result<(), Malformed>),
     Renewed(Result<(), EvolveError>),
     /// The payload of a window that holds only this transaction.
@@ -76,6 +79,10 @@ impl Job {
     pub fn run(self, applier: &Applier) -> Worked {
         Worked(Box::new(match *self.task {
             Task::Rest => Finished::Nothing,
+            Task::PrepareImages => {
+                applier.prepare_images();
+                Finished::ImagesPrepared
+            }
             Task::Apply { index, payload, position } => {
                 Finished::Applied(apply(applier, index, &payload, position))
             }

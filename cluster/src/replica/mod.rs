@@ -340,7 +340,7 @@ impl Replica {
             Input::DiskTrouble(trouble) => self.disk_trouble(trouble),
             Input::Checkpoint => {
                 if let Stage::Member(member) = &mut self.stage {
-                    member.want_checkpoint(&mut self.node);
+                    member.want_checkpoint();
                 }
             }
             Input::Submit(submission, options) => self.submit(submission, options),

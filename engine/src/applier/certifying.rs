@@ -138,6 +138,17 @@ impl Applier {
         applied + tail.fences(id.origin) < FENCES_MAX
     }
 
+    /// After large write sets the certifier's history needs upkeep, which the next item or image
+    /// may have to do. About how many microseconds that takes.
+    pub fn upkeep_us(&self) -> u64 {
+        self.database.shared.writer.lock().history().upkeep_us()
+    }
+
+    /// Does that upkeep for the images that are made before the next item is applied.
+    pub fn prepare_images(&self) {
+        self.database.shared.writer.lock().history().sort_history();
+    }
+
     /// Decodes a guest's submission, and checks that every node can apply it if the leader admits
     /// it. Certification does not look at records, and a logged write set that contradicts them
     /// would stop all nodes. Any thread may call this; commits wait for as long as applying the

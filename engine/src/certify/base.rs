@@ -51,6 +51,8 @@ const GENERATION_SHARE: u64 = 16;
 const JOINED_SHARE: u64 = 8;
 /// The size limit of a joined generation: joining blocks commits for a few milliseconds.
 const JOINED_MAX_BYTES: u64 = 8 << 20;
+/// The bytes of a generation that are sorted in a microsecond.
+const SORTED_BYTES_PER_US: u64 = 500;
 
 /// The history of the applied write sets. See the module for the invariants.
 #[derive(Clone, Debug)]
@@ -62,6 +64,8 @@ pub(crate) struct Base {
     /// The total size of `closed`.
     closed_bytes: u64,
     open: Open,
+    /// A closed copy of `open`, from [`Base::sort_history`] until the next log index.
+    sorted: Option<Arc<Generation>>,
     /// No adder is newer than this. Most databases have no adders, and skip the search for them.
     last_adder: Index,
 }
@@ -85,6 +89,7 @@ impl Base {
             closed: VecDeque::new(),
             closed_bytes: 0,
             open: Open::default(),
+            sorted: None,
             last_adder: Index(0),
         }
     }
@@ -129,8 +134,25 @@ impl Base {
     /// The kept history, in the form images carry. Copies the open generation, shares the rest.
     pub(crate) fn history(&self) -> History {
         let mut generations: Vec<_> = self.closed.iter().map(Arc::clone).collect();
-        generations.push(Arc::new(self.open.clone().close(self.last)));
+        generations.push(self.sorted.clone().unwrap_or_else(|| self.sorted_copy()));
         History { generations }
+    }
+
+    fn sorted_copy(&self) -> Arc<Generation> {
+        let Open { start, points, ordered, noted } = &self.open;
+        let (start, end, noted) = (*start, self.last, *noted);
+        let (points, ordered) = (sorted(points), ordered.clone().into_sorted());
+        Arc::new(Generation { start, end, points, ordered, noted })
+    }
+
+    /// Does the long part of [`Base::history`] in advance.
+    pub(crate) fn sort_history(&mut self) {
+        self.sorted = Some(self.sorted_copy());
+    }
+
+    /// About how long it takes to sort the open generation, or to move it in memory, us.
+    pub(crate) fn upkeep_us(&self) -> u64 {
+        self.open.bytes() / SORTED_BYTES_PER_US
     }
 
     /// The newest log index observed.
@@ -162,6 +184,7 @@ impl Base {
     /// Advances to `index` without a write.
     pub(crate) fn advance(&mut self, index: Index) {
         assert_eq!(index, self.last.next(), "observed out of order, after {}", self.last);
+        self.sorted = None;
         let span = self.last.0 - self.open.start.0;
         if self.last.0.is_multiple_of(BOUNDARY)
             && span > 0
@@ -212,6 +235,7 @@ impl Base {
         if !(self.closed.is_empty() && self.open.points.is_empty() && self.open.noted == 0) {
             *self = Base::new(self.limit_bytes);
         }
+        self.sorted = None;
         (self.last, self.open.start, self.last_adder) = (index, index, Index(0));
     }
 

@@ -112,6 +112,11 @@ impl Writer {
         self.base.floor()
     }
 
+    /// The certifier's history of replicated classes.
+    pub(crate) fn history(&mut self) -> &mut Base {
+        &mut self.base
+    }
+
     /// The outcomes of transactions, in the newest state.
     pub(crate) fn exactly_once(&self) -> &ExactlyOnce {
         &self.exactly_once

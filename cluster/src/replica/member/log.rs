@@ -39,6 +39,8 @@ struct Applying {
     /// The result of the job that came back, until its item has taken it.
     finished: Option<Finished>,
     done: Vec<Done>,
+    /// The work that any write set may cause besides its own, us.
+    upkeep_us: u64,
     /// The job at which the pass ends.
     job: Option<Job>,
 }
@@ -136,9 +138,10 @@ impl Member {
             return;
         }
         let done = Vec::with_capacity(node.pending.len().min(DONE_MAX));
-        let mut applying = Applying { early, finished, done, job: None };
+        let upkeep_us = node.applier.upkeep_us();
+        let mut applying = Applying { early, finished, done, upkeep_us, job: None };
         let before = (node.counters.applied, node.applier.applied());
-        while self.applied_entry < upto {
+        while self.applied_entry < upto && applying.job.is_none() {
             let entry = self.core.entries_from(self.applied_entry.next()).next().cloned();
             let entry = entry.expect("the log holds the committed entries");
             assert_eq!(entry.index, self.applied_entry.next(), "entries are applied in order");
@@ -156,7 +159,7 @@ impl Member {
             if !self.entry_digested(node, &entry) {
                 return; // nothing of this becomes visible or is answered
             }
-            self.make_wanted_images(node);
+            applying.job = self.make_wanted_images(node);
         }
         node.applier.publish();
         let applied = node.applier.applied();
@@ -230,7 +233,12 @@ impl Member {
                 for (index, (position, item)) in (next..).map(Index).zip(rest) {
                     let finished = applying.finished.take().filter(Finished::is_of_item);
                     if finished.is_none() {
-                        applying.job = self.job_for(node, index, &item, (payload, position))?;
+                        applying.job = self.job_for(
+                            node,
+                            (index, &item),
+                            (payload, position),
+                            applying.upkeep_us,
+                        )?;
                         if applying.job.is_some() {
                             break;
                         }
@@ -248,17 +256,18 @@ impl Member {
     fn job_for(
         &mut self,
         node: &mut Node,
-        index: Index,
-        item: &Item<'_>,
+        (index, item): (Index, &Item<'_>),
         (payload, position): (&Payload, usize),
+        upkeep_us: u64,
     ) -> Result<Option<Job>, Malformed> {
         if let Item::Dictionary(text) = item {
             return self.job_for_dictionary(node, index, text);
         }
         let effort_us = item.write_set().map_or(0, effort_us);
-        if node.applier.is_long(effort_us) {
+        let is_write = matches!(item, Item::Transaction(_) | Item::Calls { .. });
+        if node.applier.is_long(effort_us) || is_write && node.applier.is_long(upkeep_us) {
             let task = Task::Apply { index, payload: Payload::clone(payload), position };
-            return Ok(Some(Job::new(task, effort_us)));
+            return Ok(Some(Job::new(task, effort_us + upkeep_us)));
         }
         let rest = node.applier.needs_rest().then(Job::rest);
         node.applier.spend(effort_us + 1);

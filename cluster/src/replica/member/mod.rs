@@ -400,6 +400,9 @@ impl Member {
             return;
         }
         self.look_at_schema(node);
+        if let Some(job) = self.make_wanted_images(node) {
+            node.start(job);
+        }
         self.take_deferred(node);
         self.refuse_without_quorum(node);
         self.announce(node);

@@ -337,7 +337,7 @@ impl Member {
         if std::mem::take(&mut self.renewal.has_dropped) {
             // The first release cannot read such an item. With a checkpoint after it, this node's
             // folder can be downgraded to that release.
-            self.want_checkpoint(node);
+            self.want_checkpoint();
         }
     }
 

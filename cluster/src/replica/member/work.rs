@@ -14,7 +14,7 @@ use quorate_consensus::{Body, Entry, Identity, Message, MessageBody, Ticks};
 use quorate_engine::{CommitError, Outcome};
 
 use super::super::api::{NEVER, Output};
-use super::super::job::{Finished, Job, Worked};
+use super::super::job::{Finished, Job, Task, Worked};
 use super::super::message::PeerMessage;
 use super::super::node::Node;
 use super::Member;
@@ -37,6 +37,8 @@ pub(super) struct Work {
     /// Nodes that wait for an image.
     images: BTreeSet<Identity>,
     is_checkpoint_due: bool,
+    /// A job has just prepared the images.
+    are_images_prepared: bool,
     is_overdue: bool,
     /// The time of long work is counted up to here.
     counted_at: Ticks,
@@ -54,9 +56,9 @@ impl Work {
     }
 
     pub(super) fn assert_invariants(&self, node: &Node) {
-        let Self { items_applied, conversion, unchecked, images, is_checkpoint_due, .. } = self;
+        let Self { items_applied, conversion, unchecked, .. } = self;
         let is_idle = *items_applied == 0 && conversion.is_none() && unchecked.is_empty();
-        let is_idle = is_idle && images.is_empty() && !is_checkpoint_due && !self.is_overdue;
+        let is_idle = is_idle && !self.is_overdue;
         debug_assert!(is_idle || node.applier.is_lent(), "{self:?} waits for no job");
     }
 }
@@ -90,6 +92,12 @@ impl Member {
             Finished::Batch(verdict, reservations) => {
                 self.batch_certified(node, verdict, reservations);
             }
+            Finished::ImagesPrepared => {
+                self.work.are_images_prepared = true;
+                let job = self.make_wanted_images(node);
+                debug_assert!(job.is_none(), "prepared images need another job");
+                self.work.are_images_prepared = false;
+            }
             applied => self.resume_applying(node, Some(applied)),
         }
         if !node.applier.is_lent() && self.applied_entry < self.core.commit() {
@@ -98,7 +106,6 @@ impl Member {
         if !node.applier.is_lent() && self.end.is_none() {
             self.work.backlog_bytes = 0;
             self.check_fences(node);
-            self.make_wanted_images(node);
         }
         self.look_at_work(node);
     }
@@ -176,36 +183,45 @@ impl Member {
         }
     }
 
+    /// True if the image for `to` has to wait; it is begun later then.
+    pub(super) fn puts_off_image(&mut self, node: &Node, to: Identity) -> bool {
+        let must_wait = !self.can_make_image(node) || self.needs_job_for_image(node);
+        self.work.images.extend(must_wait.then_some(to));
+        must_wait
+    }
+
+    /// Asks for a checkpoint, which is made as soon as that is possible.
+    pub(in super::super) fn want_checkpoint(&mut self) {
+        self.work.is_checkpoint_due = true;
+    }
+
     /// An image is of the state after an entry, and needs the engine.
     fn can_make_image(&self, node: &Node) -> bool {
         !node.applier.is_lent() && self.work.items_applied == 0
     }
 
-    /// True if the image for `to` has to wait; it is begun later then.
-    pub(super) fn puts_off_image(&mut self, node: &Node, to: Identity) -> bool {
-        let must_wait = !self.can_make_image(node);
-        self.work.images.extend(must_wait.then_some(to));
-        must_wait
+    fn needs_job_for_image(&self, node: &Node) -> bool {
+        !self.work.are_images_prepared && node.applier.is_long(node.applier.upkeep_us())
     }
 
-    /// Makes a checkpoint now, or as soon as that is possible.
-    pub(in super::super) fn want_checkpoint(&mut self, node: &mut Node) {
-        self.work.is_checkpoint_due = true;
-        self.make_wanted_images(node);
-    }
-
-    /// Begins the images and the checkpoint that were put off.
-    pub(super) fn make_wanted_images(&mut self, node: &mut Node) {
-        if !self.can_make_image(node) {
-            return;
+    /// Begins the images and the checkpoint that wait, or returns the job that must come first.
+    #[must_use]
+    pub(super) fn make_wanted_images(&mut self, node: &mut Node) -> Option<Job> {
+        let is_wanted = self.work.is_checkpoint_due || !self.work.images.is_empty();
+        if !is_wanted || !self.can_make_image(node) {
+            return None;
+        }
+        if self.needs_job_for_image(node) {
+            return Some(Job::new(Task::PrepareImages, node.applier.upkeep_us()));
         }
         if std::mem::take(&mut self.work.is_checkpoint_due) {
             self.checkpoint_due(node);
         }
-        while let Some(to) = self.work.images.pop_first() {
+        for to in std::mem::take(&mut self.work.images) {
             if self.core.progress(to).is_some() {
                 self.start_image(node, to);
             }
         }
+        None
     }
 }
