@@ -61,10 +61,7 @@ impl Cluster {
         // nodes with delayed sync are only killed.
         let modes = if trial.kind.has_cuts() { [None, None] } else { [None, Some(20)] };
         let every_ms = random.pick(&modes);
-        // Each node gets its own IP address: any process could take a dead node's port.
-        let [high, low] = (std::process::id() as u16).to_be_bytes();
-        let address =
-            |node| format!("127.{}.{low}.{}:{PORT}", high | 128, 8 * trial.place + node + 1);
+        let address = |node| format!("{}:{PORT}", host(8 * trial.place + node));
         let addresses: Vec<String> = (0..NODES as u8).map(address).collect();
         let seat = |node: usize| -> std::io::Result<Seat> {
             let name = |what: &str| folder.join(format!("{what}-{node}"));
@@ -131,40 +128,10 @@ impl Cluster {
                 answer => return Err(Trouble::new(format!("opening ended with {answer:?}"))),
             }
         }
-        self.judge()?;
+        judge(&mut self.seats.iter_mut().map(Seat::process).collect::<Vec<_>>(), &self.ledger)?;
         self.seats.iter_mut().for_each(|seat| seat.process().say("work"));
         sleep(Duration::from_micros(self.random.below(200_000)));
         Ok(())
-    }
-
-    /// Lets every writer commit once more. Then all nodes must hold the same state, with every
-    /// acknowledged commit.
-    fn judge(&mut self) -> Result<()> {
-        self.seats.iter_mut().for_each(|seat| seat.process().say("rest"));
-        for seat in &mut self.seats {
-            seat.expect(|word| matches!(word, Word::Rests))?;
-        }
-        let mut least = lock(&self.ledger).index();
-        for _ in 0..QUESTIONS_MAX {
-            let mut states = Vec::new();
-            for seat in &mut self.seats {
-                seat.process().say(&format!("state {least}"));
-                match seat.expect(|word| matches!(word, Word::State { .. }))? {
-                    Word::State { index, hash, counts } => states.push((index, hash, counts)),
-                    _ => unreachable!("only states are expected"),
-                }
-            }
-            let (index, _, counts) = &states[0];
-            if states.iter().any(|state| state.0 != *index) {
-                least = states.iter().map(|state| state.0).max().unwrap_or(0);
-                continue;
-            }
-            if states.iter().any(|state| *state != states[0]) {
-                return Err(Trouble::new(format!("nodes hold different states: {states:?}")));
-            }
-            return lock(&self.ledger).judge(*index, counts).map_err(Trouble::new);
-        }
-        Err(Trouble::new("nodes do not come to the same index"))
     }
 
     fn kill_some(&mut self) -> Result<()> {
@@ -189,6 +156,51 @@ impl Cluster {
     }
 }
 
+/// A loopback address for one node of this conductor: any process could take a dead node's port on
+/// a shared one.
+pub fn host(number: u8) -> String {
+    let [high, low] = (std::process::id() as u16).to_be_bytes();
+    format!("127.{}.{low}.{}", high | 128, number + 1)
+}
+
+/// Lets every writer commit once more, and rest. Then all processes must hold the same state, with
+/// every acknowledged commit.
+///
+/// # Errors
+///
+/// The first fault found.
+pub fn judge(processes: &mut [&mut Process], ledger: &Mutex<Ledger>) -> Result<()> {
+    let unexpected = |answer| Err(Trouble::new(format!("a node answers {answer:?}")));
+    processes.iter_mut().for_each(|process| process.say("rest"));
+    for process in processes.iter() {
+        match process.answer()? {
+            Some(Word::Rests) => {}
+            answer => return unexpected(answer),
+        }
+    }
+    let mut least = lock(ledger).index();
+    for _ in 0..QUESTIONS_MAX {
+        processes.iter_mut().for_each(|process| process.say(&format!("state {least}")));
+        let mut states = Vec::new();
+        for process in processes.iter() {
+            match process.answer()? {
+                Some(Word::State { index, hash, counts }) => states.push((index, hash, counts)),
+                answer => return unexpected(answer),
+            }
+        }
+        let (index, _, counts) = &states[0];
+        if states.iter().any(|state| state.0 != *index) {
+            least = states.iter().map(|state| state.0).max().unwrap_or(0);
+            continue;
+        }
+        if states.iter().any(|state| *state != states[0]) {
+            return Err(Trouble::new(format!("nodes hold different states: {states:?}")));
+        }
+        return lock(ledger).judge(*index, counts).map_err(Trouble::new);
+    }
+    Err(Trouble::new("nodes do not come to the same index"))
+}
+
 impl Seat {
     fn start(&mut self, ledger: &Arc<Mutex<Ledger>>) -> Result<()> {
         self.before = Copy::of(&self.setup.folder)?;
@@ -203,13 +215,6 @@ impl Seat {
 
     fn process(&mut self) -> &mut Process {
         self.process.as_mut().expect("it was started")
-    }
-
-    fn expect(&mut self, is_it: impl Fn(&Word) -> bool) -> Result<Word> {
-        match self.process().answer()? {
-            Some(word) if is_it(&word) => Ok(word),
-            answer => Err(Trouble::new(format!("a node answers {answer:?}"))),
-        }
     }
 
     /// Kills the process, and does not wait.

@@ -5,6 +5,7 @@
 //! [`Word`]. It ends with its parent.
 
 use std::io::{self, BufRead as _, Write as _};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -111,18 +112,44 @@ pub fn run(setup: &Setup) -> Result<()> {
     let index = database.visible_index().0;
     let counts = work::survey(&database).map_err(Trouble::new)?;
     say(&Word::Opened { index, counts });
-    let rests = Arc::new(AtomicBool::new(false));
-    let mut writers = Vec::new();
+    let mut writers = Writers::new(&database, setup.first..setup.first + setup.writers);
     for command in commands {
-        match command.split_once(' ').unwrap_or((&command, "")) {
+        writers.obey(&command)?;
+    }
+    drop((writers, listener));
+    Ok(())
+}
+
+/// The writers of a process, which take the commands `work`, `rest` and `state INDEX`.
+#[derive(Debug)]
+pub struct Writers {
+    database: Database,
+    numbers: Range<u32>,
+    rests: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<Result<()>>>,
+}
+
+impl Writers {
+    /// Writers that do not work yet. The database has the classes of [`work::dictionary`].
+    pub fn new(database: &Database, numbers: Range<u32>) -> Writers {
+        Writers { database: database.clone(), numbers, rests: Arc::default(), threads: Vec::new() }
+    }
+
+    /// Carries out a command, and reports on standard output.
+    ///
+    /// # Errors
+    ///
+    /// An unknown command, or an error that no kill explains.
+    pub fn obey(&mut self, command: &str) -> Result<()> {
+        let Writers { database, numbers, rests, threads } = self;
+        match command.split_once(' ').unwrap_or((command, "")) {
             ("work", _) => {
                 rests.store(false, Ordering::Relaxed);
-                let all = setup.first..setup.first + setup.writers;
-                writers = all.map(|writer| start(&database, writer, &rests)).collect();
+                *threads = numbers.clone().map(|writer| start(database, writer, rests)).collect();
             }
             ("rest", _) => {
                 rests.store(true, Ordering::Relaxed);
-                for writer in writers.drain(..) {
+                for writer in threads.drain(..) {
                     writer.join().map_err(|_| Trouble::new("a writer panicked"))??;
                 }
                 say(&Word::Rests);
@@ -132,13 +159,12 @@ pub fn run(setup: &Setup) -> Result<()> {
                 while database.visible_index().0 < index {
                     thread::sleep(PAUSE);
                 }
-                tell_state(&database)?;
+                tell_state(database)?;
             }
             _ => return Err(Trouble::new(format!("no command `{command}`"))),
         }
+        Ok(())
     }
-    drop((writers, listener));
-    Ok(())
 }
 
 /// Reports the database's state, once no commit changes it any more.
@@ -183,7 +209,11 @@ fn write(database: &Database, writer: u32, rests: &AtomicBool) -> Result<()> {
 }
 
 /// Retries an attempt that a missing quorum refused or left in doubt.
-fn until_done<T>(mut attempt: impl FnMut() -> std::result::Result<T, Error>) -> Result<T> {
+///
+/// # Errors
+///
+/// Any other error of the attempt.
+pub fn until_done<T>(mut attempt: impl FnMut() -> std::result::Result<T, Error>) -> Result<T> {
     loop {
         match attempt() {
             Err(Error::Commit(

@@ -4,7 +4,7 @@
 //! death are still in the pipe, and are read to the end before the data is judged.
 
 use std::fmt;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -53,6 +53,8 @@ pub enum Word {
         /// How far each writer came.
         counts: Vec<u64>,
     },
+    /// The answer to a command that is none of the kill tests.
+    Answer(String),
     /// Something that no kill explains.
     Wrong(String),
 }
@@ -70,6 +72,7 @@ impl fmt::Display for Word {
             Word::State { index, hash, counts } => {
                 write!(f, "state {index} {hash} {}", list(counts))
             }
+            Word::Answer(text) => write!(f, "answer {text}"),
             Word::Wrong(what) => write!(f, "wrong {}", what.replace('\n', " ")),
         }
     }
@@ -96,6 +99,7 @@ impl Word {
                 let (index, hash) = (number()? as u64, number()?);
                 Word::State { index, hash, counts: list(last)? }
             }
+            "answer" => Word::Answer(rest.to_owned()),
             "wrong" => Word::Wrong(rest.to_owned()),
             _ => return None,
         })
@@ -162,7 +166,18 @@ impl Process {
     ///
     /// If it cannot be started.
     pub fn start(setup: &Setup, ledger: &Arc<Mutex<Ledger>>) -> Result<Process> {
-        let child = program(setup)?.spawn().map_err(Trouble::doing("starting a process"))?;
+        Process::run(&mut program(setup)?, ledger)
+    }
+
+    /// Starts any program that reports in [`Word`]s. If its standard error is a pipe, any text
+    /// there counts as a fault.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be started.
+    pub fn run(program: &mut Command, ledger: &Arc<Mutex<Ledger>>) -> Result<Process> {
+        let child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let child = child.map_err(Trouble::doing("starting a process"))?;
         Ok(Process::new(child, ledger, Life::Own))
     }
 
@@ -205,15 +220,15 @@ impl Process {
     ) -> Process {
         let stdin = child.stdin.take();
         let stdout = BufReader::new(child.stdout.take().expect("piped"));
-        let stderr = BufReader::new(child.stderr.take().expect("piped"));
+        let stderr = child.stderr.take().map(BufReader::new);
         let (answers, receiver) = channel();
         let ledger = Arc::clone(ledger);
         let listener = thread::spawn(move || {
             let errors = thread::spawn(move || {
-                let lines = stderr.lines().map_while(std::io::Result::ok);
+                let lines = stderr.into_iter().flat_map(|it| it.lines().map_while(io::Result::ok));
                 lines.fold(String::new(), |all, line| format!("{all}{line}; "))
             });
-            for line in stdout.lines().map_while(std::io::Result::ok) {
+            for line in stdout.lines().map_while(io::Result::ok) {
                 hear(&line, &ledger, &answers);
             }
             let errors = errors.join().unwrap_or_default();
@@ -237,10 +252,28 @@ impl Process {
     ///
     /// If it says nothing for too long.
     pub fn answer(&self) -> Result<Option<Word>> {
-        match self.answers.recv_timeout(PATIENCE) {
+        self.answer_within(PATIENCE)
+    }
+
+    /// As [`Process::answer`], for a command that may take long.
+    ///
+    /// # Errors
+    ///
+    /// If it says nothing for `limit`.
+    pub fn answer_within(&self, limit: Duration) -> Result<Option<Word>> {
+        match self.answers.recv_timeout(limit) {
             Ok(answer) => Ok(Some(answer)),
             Err(RecvTimeoutError::Disconnected) => Ok(None),
             Err(RecvTimeoutError::Timeout) => Err(Trouble::new("a process says nothing any more")),
+        }
+    }
+
+    /// Its process id, which is not reused while this exists. A followed process has none, because
+    /// another thread reaps it.
+    pub fn id(&self) -> Option<Pid> {
+        match &self.life {
+            Some(Life::Own(child)) => Some(Pid::from_raw(child.id() as i32)),
+            _ => None,
         }
     }
 
@@ -346,6 +379,7 @@ mod tests {
             Word::Acknowledged { writer: 1, step: 2, index: 3 },
             Word::Rests,
             Word::State { index: 7, hash: u128::MAX, counts: vec![4] },
+            Word::Answer("one and two".to_owned()),
             Word::Wrong("two words".to_owned()),
         ];
         for word in words {
