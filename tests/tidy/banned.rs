@@ -106,6 +106,7 @@ const UNSAFE: &[&str] = &[
     "store/src/trie.rs",
     "store/tests/pins.rs",
     "tests/faults/src/sigpipe.rs",
+    "tests/soak/src/syncs.rs",
 ];
 
 /// Words that mark something unfinished or a place on one developer's machine. Spelled in pieces,

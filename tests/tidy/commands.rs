@@ -17,6 +17,7 @@ const DISPATCHED: &[(&[&str], &str)] = &[
     (&["faults"], XTASK),
     (&["kills"], XTASK),
     (&["python", "bench"], "xtask/src/python.rs"),
+    (&["soak"], "xtask/src/soak.rs"),
     (&["store"], "xtask/src/store.rs"),
     (&["test"], "xtask/src/parts.rs"),
 ];

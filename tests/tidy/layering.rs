@@ -217,6 +217,12 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
+    Layer {
+        folder: "tests/soak/",
+        ours: &["quorate", "quorate-faults", "quorate-kills", "quorate-sql"],
+        foreign: None,
+        words: &[],
+    },
     Layer { folder: "xtask/", ours: &[], foreign: Some(&[]), words: &[] },
     Layer {
         folder: "src/",

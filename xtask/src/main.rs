@@ -10,11 +10,13 @@ mod engine;
 mod parts;
 mod process;
 mod python;
+mod release;
+mod soak;
 mod store;
 mod tools;
 mod zookeeper;
 
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use parts::Selection;
@@ -58,6 +60,10 @@ COMMANDS
                         databases on a real disk whose processes are killed and whose power goes;
                         `kills prove` plants mistakes; `kills beside COMMIT` has half of the nodes
                         run an older release; `cargo xtask kills --help` for more
+  soak [--short] [--rounds N] [--only EVENT,...]
+                        three processes with 1 GB on disk, through slow disks, pauses, kills and
+                        schema changes; `cargo xtask soak --help` for more
+  soak upgrade COMMIT   a rolling upgrade from that release, with guests and SQL tables
   bench [--quick]       the measurements of benches/, optimised
   bench engine [--quick]
                         Quorate beside LMDB, redb, SQLite, RocksDB, fjall, SurrealMX and a map:
@@ -75,6 +81,9 @@ COMMANDS
                         `--clients` choose a part
   bench leader [COMMITS]
                         the leader's instructions for a commit, by stage, counted by callgrind
+  bench stalls [at COMMIT] [--records N] [--only EVENT,...]
+                        elections, waits and memory under schema changes, large transactions and
+                        slow disks; loading and restart; `at` measures an older release
   bench failover        write gaps after faults of real processes; needs root
   deny [--advisories]   licences, sources and banned crates by cargo-deny (installed if missing);
                         with --advisories also known vulnerabilities, which needs GitHub
@@ -94,6 +103,7 @@ fn main() -> ExitCode {
         "sim" => sim(rest),
         "faults" => faults(rest),
         "kills" => kills(rest),
+        "soak" => soak::run(rest),
         "mpi" => mpi(rest),
         "python" => python::run(rest),
         "zookeeper" => zookeeper::run(rest),
@@ -178,19 +188,9 @@ fn kills(args: &[String]) -> Result<(), String> {
 
 /// Builds the same program at another commit, in a work tree of its own, for half of the nodes.
 fn kills_beside(commit: &str, args: &[String]) -> Result<(), String> {
-    let tree = process::root().join("target/beside").join(commit);
-    if !tree.exists() {
-        let mut git = Command::new("git");
-        git.args(["worktree", "add", "--force", "--detach"]).arg(&tree).arg(commit);
-        process::run(git.current_dir(process::root()))?;
-    }
-    let built = tree.join("target");
-    let mut build = process::cargo(&["build", "--release", "--package", "quorate-kills"]);
-    process::run(build.current_dir(&tree).arg("--target-dir").arg(&built))?;
-    let other = built.join("release/quorate-kills");
-    let other = other.to_str().ok_or("the path of this folder is no text")?;
+    let other = release::build(&release::tree(commit, commit)?, "quorate-kills")?;
     let run = ["run", "--release", "--package", "quorate-kills", "--", "run", "--only", "cluster"];
-    forward(&[&run[..], &["--beside", other]].concat(), args)
+    forward(&[&run[..], &["--beside", &other]].concat(), args)
 }
 
 fn bench(args: &[String]) -> Result<(), String> {
@@ -201,6 +201,7 @@ fn bench(args: &[String]) -> Result<(), String> {
         }
         Some((first, rest)) if first == "engine" => engine::run(rest),
         Some((first, rest)) if first == "leader" => leader(rest),
+        Some((first, rest)) if first == "stalls" => soak::bench(rest),
         Some((first, rest)) if first == "disk" => disk(rest),
         Some((first, rest)) if first == "cluster" => cluster(rest),
         Some((first, rest)) if first == "zookeeper" => zookeeper::bench(rest),

@@ -1,0 +1,71 @@
+//! Three real processes on disk, with default parameters and much data, under steady commits.
+//!
+//! ```text
+//!   soak, stalls, upgrade      choose events, and judge or print their outcomes
+//!   event, schema, watch       one event, and the measurements around it
+//!   cluster, link              the processes: start, ask, pause, kill, cut
+//!   ---- protocol: lines on standard input and output ----
+//!   member, items, syncs       one process: the product, its writers, its slow disk
+//! ```
+//!
+//! The checked writers, the ledger of their commits and its judge are those of the kill tests. This
+//! crate is also compiled against a released library, so it calls only released functions.
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
+
+mod cluster;
+mod event;
+mod items;
+mod link;
+mod member;
+mod protocol;
+mod schema;
+mod soak;
+mod stalls;
+mod syncs;
+mod upgrade;
+mod watch;
+
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+use quorate_kills::node::say;
+use quorate_kills::process::Word;
+
+/// Clusters with much data, slow disks and schema changes.
+#[derive(Parser)]
+#[command(name = "quorate-soak")]
+struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Run all events: no commit is lost, no node ends, no election lacks a cause.
+    Run(soak::Plan),
+    /// Measure how much each event holds up commits.
+    Stalls(stalls::Plan),
+    /// Replace the nodes of a released version one by one, under writes.
+    Upgrade(upgrade::Plan),
+    /// One process, driven over standard input.
+    #[command(hide = true)]
+    Member,
+}
+
+fn main() -> ExitCode {
+    let result = match Arguments::parse().command {
+        Command::Run(plan) => plan.run(),
+        Command::Stalls(plan) => plan.run(),
+        Command::Upgrade(plan) => plan.run(),
+        Command::Member => {
+            member::run().inspect_err(|trouble| say(&Word::Wrong(trouble.to_string())))
+        }
+    };
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(trouble) => {
+            eprintln!("FAILED: {trouble}");
+            ExitCode::FAILURE
+        }
+    }
+}
