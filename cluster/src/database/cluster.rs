@@ -10,14 +10,15 @@ use quorate_engine::Index;
 use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 use crate::status::ClusterStatus;
+use crate::transport::posts::POST_BYTES_MAX;
 
 /// The operator's interface to this node's cluster. Cheap to clone; returned by
 /// [`Database::cluster`](crate::Database::cluster).
 ///
-/// Every call but [`Cluster::status`] needs a running listener, and blocks until it is done,
-/// refused or timed out. A membership change is one log entry: it is made once and is permanent,
-/// even if the leader changes. It takes effect by itself, step by step, as soon as that is safe,
-/// while transactions go on.
+/// Every change needs a running listener, and blocks until it is done, refused or timed out. A
+/// membership change is one log entry: it is made once and is permanent, even if the leader
+/// changes. It takes effect by itself, step by step, as soon as that is safe, while transactions go
+/// on.
 ///
 /// ```no_run
 /// # fn example(db: &quorate_cluster::Database) -> Result<(), Box<dyn std::error::Error>> {
@@ -44,6 +45,28 @@ impl Cluster {
     /// The status of the cluster, as this node sees it now.
     pub fn status(&self) -> Option<ClusterStatus> {
         self.node.status()
+    }
+
+    /// Sends bytes to the program of another node, past the log and the disks, with or without a
+    /// quorum. Never blocks. Returns false, and sends nothing, if the topic and the bytes are
+    /// longer than 1 MiB together or the node is not in the list.
+    ///
+    /// A post may be lost, and a later post of the same topic replaces it until it is taken. So
+    /// repeat its content until the receiver has confirmed it. Earlier releases discard posts.
+    #[must_use]
+    pub fn post(&self, to: NodeId, topic: &str, bytes: Vec<u8>) -> bool {
+        let is_listed = self.node.shared.nodes().iter().any(|info| info.node_id == to);
+        let is_taken = is_listed && topic.len() + bytes.len() <= POST_BYTES_MAX;
+        if is_taken {
+            self.node.posts.send(to, topic, bytes);
+        }
+        is_taken
+    }
+
+    /// The newest [post](Self::post) of each node on a topic since the last call. Never blocks.
+    /// This node keeps the posts of a topic from the first call on.
+    pub fn take_posts(&self, topic: &str) -> Vec<(NodeId, Vec<u8>)> {
+        self.node.posts.take(topic)
     }
 
     /// Adds a node to the list, and returns its new id and the log index of the change. The node

@@ -242,6 +242,11 @@ impl Database {
         })
     }
 
+    /// Whether `other` is a clone of this database. Another node of the cluster is not.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.procedures, &other.procedures)
+    }
+
     /// The operator's interface to the cluster; `None` if the database is alone.
     pub fn cluster(&self) -> Option<Cluster> {
         self.node.clone().map(Cluster::new)

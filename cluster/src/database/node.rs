@@ -9,18 +9,20 @@ use parking_lot::Mutex;
 use crate::error::ClusterError;
 use crate::runtime::{Runtime, Shared};
 use crate::status::ClusterStatus;
+use crate::transport::posts::Posts;
 
 /// The node behind a database in a cluster.
 ///
 /// Invariant: the runtime is parked here, or a listener has it, or it has ended.
 pub(crate) struct Node {
     pub(crate) shared: Arc<Shared>,
+    pub(super) posts: Arc<Posts>,
     parked: Mutex<Option<Runtime>>,
 }
 
 impl Node {
-    pub(super) fn new(shared: Arc<Shared>, runtime: Runtime) -> Self {
-        Self { shared, parked: Mutex::new(Some(runtime)) }
+    pub(super) fn new(shared: Arc<Shared>, mut runtime: Runtime) -> Self {
+        Self { shared, posts: runtime.posts(), parked: Mutex::new(Some(runtime)) }
     }
 
     /// Runs the listener in this thread.

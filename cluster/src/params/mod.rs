@@ -157,6 +157,8 @@ pub struct ClusterParams {
     former_secret: Option<Secret>,
     /// See [`ClusterParams::with_secret_optional`].
     secret_optional: bool,
+    /// See [`ClusterParams::with_link_silence`].
+    pub(crate) link_silence_ms: u64,
 }
 
 impl ClusterParams {
@@ -200,6 +202,7 @@ impl ClusterParams {
             secret: None,
             former_secret: None,
             secret_optional: false,
+            link_silence_ms: 0,
         }
     }
 
@@ -258,6 +261,13 @@ impl ClusterParams {
     pub fn with_keep_alive(mut self, time_s: u64, probes: u32) -> Self {
         self.keep_alive_time_s = time_s;
         self.keep_alive_probes = probes;
+        self
+    }
+
+    /// Keeps the link to a silent node for at least this long, milliseconds; more than a day counts
+    /// as a day. A link always lasts ten election timeouts and 3 s. Elections do not wait for it.
+    pub fn with_link_silence(mut self, silence_ms: u64) -> Self {
+        self.link_silence_ms = silence_ms.min(86_400_000);
         self
     }
 

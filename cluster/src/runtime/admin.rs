@@ -16,6 +16,7 @@ use super::slot::Slot;
 use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::replica::Input;
+use crate::transport::posts::Posts;
 
 /// Where an answer goes.
 #[derive(Debug)]
@@ -46,6 +47,11 @@ impl AdminRequests {
 }
 
 impl Runtime {
+    /// The posts, which the program sends and takes without the listener.
+    pub(crate) fn posts(&mut self) -> Arc<Posts> {
+        self.transport().posts()
+    }
+
     /// Answers, or asks the replica.
     pub(super) fn admin(&mut self, now: Ticks, request: AdminRequest, reply: AdminReply) {
         if request == AdminRequest::Status {

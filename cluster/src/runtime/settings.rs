@@ -86,7 +86,7 @@ pub(crate) fn bind(
 /// for dead: the replica's own timers detect a lost leader, and this only finds half-open
 /// connections.
 fn silence_ms(params: &ClusterParams) -> Ticks {
-    (10 * params.election_timeout_ms).max(3_000)
+    (10 * params.election_timeout_ms).max(3_000).max(params.link_silence_ms)
 }
 
 /// The replica's settings.

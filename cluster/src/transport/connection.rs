@@ -64,7 +64,8 @@ pub(super) enum Received {
     Reject(NodeId, RejectReason),
     /// A welcome or a refusal that lacks the required proof of the secret.
     Unproven(NodeId),
-    Ping,
+    /// With its payload, which is empty or a post.
+    Ping(NodeId, Vec<u8>),
     /// The peer received the welcome.
     Proof(Peer),
     /// Another process claims the receiver's id.
@@ -230,7 +231,7 @@ impl Connection {
                 Received::AdminRequest(wire::decode_admin_request(payload)?)
             }
             (State::AwaitProof(peer), Kind::Ping) => Received::Proof(*peer),
-            (State::Open(_), Kind::Ping) => Received::Ping,
+            (State::Open(peer), Kind::Ping) => Received::Ping(peer.identity.node, payload.to_vec()),
             (State::Open(_), Kind::Duplicate) => Received::Duplicate,
             (State::Open(peer), Kind::Health) => {
                 Received::Checkup(peer.identity.node, wire::Checkup::decode(reader)?)

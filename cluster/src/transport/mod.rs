@@ -43,6 +43,7 @@ mod nodes;
 mod opening;
 mod options;
 mod poller;
+pub(crate) mod posts;
 mod protocol;
 mod reach;
 mod reading;
@@ -208,6 +209,7 @@ pub(crate) struct Transport {
     stranger: Option<String>,
     scratch: Vec<u8>,
     events: VecDeque<LinkEvent>,
+    posts: Arc<posts::Posts>,
     now: Ticks,
 }
 
@@ -250,6 +252,7 @@ impl Transport {
             stranger: None,
             scratch: vec![0; settings.turn_bytes.min(1 << 18)],
             events: VecDeque::new(),
+            posts: posts::Posts::new(&waker),
             now: 0,
             settings,
         };
@@ -330,6 +333,7 @@ impl Transport {
         }
         poller.clear();
         self.found(poller);
+        self.send_posts();
         for token in writable {
             self.writable(token);
         }

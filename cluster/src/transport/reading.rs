@@ -88,7 +88,7 @@ impl Transport {
             Received::AdminRequest(request) => self.admin_request(token, request),
             Received::Welcome(route, welcome) => self.welcomed(token, route, &welcome),
             Received::Reject(node, reason) => self.refused(token, node, reason),
-            Received::Ping => {}
+            Received::Ping(node, payload) => self.posts.receive(node, &payload),
             Received::Proof(peer) => self.proved(token, peer),
             Received::Duplicate => {
                 let node = self.settings.card.identity.node;

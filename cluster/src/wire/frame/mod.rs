@@ -65,7 +65,7 @@ pub enum Kind {
     Welcome,
     /// A [`RejectReason`](crate::RejectReason).
     Reject,
-    /// No payload: shows that the sender is alive.
+    /// Shows that the sender is alive. A receiver discards a payload that it cannot read.
     Ping,
     /// A [`PeerMessage`](crate::replica::PeerMessage).
     Message,
