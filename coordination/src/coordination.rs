@@ -35,8 +35,8 @@ impl Coordination {
     pub fn attach(database: &Database, options: TreeOptions) -> Result<Self, Error> {
         options.validate()?;
         let indexes = Indexes::of(database)?;
-        leader::register(database, indexes, options.heartbeat.as_millis() as u64);
-        let node = Arc::new(NodeState::new(database.clone(), indexes, options));
+        let node = NodeState::new(database.clone(), indexes, options)?;
+        leader::register(database, indexes, &node.timekeeper);
         Ok(Self { _heartbeat: Arc::new(Heartbeat::start(&node)?), node })
     }
 

@@ -1,22 +1,27 @@
-//! A node's heartbeat: the thread that reports living sessions to the leader, watches the node's
-//! role and memory, and on the leader looks for znodes that are due.
+//! A node's heartbeat: the thread that keeps the [ledger](crate::liveness) of living sessions,
+//! watches the node's role and memory, and on the leader ends the sessions and znodes that are due.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quorate::{BeginError, CallError, Connection, Database, Phase};
+use quorate::{
+    Access, BeginError, CallError, ClusterMember, ClusterStatus, Connection, Database, Isolation,
+    NodeId, Phase, StorageState,
+};
 use tracing::{debug, warn};
 
 use crate::coordination::unix_ms;
 use crate::error::Error;
 use crate::leader::call::Call;
 use crate::leader::{TICK, expiry, writes};
+use crate::liveness::{GAP_HEARTBEATS, Ledger, Member, Patience, Sign, View};
 use crate::options::TreeOptions;
+use crate::session::random;
 use crate::tree::{Indexes, Rules, Tree};
 
 /// The tree stops growing at this share of the database's memory, so that clients can still
@@ -25,6 +30,16 @@ const FULL_PERCENT: u64 = 95;
 
 /// The most containers and TTL znodes that one heartbeat looks at.
 const MORTALS_PER_BEAT: usize = 5_000;
+
+/// The topic of the ledgers' posts. It ends with the version of their format.
+const TOPIC: &str = "quorate.tree.sessions.1";
+
+/// The news of a slow disk reaches every node's status within this time.
+const HEALTH_DELAY: Duration = Duration::from_secs(1);
+
+/// The attached trees of this process. A database may be attached more than once, as by two calls
+/// of `serve_zookeeper`, and its node must have one ledger all the same.
+static ATTACHED: Mutex<Vec<Weak<NodeState>>> = Mutex::new(Vec::new());
 
 /// The role of a node, in ZooKeeper's words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +53,30 @@ pub enum Mode {
     Follower,
     /// The node has rank 0.
     Observer,
-    /// The node has no quorum, or has left its cluster.
+    /// The node has no quorum, or has left its cluster. Slow disks count as a lost quorum only
+    /// after [`TreeOptions::stall_limit`].
     CutOff,
+}
+
+/// A node's ledger, with the clock by which it is kept.
+pub(crate) struct Timekeeper {
+    pub(crate) ledger: Mutex<Ledger>,
+    start: Instant,
+}
+
+impl Timekeeper {
+    fn new(database: &Database, indexes: &Indexes, options: &TreeOptions) -> Result<Self, Error> {
+        let mut connection = database.connect_internal().map_err(Error::database)?;
+        let tx =
+            connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Error::database)?;
+        let run = u128::from_be_bytes(random()?) as i64;
+        let ledger = Ledger::new(options, run, &Tree::new(&tx, indexes))?;
+        Ok(Self { ledger: Mutex::new(ledger), start: Instant::now() })
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.start.elapsed().as_millis() as u64
+    }
 }
 
 /// The state that the heartbeat shares with the servers and sessions of its node.
@@ -48,26 +85,42 @@ pub(crate) struct NodeState {
     pub(crate) indexes: Indexes,
     pub(crate) options: TreeOptions,
     mode: Mutex<Mode>,
-    heard: Mutex<HashSet<i64>>,
-    unconfirmed_since: Mutex<Option<Instant>>,
+    pub(crate) timekeeper: Arc<Timekeeper>,
+    heard: Mutex<HashSet<(i64, Sign)>>,
+    /// A copy of [`Ledger::doubt`], so that no server waits for the ledger.
+    doubt: Mutex<(Option<u64>, Patience)>,
     is_full: AtomicBool,
     allowed_bytes: AtomicU64,
     is_stopped: AtomicBool,
 }
 
 impl NodeState {
-    pub(crate) fn new(database: Database, indexes: Indexes, options: TreeOptions) -> Self {
-        Self {
-            mode: Mutex::new(mode_of(&database)),
+    pub(crate) fn new(
+        database: Database,
+        indexes: Indexes,
+        options: TreeOptions,
+    ) -> Result<Arc<Self>, Error> {
+        let mode = Mutex::new(mode_of(database.cluster_status().as_ref()));
+        let own = Timekeeper::new(&database, &indexes, &options)?;
+        let mut attached = ATTACHED.lock();
+        attached.retain(|node| node.strong_count() > 0);
+        let others: Vec<_> = attached.iter().filter_map(Weak::upgrade).collect();
+        let twin = others.iter().find(|node| node.database.is_same(&database));
+        let node = Arc::new(Self {
+            mode,
+            timekeeper: twin.map_or_else(|| Arc::new(own), |twin| Arc::clone(&twin.timekeeper)),
             allowed_bytes: AtomicU64::new(database.statistics().allowed_bytes),
             database,
             indexes,
             options,
             heard: Mutex::default(),
-            unconfirmed_since: Mutex::default(),
+            doubt: Mutex::default(),
             is_full: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
-        }
+        });
+        attached.push(Arc::downgrade(&node));
+        drop(attached); // `others` may hold the last handle of a database, whose end takes time
+        Ok(node)
     }
 
     pub(crate) fn mode(&self) -> Mode {
@@ -75,14 +128,20 @@ impl NodeState {
     }
 
     /// Notes signs of life for the next heartbeat.
-    pub(crate) fn hear(&self, sessions: impl IntoIterator<Item = i64>) {
-        self.heard.lock().extend(sessions);
+    pub(crate) fn hear(&self, signs: impl IntoIterator<Item = (i64, Sign)>) {
+        self.heard.lock().extend(signs);
     }
 
-    /// How long signs of life have been waiting for the leader to confirm them. At half of its
-    /// timeout a session must be told that it is in danger, before the leader can end it.
+    /// How long signs of life have been waiting for their confirmation. A session must be told that
+    /// it is in danger before the leader can end it.
     pub(crate) fn unconfirmed_for(&self) -> Duration {
-        self.unconfirmed_since.lock().map_or(Duration::ZERO, |since| since.elapsed())
+        let since_ms = self.doubt.lock().0;
+        let age_ms = since_ms.map_or(0, |at_ms| self.timekeeper.now_ms().saturating_sub(at_ms));
+        Duration::from_millis(age_ms)
+    }
+
+    pub(crate) fn patience(&self) -> Patience {
+        self.doubt.lock().1
     }
 
     pub(crate) fn rules(&self) -> Rules {
@@ -99,9 +158,7 @@ impl NodeState {
         }
     }
 
-    fn look_at_database(&self) {
-        let mode = mode_of(&self.database);
-        *self.mode.lock() = mode;
+    fn look_at_memory(&self) {
         let statistics = self.database.statistics();
         self.allowed_bytes.store(statistics.allowed_bytes, Relaxed);
         let is_full = statistics.used_bytes > statistics.allowed_bytes / 100 * FULL_PERCENT;
@@ -115,8 +172,24 @@ impl NodeState {
     }
 }
 
-fn mode_of(database: &Database) -> Mode {
-    let Some(status) = database.cluster_status() else { return Mode::Standalone };
+fn view_of(status: &ClusterStatus) -> View {
+    let member = |member: &ClusterMember| Member {
+        node: member.info.node_id.0,
+        rank: member.rank,
+        is_connected: member.connected,
+        is_well: member.silent_for.is_none() && member.health.as_ref().is_some_and(|it| it.ready),
+    };
+    let members = status.members.iter().map(member).collect();
+    View { own: status.node_id.0, leader: status.leader.map(|leader| leader.0), members }
+}
+
+fn has_disk_trouble(member: &ClusterMember) -> bool {
+    let storage = member.health.as_ref().map(|health| &health.storage);
+    !matches!(storage, None | Some(StorageState::Memory | StorageState::Ok))
+}
+
+fn mode_of(status: Option<&ClusterStatus>) -> Mode {
+    let Some(status) = status else { return Mode::Standalone };
     let own = status.members.iter().find(|member| member.info.node_id == status.node_id);
     if !status.quorum || status.phase != Phase::Member {
         Mode::CutOff
@@ -152,6 +225,7 @@ impl Heartbeat {
             node: Arc::clone(node),
             connection: node.connect()?,
             count: 0,
+            had_quorum: Instant::now(),
             search: Search { began: Instant::now(), after: None },
             has_warned: false,
         };
@@ -175,15 +249,16 @@ struct Beats {
     node: Arc<NodeState>,
     connection: Connection,
     count: u64,
+    had_quorum: Instant,
     search: Search,
     has_warned: bool,
 }
 
-/// A tick under way, and the sessions that it reports.
+/// A tick under way.
 struct Tick {
     call: Call,
-    heard: Vec<i64>,
-    began: Instant,
+    /// It reports the signs of life up to this time, if any.
+    heard_ms: Option<u64>,
 }
 
 impl Beats {
@@ -192,14 +267,16 @@ impl Beats {
         while !self.node.is_stopped.load(Relaxed) {
             if Instant::now() >= next_beat {
                 next_beat = Instant::now() + self.node.options.heartbeat;
-                self.node.look_at_database();
-                tick = tick.or_else(|| self.next_tick());
+                self.node.look_at_memory();
+                self.exchange_reports();
+                let next = self.look_at_tree(tick.is_none());
+                tick = tick.or(next);
             }
-            if let Some(Tick { call, heard, began }) = &mut tick
+            if let Some(Tick { call, heard_ms }) = &mut tick
                 && let Some(outcome) = call.poll(&self.node.database, &waker)
             {
-                self.settle(outcome.err(), heard, *began);
-                tick = None;
+                let has_more = self.settle(outcome, *heard_ms);
+                tick = has_more.then(|| self.tick(None, &[]));
             }
             let until_beat = next_beat.saturating_duration_since(Instant::now());
             let pause = tick.as_ref().and_then(|tick| tick.call.pause());
@@ -207,14 +284,56 @@ impl Beats {
         }
     }
 
-    /// A tree without sessions causes no calls, and so no writes to a disk.
-    fn next_tick(&mut self) -> Option<Tick> {
+    fn exchange_reports(&mut self) {
+        let status = self.node.database.cluster_status();
+        let view = status.as_ref().map(view_of).unwrap_or_default();
+        self.set_mode(status.as_ref(), &view);
+        let (node, cluster) = (&self.node, self.node.database.cluster());
+        let posts = cluster.iter().flat_map(|cluster| cluster.take_posts(TOPIC));
+        let posts: Vec<_> = posts.map(|(from, bytes)| (from.0, bytes)).collect();
+        let signs = std::mem::take(&mut *node.heard.lock());
+        let mut ledger = node.timekeeper.ledger.lock();
+        let reports = ledger.exchange(node.timekeeper.now_ms(), view, posts, signs);
+        match &status {
+            None => ledger.lead((0, 0)),
+            Some(_) if node.mode() == Mode::CutOff => ledger.note_closed(),
+            Some(it) if it.leader == Some(it.node_id) => ledger.lead((it.epoch.counter, it.term)),
+            Some(_) => {}
+        }
+        *node.doubt.lock() = ledger.doubt();
+        drop(ledger);
+        let Some(cluster) = cluster else { return };
+        for (to, report) in reports {
+            let _ = cluster.post(NodeId(to), TOPIC, report); // refused for a node just removed
+        }
+    }
+
+    /// A node that reaches a majority and lacks only their disks keeps its role through a stall.
+    fn set_mode(&mut self, status: Option<&ClusterStatus>, view: &View) {
+        let mode = mode_of(status);
+        if mode != Mode::CutOff {
+            self.had_quorum = Instant::now();
+        } else if let Some(status) = status.filter(|status| status.phase == Phase::Member)
+            && view.is_majority(|member| member.is_connected)
+        {
+            let is_disk = status.members.iter().any(has_disk_trouble);
+            let limit = if is_disk { self.node.options.patience() } else { HEALTH_DELAY };
+            if self.had_quorum.elapsed() < limit {
+                return;
+            }
+        }
+        *self.node.mode.lock() = mode;
+    }
+
+    /// Returns a tick, if one may begin and has work. So idle sessions cause no writes to a disk.
+    fn look_at_tree(&mut self, may_tick: bool) -> Option<Tick> {
         let Self { node, connection, search, count, .. } = self;
         *count += 1;
-        let leads = matches!(node.mode(), Mode::Leader | Mode::Standalone);
+        let leads = may_tick && matches!(node.mode(), Mode::Leader | Mode::Standalone);
         let looked = node.read(connection, |tree| {
+            node.timekeeper.ledger.lock().look(&tree)?;
             let due = if leads { search.go_on(&tree, &node.options)? } else { Vec::new() };
-            Ok::<_, Error>((tree.needs_ticks()?, due))
+            Ok::<_, Error>((tree.needs_head()?, tree.totals()?.sessions > 0, due))
         });
         if let Err(Error::Database(error)) = &looked
             && matches!(**error, quorate::Error::Begin(BeginError::Closed))
@@ -224,29 +343,42 @@ impl Beats {
         }
         let looked =
             looked.inspect_err(|error| warn!(%error, "the heartbeat cannot read the tree"));
-        let (is_needed, due) = looked.unwrap_or_default();
-        let heard: Vec<i64> = node.heard.lock().drain().collect();
+        let (needs_head, has_sessions, due) = looked.unwrap_or_default();
+        let ledger = node.timekeeper.ledger.lock();
+        let heard = ledger.has_outsider().then(|| ledger.unconfirmed());
+        let has_work = !due.is_empty() || leads && (needs_head || !ledger.overdue().is_empty());
+        drop(ledger);
         // Followers keep the leader's clock going too, in case the leader has no heartbeat.
-        let has_turn = leads || count.is_multiple_of(expiry::GAP_HEARTBEATS);
-        if !heard.is_empty() {
-            node.unconfirmed_since.lock().get_or_insert_with(Instant::now);
-        } else if due.is_empty() && !(is_needed && has_turn) {
-            return None;
-        }
-        let heartbeat_ms = node.options.heartbeat.as_millis() as u64;
-        let args =
-            expiry::arguments(heartbeat_ms, &heard, &due, node.options.unused_container_ms());
-        Some(Tick { call: Call::new(TICK, node.rules(), args), heard, began: Instant::now() })
+        let has_turn = leads || count.is_multiple_of(GAP_HEARTBEATS);
+        let must_report = (heard.as_ref()).is_some_and(|(heard, _)| {
+            !heard.is_empty() || (needs_head || has_sessions) && has_turn
+        });
+        (may_tick && (has_work || must_report)).then(|| self.tick(heard, &due))
     }
 
-    fn settle(&mut self, error: Option<CallError>, heard: &[i64], began: Instant) {
-        let Some(error) = error else {
-            let has_more = !self.node.heard.lock().is_empty();
-            *self.node.unconfirmed_since.lock() = has_more.then_some(began);
-            self.has_warned = false;
-            return;
+    fn tick(&self, heard: Option<(Vec<i64>, u64)>, due: &[String]) -> Tick {
+        let (options, (heard, heard_ms)) = (&self.node.options, heard.unzip());
+        let (heartbeat_ms, heard) =
+            (options.heartbeat.as_millis() as u64, heard.unwrap_or_default());
+        let args = expiry::arguments(heartbeat_ms, &heard, due, options.unused_container_ms());
+        Tick { call: Call::new(TICK, self.node.rules(), args), heard_ms }
+    }
+
+    /// Returns whether the next tick is due at once.
+    fn settle(&mut self, outcome: Result<Vec<u8>, CallError>, heard_ms: Option<u64>) -> bool {
+        let error = match outcome {
+            Ok(answer) => {
+                if let Some(heard_ms) = heard_ms {
+                    let mut ledger = self.node.timekeeper.ledger.lock();
+                    ledger.confirm_by_call(heard_ms);
+                    *self.node.doubt.lock() = ledger.doubt();
+                }
+                self.has_warned = false;
+                // Beside an outsider the next tick has signs of life to carry.
+                return answer == expiry::MORE && heard_ms.is_none();
+            }
+            Err(error) => error,
         };
-        self.node.hear(heard.iter().copied());
         if error == CallError::Stopped || std::mem::replace(&mut self.has_warned, true) {
             debug!(%error, "the heartbeat does not reach the leader");
         } else if matches!(error, CallError::UnknownProcedure { .. }) {
@@ -254,6 +386,7 @@ impl Beats {
         } else {
             warn!(%error, "the heartbeat does not reach the leader");
         }
+        false
     }
 }
 

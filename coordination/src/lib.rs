@@ -29,6 +29,7 @@ mod coordination;
 mod error;
 mod heartbeat;
 mod leader;
+mod liveness;
 pub mod migration;
 mod options;
 mod path;

@@ -26,9 +26,13 @@ pub struct TreeOptions {
     /// How long after its last change a container that never had a child is deleted
     /// (`znode.container.maxNeverUsedIntervalMs`); default none, which keeps it.
     pub unused_container_limit: Option<Duration>,
-    /// How often the node tells the leader which sessions are alive; default 250 ms, from 10 ms to
+    /// How often the node tells the others which sessions are alive; default 250 ms, from 10 ms to
     /// 1 s. A silent session ends two to four such intervals after its timeout.
     pub heartbeat: Duration,
+    /// The longest stall of nodes or disks through which a server keeps its connections (`tickTime`
+    /// times `syncLimit`); default 10 s, at most a day. The links between the nodes must last as
+    /// long: give [`TreeOptions::patience`] to `ClusterParams::with_link_silence`.
+    pub stall_limit: Duration,
     /// The size of the journal from which watches resume; default 4 MiB, at least 64 KiB. A change
     /// takes the bytes of its path and 21 to 85 more. A small database gives it at most 2.5 %.
     pub journal_bytes: u32,
@@ -46,6 +50,7 @@ impl Default for TreeOptions {
             collect_interval: Duration::from_secs(60),
             unused_container_limit: None,
             heartbeat: Duration::from_millis(250),
+            stall_limit: Duration::from_secs(10),
             journal_bytes: 4 << 20,
             max_ephemerals: 250_000,
             max_sessions: 1_000_000,
@@ -58,6 +63,11 @@ fn expect(holds: bool, rule: &str) -> Result<(), Error> {
 }
 
 impl TreeOptions {
+    /// `stall_limit`, and a fifth more for the election that may follow a stall.
+    pub fn patience(&self) -> Duration {
+        self.stall_limit.saturating_add(self.stall_limit / 5)
+    }
+
     /// `unused_container_limit` as the tree takes it: 0 for none.
     pub(crate) fn unused_container_ms(&self) -> i64 {
         let limit = self.unused_container_limit;
@@ -67,6 +77,7 @@ impl TreeOptions {
     pub(crate) fn validate(&self) -> Result<(), Error> {
         let heartbeat_ms = self.heartbeat.as_millis();
         expect((10..=1000).contains(&heartbeat_ms), "heartbeat must be from 10 ms to 1 s")?;
+        expect(self.stall_limit.as_secs() <= 86_400, "stall_limit must be at most a day")?;
         expect(self.journal_bytes >= 64 << 10, "journal_bytes must be at least 65536")?;
         expect(self.max_ephemerals <= 500_000, "max_ephemerals must be at most 500000")
     }

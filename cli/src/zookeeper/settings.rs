@@ -17,6 +17,9 @@ use super::{dialect, folder, security};
 const DAY_MS: u64 = 86_400_000;
 const INT_MAX: usize = i32::MAX as usize;
 
+/// The ticks of a stall that a server sits out, as in ZooKeeper's sample file.
+const SYNC_LIMIT: usize = 5;
+
 /// The longest time between a write and its sync with `forceSync=no`.
 const RELAXED_SYNC: Duration = Duration::from_secs(1);
 
@@ -83,7 +86,7 @@ impl Settings {
         let [data_dir, log_dir] = ["dataDir", "dataLogDir"].map(|it| from.text(it).map(Path::new));
         let tick_ms = from.number("tickTime", 1..=DAY_MS)?.unwrap_or(3000);
         let database = database(from, data_dir, log_dir)?;
-        let ensemble = Ensemble::new(from, data_dir)?;
+        let mut ensemble = Ensemble::new(from, data_dir)?;
         let mut server = server(from, tick_ms as i32)?;
         security::authentication(from, &mut server)?;
         server.server_id = ensemble.as_ref().and_then(|it| u8::try_from(it.myid).ok());
@@ -92,7 +95,14 @@ impl Settings {
         let own = own.or(servers(from)?.0.into_values().next());
         // A session that is shorter than the usual two ticks needs quicker heartbeats.
         let pace_ms = tick_ms.min(server.min_session_timeout_ms as u64 / 2);
-        let (tree, ports) = (tree(from, pace_ms)?, Ports::new(from, own.as_ref())?);
+        let (mut tree, ports) = (tree(from, pace_ms)?, Ports::new(from, own.as_ref())?);
+        let ticks = from.limit("syncLimit")?.filter(|ticks| *ticks > 0).unwrap_or(SYNC_LIMIT);
+        tree.stall_limit = Duration::from_millis(DAY_MS.min(tick_ms * ticks as u64));
+        if let Some(Ensemble { params, .. }) = &mut ensemble {
+            let patience_ms = DAY_MS.min(tree.patience().as_millis() as u64);
+            *params = params.clone().with_link_silence(patience_ms);
+            params.commit_limit_ms = params.commit_limit_ms.max(patience_ms);
+        }
         let (data_dir, log_dir) = (data_dir.map(PathBuf::from), log_dir.map(PathBuf::from));
         let status_port = StatusPort::new(from)?;
         let needs_initialize = !is_on_by_default(from, "db.autocreate")? && ensemble.is_some();

@@ -209,3 +209,19 @@ fn the_status_port_is_off_until_named_and_beyond_loopback_only_if_allowed() {
     let open = settings("quorate.statusAddress=0.0.0.0:9464\nquorate.statusInsecure=true").unwrap();
     assert!(open.status_port.unwrap().options.insecure && !open.server.insecure);
 }
+
+#[test]
+fn the_patience_follows_tick_time_and_sync_limit() {
+    for (lines, stall_ms) in [
+        ("tickTime=2000\nsyncLimit=15", 30_000),
+        ("tickTime=500", 2_500),
+        ("syncLimit=0", 15_000),
+        ("tickTime=86400000\nsyncLimit=2147483647", 86_400_000),
+    ] {
+        let Settings { tree, ensemble, .. } = settings(&format!("{THREE}{lines}")).unwrap();
+        assert_eq!(tree.stall_limit, Duration::from_millis(stall_ms), "{lines}");
+        let params = ensemble.unwrap().params;
+        assert!(params.commit_limit_ms >= stall_ms && params.election_timeout_ms == 300);
+    }
+    assert!(settings("syncLimit=soon").is_err_and(|it| it.to_string().contains("syncLimit")));
+}

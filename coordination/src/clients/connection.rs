@@ -13,6 +13,7 @@ use super::login::Login;
 use super::outbox::Outbox;
 use super::traffic::{LastReply, Traffic};
 use super::{Common, ConnectionId, Errand, Service};
+use crate::liveness::Sign;
 use crate::tree::Tree;
 use crate::wire::connect::{Connect, Password};
 
@@ -73,6 +74,10 @@ pub(crate) struct Connection {
     pub(super) is_parked: bool,
     /// The session has ended or moved. The replies of the call under way are still due.
     pub(super) is_superseded: bool,
+    /// The first request is a `Close`, and the session is ending in pieces.
+    pub(super) is_leaving: bool,
+    /// The client has shown the password of the session that it asks to resume.
+    is_returning: bool,
     pub(super) has_hung_up: bool,
     /// The output waits for a later sweep, because it ends with a failed SASL login.
     pub(super) is_muted: bool,
@@ -107,6 +112,8 @@ impl Connection {
             fresh: 0,
             is_parked: false,
             is_superseded: false,
+            is_leaving: false,
+            is_returning: false,
             has_hung_up: false,
             is_muted: false,
             is_in_line: false,
@@ -148,11 +155,17 @@ impl Connection {
 
     /// Does all that can be done without the leader. Returns whether another step may do more.
     pub(super) fn step(&mut self, tree: &Tree<'_>, common: &mut Common) -> bool {
-        if self.is_superseded && self.flight.is_none() {
+        if self.is_leaving {
+            self.leave(tree, common);
+        } else if self.is_superseded && self.flight.is_none() {
             self.close(common);
         }
         if self.stage == Stage::Greeting {
             self.greet(common);
+            if matches!(self.stage, Stage::Admitting { is_new: false, .. }) {
+                let stored = tree.session(self.connect.session).ok().flatten();
+                self.is_returning = stored.is_some_and(|it| it.password == self.connect.password);
+            }
         }
         if self.takes_requests() {
             self.take_requests(common);
@@ -162,6 +175,9 @@ impl Connection {
             self.queued() > 0 || matches!(self.stage, Stage::Word | Stage::Admitting { .. });
         let goes_on = answered > 0 && (self.inbox.is_stalled || self.can_answer_here(common));
         if self.has_hung_up && !is_waiting && !goes_on {
+            if matches!(self.stage, Stage::Open { .. }) {
+                common.heard.push((self.connect.session, Sign::Left));
+            }
             self.close(common);
         }
         goes_on
@@ -227,9 +243,7 @@ impl Connection {
             Ok(count) => {
                 self.count_received(count as u64, common);
                 if is_logged_in && common.now_ms >= self.heard_ms + REPORT_MS {
-                    self.heard_ms = common.now_ms;
-                    let is_stored = matches!(self.stage, Stage::Open { .. });
-                    common.heard.extend(is_stored.then_some(self.connect.session));
+                    self.give_sign(common);
                 }
             }
             Err(length) => {
@@ -237,6 +251,21 @@ impl Connection {
                 self.complain(common, &reason);
             }
         }
+    }
+
+    pub(super) fn give_sign(&mut self, common: &mut Common) {
+        self.heard_ms = common.now_ms;
+        if self.is_returning || matches!(self.stage, Stage::Open { .. }) {
+            common.heard.push((self.connect.session, Sign::Client));
+        }
+    }
+
+    /// Whether the client waits for the leader, or for room. Its silence is not its fault then.
+    pub(super) fn is_kept_waiting(&self) -> bool {
+        let waits_for_room = self.inbox.is_stalled && !self.outbox.has_backlog();
+        matches!(self.stage, Stage::Admitting { .. } | Stage::Open { .. })
+            && !self.has_hung_up
+            && (self.flight.is_some() || self.is_in_line || self.is_leaving || waits_for_room)
     }
 
     fn count_received(&mut self, count: u64, common: &mut Common) {
@@ -287,7 +316,7 @@ impl Connection {
             }
             Stage::Open { .. } => {
                 let unconfirmed_ms = unconfirmed_ms.min(common.now_ms - self.accepted_ms);
-                silent_ms > timeout_ms || unconfirmed_ms > timeout_ms / 2
+                silent_ms > timeout_ms || unconfirmed_ms > common.patience.limit_ms(timeout_ms)
             }
             _ => silent_ms > timeout_ms,
         }

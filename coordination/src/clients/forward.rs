@@ -4,7 +4,7 @@ use super::Common;
 use super::connection::{Connection, Flight, Stage};
 use super::inbox::Route;
 use crate::error::ErrorCode;
-use crate::leader::writes::{self, Answer, CALL_BYTES};
+use crate::leader::writes::{self, Answer, CALL_BYTES, ENDING};
 use crate::tree::Tree;
 use crate::wire::connect::Connect;
 use crate::wire::jute::{Reader, Writer};
@@ -83,6 +83,10 @@ impl Connection {
             return self.close(common);
         }
         self.outbox.release(answer.zxid);
+        if answer.body == ENDING && self.inbox.queue.front().is_some_and(|it| it.op == op::CLOSE) {
+            self.is_leaving = true;
+            return;
+        }
         let request = self.pop(answer.zxid, common);
         self.outbox.bytes.frame(|out| {
             out.int(request.xid).long(answer.zxid).int(answer.code).raw(answer.body);
@@ -90,6 +94,19 @@ impl Connection {
         if request.op == op::CLOSE {
             self.close(common);
         }
+    }
+
+    /// Answers the `Close` of a large session once its last piece is gone.
+    pub(super) fn leave(&mut self, tree: &Tree<'_>, common: &mut Common) {
+        if self.stage != Stage::Closing && matches!(tree.session(self.connect.session), Ok(None)) {
+            self.pass_on(&Answer { zxid: common.follower.zxid(), code: 0, body: &[] }, common);
+        }
+    }
+
+    /// Notes whether the session has ended or moved, where the journal cannot have told.
+    pub(super) fn check_owner(&mut self, owner: i64, tree: &Tree<'_>) {
+        let stored = tree.session(self.connect.session).ok().flatten();
+        self.is_superseded = stored.is_none_or(|stored| stored.owner != owner);
     }
 
     fn admitted(
@@ -104,8 +121,8 @@ impl Connection {
                 self.stage = Stage::Open { owner };
                 common.sessions.insert((self.connect.session, self.id));
                 // The journal was followed before this connection knew its owner.
-                let stored = tree.session(self.connect.session).ok().flatten();
-                self.is_superseded = stored.is_none_or(|stored| stored.owner != owner);
+                self.check_owner(owner, tree);
+                self.give_sign(common);
                 if !is_told {
                     self.tell_session(common);
                 }
@@ -115,6 +132,8 @@ impl Connection {
                 expired.encode_reply(&mut self.outbox.bytes);
                 self.close(common);
             }
+            // The session is ending in pieces. The client hears of that at a later attempt.
+            (Some(ErrorCode::SessionMoved), _) => self.close(common),
             (Some(ErrorCode::BadVersion), _) => self.complain(
                 common,
                 "it has seen a zxid that this cluster never gave out; restart the client",

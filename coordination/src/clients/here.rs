@@ -31,7 +31,7 @@ impl Connection {
     }
 
     pub(super) fn is_free(&self) -> bool {
-        self.flight.is_none() && !self.is_parked && !self.outbox.has_backlog()
+        self.flight.is_none() && !self.is_parked && !self.is_leaving && !self.outbox.has_backlog()
     }
 
     pub(super) fn can_answer_here(&self, common: &Common) -> bool {

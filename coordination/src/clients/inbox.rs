@@ -169,6 +169,11 @@ impl Inbox {
         self.reserved > 0 && !self.is_stalled && now_ms - self.reserved_ms > allowed_ms
     }
 
+    /// The server has not read for so long.
+    pub(super) fn pardon(&mut self, pause_ms: u64, now_ms: u64) {
+        self.reserved_ms = now_ms.min(self.reserved_ms + pause_ms);
+    }
+
     pub(super) fn pop(&mut self, load: &mut Load) -> Option<Queued> {
         let request = self.queue.pop_front()?;
         load.requests -= 1;

@@ -37,6 +37,7 @@ use self::watches::Watches;
 use crate::acl::{Acl, Id, permits};
 use crate::error::{Error, ErrorCode};
 use crate::leader::writes::{self, CALL_BYTES};
+use crate::liveness::{Patience, Sign};
 use crate::options::{Reconfig, ServerOptions};
 use crate::tree::Tree;
 use crate::tree::journal::{Change, Event, Follower};
@@ -89,7 +90,8 @@ pub(crate) struct Common {
     pub(crate) failed_logins: u64,
     pub(crate) complaints: Complaints,
     /// The sessions that gave a sign of life, for the server to take.
-    pub(crate) heard: Vec<i64>,
+    pub(crate) heard: Vec<(i64, Sign)>,
+    pub(crate) patience: Patience,
     pub(crate) errands: Vec<Errand>,
     follower: Follower,
     load: Load,
@@ -127,6 +129,7 @@ impl Clients {
             failed_logins: 0,
             complaints: Complaints::default(),
             heard: Vec::new(),
+            patience: Patience::default(),
             errands: Vec::new(),
             follower: Follower::at(tree)?,
             load: Load::default(),
@@ -257,12 +260,24 @@ impl Clients {
         }
     }
 
+    /// This server has stood still for so long. That was no silence of its clients.
+    pub(crate) fn pardon(&mut self, pause_ms: u64) {
+        let now_ms = self.common.now_ms;
+        for connection in self.connections.values_mut() {
+            connection.heard_ms = now_ms.min(connection.heard_ms + pause_ms);
+            connection.inbox.pardon(pause_ms, now_ms);
+        }
+    }
+
     /// Ends overdue connections, and takes the buffers of idle ones.
     pub(crate) fn sweep(&mut self, unconfirmed_ms: u64) {
         for (id, connection) in &mut self.connections {
             if connection.is_muted && self.common.now_ms - connection.heard_ms >= FAILED_LOGIN_MS {
                 connection.is_muted = false;
                 self.due.push(*id);
+            }
+            if connection.is_kept_waiting() {
+                connection.give_sign(&mut self.common);
             }
             if connection.is_overdue(&self.common, unconfirmed_ms) {
                 connection.abort(&mut self.common);
@@ -320,12 +335,37 @@ impl Clients {
             Change::Znode(event) => self.fire(&event),
             Change::Session { id, owner } => self.supersede(id, owner),
         });
-        self.common.follower = follower;
-        if followed.is_err() {
-            if !self.common.sessions.is_empty() {
-                tracing::warn!("this node has skipped changes of the tree: its clients reconnect");
+        let before = std::mem::replace(&mut self.common.follower, follower);
+        match followed {
+            Ok(()) => {}
+            Err(Error::TooOld { .. }) if follower.is_after(&before) => self.skip_changes(tree),
+            Err(_) => {
+                if !self.common.sessions.is_empty() {
+                    tracing::warn!(
+                        "this node has skipped changes of the tree: its clients reconnect"
+                    );
+                }
+                self.close_sessions();
             }
-            self.close_sessions();
+        }
+    }
+
+    /// The journal no longer has all changes since the last turn. Only watches can have missed one.
+    fn skip_changes(&mut self, tree: &Tree<'_>) {
+        if !self.common.watches.is_empty() {
+            tracing::warn!(
+                "this node has skipped changes of the tree: its clients with watches reconnect; a \
+                 larger journal (journal_bytes, quorate.journalBytes) would keep them"
+            );
+        }
+        for id in self.connections.keys().copied().collect::<Vec<_>>() {
+            self.with(id, |connection, common| {
+                if common.watches.has_watcher(id) {
+                    connection.close(common);
+                } else if let Stage::Open { owner } = connection.stage {
+                    connection.check_owner(owner, tree);
+                }
+            });
         }
     }
 

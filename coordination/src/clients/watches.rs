@@ -59,6 +59,10 @@ impl Watches {
         Self { max_paths, ..Self::default() }
     }
 
+    pub(crate) fn has_watcher(&self, watcher: Watcher) -> bool {
+        self.by_watcher.contains_key(&watcher)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.by_path.is_empty()
     }

@@ -1,20 +1,20 @@
 //! The two procedures that the leader runs for all nodes, in a queue of their own.
 //!
-//! [`writes`] does the requests that a node has gathered from its clients. [`expiry`] hears which
-//! sessions are alive and ends the others. [`call`] is the caller's side of both.
+//! [`writes`] does the requests that a node has gathered from its clients. [`expiry`] ends the
+//! sessions that have been silent. [`call`] is the caller's side of both.
 
 pub(crate) mod call;
 pub(crate) mod expiry;
 pub(crate) mod writes;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use parking_lot::Mutex;
 use quorate::Database;
 
-use self::expiry::Timers;
 use crate::error::Error;
+use crate::heartbeat::Timekeeper;
+use crate::liveness::Ledger;
 use crate::tree::{Indexes, Rules, Tree};
 use crate::wire::jute::{Malformed, Reader, Writer};
 
@@ -30,24 +30,24 @@ pub(crate) const TICK: &str = "quorate.tree.tick.1";
 pub(crate) struct Leader<'t> {
     pub(crate) tree: Tree<'t>,
     pub(crate) rules: Rules,
-    /// The wall clock, for Stats and TTLs. Sessions are timed by `timers` alone.
+    /// The wall clock, for Stats and TTLs. Sessions are timed by the ledger alone.
     pub(crate) time_ms: i64,
-    pub(crate) timers: &'t mut Timers,
+    /// The heartbeat needs it too, so no procedure holds it while it writes.
+    pub(crate) ledger: &'t Mutex<Ledger>,
 }
 
 type Procedure = fn(Leader<'_>, &[u8]) -> Result<Vec<u8>, Error>;
 
-pub(crate) fn register(database: &Database, indexes: Indexes, heartbeat_ms: u64) {
-    let (timers, start) = (Arc::new(Mutex::new(Timers::new(heartbeat_ms))), Instant::now());
+pub(crate) fn register(database: &Database, indexes: Indexes, timekeeper: &Arc<Timekeeper>) {
     for (name, procedure) in [(WRITE, writes::run as Procedure), (TICK, expiry::run)] {
-        let timers = Arc::clone(&timers);
+        let timekeeper = Arc::clone(timekeeper);
         database.register_in(QUEUE, name, move |tx, args, context| {
             let mut args = Reader(args);
             let rules = decode_rules(&mut args).map_err(Error::from)?;
-            let timers = &mut *timers.lock();
-            timers.advance((context.epoch(), context.term()), start.elapsed().as_millis() as u64);
+            let ledger = &timekeeper.ledger;
+            ledger.lock().begin_call((context.epoch(), context.term()), timekeeper.now_ms());
             let (tree, time_ms) = (Tree::new(tx, &indexes), context.time_ms() as i64);
-            Ok(procedure(Leader { tree, rules, time_ms, timers }, args.0)?)
+            Ok(procedure(Leader { tree, rules, time_ms, ledger }, args.0)?)
         });
     }
 }

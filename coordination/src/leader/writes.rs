@@ -5,9 +5,12 @@
 //! requests of the call nothing. The answer may end early, but not before its first frame; the
 //! caller sends the other requests again.
 
+use parking_lot::Mutex;
+
 use super::Leader;
 use crate::acl::Id;
 use crate::error::{Error, ErrorCode};
+use crate::liveness::Ledger;
 use crate::tree::{Caller, TreeWriter};
 use crate::wire::connect::Connect;
 use crate::wire::jute::{Malformed, Reader, Writer};
@@ -19,6 +22,10 @@ pub(crate) const CALL_BYTES: usize = 1 << 20;
 
 /// Each part of a multi may be answered with a Stat, and all must fit into the answer of a call.
 const MULTI_PARTS_MAX: usize = 100_000;
+
+/// The body of the answer to a `Close` whose session ends in pieces. The client's reply must wait
+/// for the last piece.
+pub(crate) const ENDING: &[u8] = &[1];
 
 const OPEN: u8 = 1;
 const RESUME: u8 = 2;
@@ -84,30 +91,30 @@ fn decode(args: &[u8]) -> Result<Vec<Group<'_>>, Malformed> {
 }
 
 pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
-    let Leader { tree, rules, time_ms, timers } = leader;
+    let Leader { tree, rules, time_ms, ledger } = leader;
     let groups = decode(args)?;
     TreeWriter::run(tree, rules, time_ms, |writer| {
         let mut out = Vec::with_capacity(args.len().min(CALL_BYTES));
         for group in &groups {
             match group {
                 Group::Connect { connect, is_new } => frame(writer, &mut out, |writer, out| {
-                    out.long(admit(writer, connect, *is_new)?);
-                    timers.start(connect.session, connect.timeout_ms);
+                    let owner = admit(writer, connect, *is_new)?;
+                    keep_alive(writer, ledger, connect.session, owner, connect.timeout_ms);
+                    out.long(owner);
                     Ok(())
                 })?,
                 Group::Requests { session, owner, ids, requests } => {
                     let present = writer.session(*session)?;
                     let present_owner = present.map(|session| session.owner);
-                    // A client counts its lease from a request that the leader has answered.
                     if let Some(present) = present.filter(|it| it.owner == *owner) {
-                        timers.start(present.id, present.timeout_ms);
+                        keep_alive(writer, ledger, present.id, *owner, present.timeout_ms);
                     }
                     for request in requests {
                         writer.act_for(Caller { session: *session, ids });
                         frame(writer, &mut out, |writer, out| match present_owner {
                             None => Err(ErrorCode::SessionExpired.at("")),
                             Some(now) if now != *owner => Err(ErrorCode::SessionMoved.at("")),
-                            Some(_) => answer(writer, request, out),
+                            Some(_) => answer(writer, ledger, *session, request, out),
                         })?;
                         if out.len().max(writer.work_bytes()) >= CALL_BYTES {
                             return Ok(out);
@@ -118,6 +125,19 @@ pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
         }
         Ok(out)
     })
+}
+
+/// A client counts its lease from a request that the leader has answered.
+fn keep_alive(
+    writer: &mut TreeWriter<'_>,
+    ledger: &Mutex<Ledger>,
+    session: i64,
+    owner: i64,
+    timeout_ms: i32,
+) {
+    if ledger.lock().answer(session, timeout_ms, writer.record_number()) {
+        writer.note_session(session, owner);
+    }
 }
 
 fn frame<'t>(
@@ -150,7 +170,13 @@ fn admit(writer: &mut TreeWriter<'_>, connect: &Connect, is_new: bool) -> Result
     }
 }
 
-fn answer(writer: &mut TreeWriter<'_>, request: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+fn answer(
+    writer: &mut TreeWriter<'_>,
+    ledger: &Mutex<Ledger>,
+    session: i64,
+    request: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), Error> {
     let request = Request::decode(request)?;
     if matches!(&request, Request::Multi(parts) if parts.len() > MULTI_PARTS_MAX) {
         return Err(ErrorCode::BadArguments.at(""));
@@ -158,5 +184,12 @@ fn answer(writer: &mut TreeWriter<'_>, request: &[u8], out: &mut Vec<u8>) -> Res
     if request.is_write() {
         writer.next_zxid();
     }
-    writer.answer(&request, out)
+    if !matches!(request, Request::Close) {
+        return writer.answer(&request, out);
+    }
+    let in_pieces = !ledger.lock().has_outsider();
+    if !writer.end_session(session, in_pieces)? {
+        out.raw(ENDING);
+    }
+    Ok(())
 }

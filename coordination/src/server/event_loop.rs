@@ -33,6 +33,9 @@ const WAKER: Token = Token(usize::MAX);
 /// The longest wait, which is also the time between two looks at all deadlines.
 const SWEEP: Duration = Duration::from_millis(100);
 
+/// A longer time between two turns was a pause of the server.
+const PAUSE_MS: u64 = 500;
+
 /// One turn reads so many bytes of a connection, and accepts so many connections of a port.
 const READ_BYTES: usize = 64 << 10;
 const ACCEPTS: usize = 64;
@@ -107,6 +110,8 @@ pub(super) struct EventLoop {
     /// Wakes the loop for other nodes' writes. It exists only while a client has a watch.
     changes: Option<Subscription>,
     started: Instant,
+    /// The end of the last pause.
+    woke: Instant,
     next_sweep: Instant,
     is_stopped: bool,
 }
@@ -147,6 +152,7 @@ impl EventLoop {
             call: None,
             changes: None,
             started: Instant::now(),
+            woke: Instant::now(),
             next_sweep: Instant::now(),
             is_stopped: false,
         };
@@ -196,8 +202,8 @@ impl EventLoop {
 
     fn turn(&mut self, buffer: &mut [u8]) -> Result<(), Error> {
         let now = Instant::now();
-        self.clients.common.now_ms = (now - self.started).as_millis() as u64;
-        self.clients.set_service(self.service());
+        self.set_time(now);
+        self.set_service();
         while let Ok(task) = self.tasks.try_recv() {
             task(self);
         }
@@ -227,17 +233,32 @@ impl EventLoop {
         self.subscribe()
     }
 
-    fn service(&self) -> Service {
-        match self.node.mode() {
+    fn set_time(&mut self, now: Instant) {
+        let now_ms = (now - self.started).as_millis() as u64;
+        let gap_ms = now_ms - std::mem::replace(&mut self.clients.common.now_ms, now_ms);
+        if gap_ms > PAUSE_MS {
+            self.clients.pardon(gap_ms - SWEEP.as_millis() as u64);
+            self.woke = now;
+        }
+    }
+
+    fn set_service(&mut self) {
+        let service = match self.node.mode() {
             Mode::CutOff if self.clients.common.options.serves_read_only => Service::ReadOnly,
             Mode::CutOff => Service::None,
             _ => Service::Full,
+        };
+        self.clients.set_service(service);
+        if let Some(call) = self.call.as_mut().filter(|_| service != Service::Full) {
+            call.give_up();
         }
     }
 
     fn sweep(&mut self, now: Instant) {
         self.next_sweep = now + SWEEP;
-        self.clients.sweep(self.node.unconfirmed_for().as_millis() as u64);
+        self.clients.common.patience = self.node.patience();
+        // A paused server has answered no ping, so its clients have counted that time themselves.
+        self.clients.sweep(self.node.unconfirmed_for().min(now - self.woke).as_millis() as u64);
         self.changes.take_if(|_| self.clients.common.watches.is_empty());
         // An accept that failed for lack of descriptors is not reported again.
         self.listeners.iter_mut().for_each(|listener| listener.is_ready = true);
@@ -261,7 +282,8 @@ impl EventLoop {
     fn send_call(&mut self) {
         let Some(args) = self.clients.next_call() else { return };
         let allows_ephemerals = !self.clients.common.options.refuses_ephemerals;
-        self.call = Some(Call::new(WRITE, Rules { allows_ephemerals, ..self.node.rules() }, args));
+        let call = Call::new(WRITE, Rules { allows_ephemerals, ..self.node.rules() }, args);
+        self.call = Some(call.outlasting(self.node.options.patience()));
         self.poll_call();
     }
 

@@ -5,7 +5,8 @@
 //! timeout. The arrival of the answer proves nothing: the process may have been paused meanwhile.
 //! Neither does a ping, which a server answers without the leader.
 //!
-//! While a lease exists, the session's link sends a `sync` whenever a confirmation is due.
+//! While a lease exists, the session's link sends a `sync` whenever a confirmation is due. A link
+//! within the process first tries the nodes' promises, which need no disk.
 
 use std::fmt;
 use std::sync::Arc;
@@ -84,6 +85,18 @@ impl Status {
     /// The links look at least six times in each timeout. A session that writes needs no `sync`.
     pub(super) fn is_confirmation_due(&self) -> bool {
         self.leases > 0 && self.unconfirmed_for() >= self.timeout() / 12
+    }
+
+    /// As [`Status::confirm`], for promises, which cannot revive a lease that has run out.
+    pub(super) fn prolong(&mut self, asked: Moment) {
+        if self.unconfirmed_for() < self.timeout() * 2 / 3 {
+            self.confirm(asked);
+        }
+    }
+
+    /// Whether the lease has enough time left to wait for promises.
+    pub(super) fn can_wait(&self) -> bool {
+        self.unconfirmed_for() < self.timeout() / 3
     }
 
     fn unconfirmed_for(&self) -> Duration {

@@ -23,6 +23,7 @@ use crate::error::{Error, ErrorCode};
 use crate::heartbeat::{Mode, thread_waker};
 use crate::leader::call::Call;
 use crate::leader::{WRITE, writes};
+use crate::liveness::Sign;
 use crate::tree::journal::{Change, Event, Follower, JOURNAL_CLASS};
 use crate::tree::{Caller, Tree};
 use crate::wire::connect::{Connect, Password};
@@ -31,6 +32,9 @@ use crate::wire::request::Request;
 
 /// A waiting caller looks this often whether the session was closed.
 const PAUSE: Duration = Duration::from_millis(20);
+
+/// Promises take up to three heartbeats, which is too long for a timeout shorter than so many.
+const PROMISE_HEARTBEATS: u32 = 16;
 
 pub(super) struct Local {
     coordination: Coordination,
@@ -58,7 +62,8 @@ pub(super) fn open(coordination: &Coordination, shared: &Arc<Shared>) -> Result<
     let connect = link.store_session()?;
     shared.lock().connect = connect;
     shared.enter(&mut shared.lock(), SessionState::Connected);
-    let keeper = Keeper { link: Arc::clone(&link), changes: None, resume: None, sync: None };
+    let keeper =
+        Keeper { link: Arc::clone(&link), changes: None, resume: None, sync: None, promises: None };
     let thread = thread::Builder::new().name("quorate-session".into()).spawn(|| keeper.run());
     *link.keeper.lock() = Some(thread.map_err(Error::io("starting a session's thread"))?);
     Ok(link)
@@ -147,8 +152,12 @@ impl Local {
         let (session, ids) = (status.connect.session, Arc::clone(&status.ids));
         let result = node.read(&mut connection, |tree| {
             let tree = tree.seen_by(Caller { session, ids: &ids });
-            if tree.session(session)?.is_none() {
-                self.shared.enter(&mut status, SessionState::Expired);
+            match tree.session(session)? {
+                None => self.shared.enter(&mut status, SessionState::Expired),
+                Some(it) if it.is_ending() => {
+                    self.shared.enter(&mut status, SessionState::Suspended)
+                }
+                Some(_) => {}
             }
             if status.state.has_ended() {
                 return Err(ErrorCode::SessionExpired.at("/"));
@@ -183,8 +192,12 @@ impl Local {
         let status = self.shared.connected(exchange.resume_deadline)?;
         let owner = self.owner.load(SeqCst);
         let call = self.request_call(&status, owner, exchange.encoded);
+        let session = status.connect.session;
         drop(status);
         let result = match self.wait(call, exchange.deadline) {
+            Ok(reply) if matches!(exchange.request, Request::Close) && reply.body.is_ok() => {
+                self.await_end(session, exchange.deadline).map(|()| reply)
+            }
             Ok(Reply { body: Err(ErrorCode::SessionMoved), .. }) => Err(Failure::NotDone),
             result => result,
         };
@@ -196,6 +209,17 @@ impl Local {
         }
         let _ = self.at_newest(|_, _| Ok(())); // the result stands even if the session has ended
         result
+    }
+
+    /// A large session ends in pieces, which go on even if the deadline passes.
+    fn await_end(&self, session: i64, deadline: Instant) -> Result<(), Failure> {
+        while self.coordination.read(|tree| tree.session(session))?.is_some() {
+            if !self.may_wait(deadline) {
+                return Err(Failure::InDoubt);
+            }
+            self.shared.pause(PAUSE);
+        }
+        Ok(())
     }
 
     fn may_wait(&self, deadline: Instant) -> bool {
@@ -273,6 +297,8 @@ struct Keeper {
     resume: Option<(Call, Moment)>,
     /// The `sync` that renews the leases, and when it was sent.
     sync: Option<(Call, Moment)>,
+    /// When the nodes were asked for their promises, also by the ledger's clock.
+    promises: Option<(Moment, u64)>,
 }
 
 impl Keeper {
@@ -297,9 +323,10 @@ impl Keeper {
 
     /// A long `silence` means that the process was paused, so the session may have expired.
     fn beat(&mut self, silence: Duration) {
-        let (node, shared) = (&self.link.coordination.node, &self.link.shared);
+        let link = Arc::clone(&self.link);
+        let (node, shared) = (&link.coordination.node, &link.shared);
         let mut status = shared.lock();
-        node.hear([status.connect.session]);
+        node.hear([(status.connect.session, Sign::Local)]);
         drop(status.table.take_removals());
         let is_late = node.unconfirmed_for().max(silence) > status.timeout() / 2;
         if is_late || node.mode() == Mode::CutOff {
@@ -307,16 +334,42 @@ impl Keeper {
         } else if status.state == SessionState::Suspended && self.resume.is_none() {
             self.resume = Some((self.link.connect_call(&status.connect, false), Moment::now()));
         }
-        let is_connected = status.state == SessionState::Connected;
-        if is_connected && self.sync.is_none() && status.is_confirmation_due() {
-            let (owner, sync) =
-                (self.link.owner.load(SeqCst), encode(&Request::Sync { path: "/" }));
-            self.sync = Some((self.link.request_call(&status, owner, &sync), Moment::now()));
+        if status.state == SessionState::Connected && status.leases > 0 {
+            self.renew_lease(&mut status);
         }
         if status.table.is_empty() {
             self.link.is_subscribed.store(false, SeqCst);
             drop(status);
             self.changes = None;
+        }
+    }
+
+    fn renew_lease(&mut self, status: &mut Status) {
+        let node = &self.link.coordination.node;
+        let mut ledger = node.timekeeper.ledger.lock();
+        if let Some((asked, at_ms)) = self.promises
+            && let Some(is_promised) = ledger.is_promised(at_ms)
+        {
+            self.promises = None;
+            if is_promised {
+                status.prolong(asked);
+            }
+        }
+        if !status.is_confirmation_due() {
+            return;
+        }
+        let is_long = status.timeout() >= node.options.heartbeat * PROMISE_HEARTBEATS;
+        if is_long && self.promises.is_none() {
+            let (asked, at_ms) = (Moment::now(), node.timekeeper.now_ms());
+            self.promises =
+                ledger.ask_promises(status.connect.session, at_ms).then_some((asked, at_ms));
+        }
+        let is_expected = self.promises.is_some() && ledger.hears_everyone() && status.can_wait();
+        drop(ledger);
+        if !is_expected && self.sync.is_none() {
+            let (owner, sync) =
+                (self.link.owner.load(SeqCst), encode(&Request::Sync { path: "/" }));
+            self.sync = Some((self.link.request_call(status, owner, &sync), Moment::now()));
         }
     }
 

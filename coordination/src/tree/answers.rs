@@ -119,7 +119,6 @@ impl TreeWriter<'_> {
             }
             Request::Check { path, version } => self.check_version(path, version)?,
             Request::Multi(ref parts) => self.answer_multi(parts, out)?,
-            Request::Close => self.end_session(self.caller.session)?,
             _ => self.answer_read(request, out)?,
         }
         Ok(())

@@ -36,6 +36,7 @@ const RECORD_BYTES: i64 = 64;
 pub(crate) enum Change<'a> {
     Znode(Event<'a>),
     /// Connections with a smaller owner have lost the session. At its end that is all of them.
+    /// With the present owner it is a mark for the [ledger](crate::liveness).
     Session {
         id: i64,
         owner: i64,
@@ -94,7 +95,12 @@ impl TreeWriter<'_> {
         Ok(())
     }
 
-    pub(super) fn note_session(&mut self, id: i64, owner: i64) {
+    /// The number that this writer's record will have.
+    pub(crate) fn record_number(&self) -> i64 {
+        self.head.journal + 1
+    }
+
+    pub(crate) fn note_session(&mut self, id: i64, owner: i64) {
         self.journal.bytes.byte(SESSION).long(id).long(owner);
     }
 
@@ -164,17 +170,40 @@ impl Follower {
         tree: &Tree<'_>,
         mut visit: impl FnMut(Change<'_>),
     ) -> Result<(), Error> {
+        self.follow_records(tree, |_, change| visit(change))
+    }
+
+    /// As [`Follower::follow`], but visits only sessions, each after the number of its record.
+    pub(crate) fn follow_sessions(
+        &mut self,
+        tree: &Tree<'_>,
+        mut visit: impl FnMut(i64, i64),
+    ) -> Result<(), Error> {
+        self.follow_records(tree, |number, change| {
+            if let Change::Session { id, .. } = change {
+                visit(number, id);
+            }
+        })
+    }
+
+    /// False if this node has followed a history that the cluster has given up by `recover`.
+    pub(crate) fn is_after(&self, before: &Self) -> bool {
+        self.number >= before.number && (0..1 << 32).contains(&self.zxid.wrapping_sub(before.zxid))
+    }
+
+    fn follow_records(
+        &mut self,
+        tree: &Tree<'_>,
+        mut visit: impl FnMut(i64, Change<'_>),
+    ) -> Result<(), Error> {
         let before = std::mem::replace(self, Self::at(tree)?);
-        // After `recover` this node may have followed a history that the cluster has given up.
-        let is_other_history = self.number < before.number
-            || !(0..1 << 32).contains(&self.zxid.wrapping_sub(before.zxid));
-        if is_other_history {
+        if !self.is_after(&before) {
             return Err(Error::TooOld { zxid: before.zxid });
         }
         for number in before.number + 1..=self.number {
             let found = tree.tx.look_up(&tree.indexes.journal, &[number.into()])?;
             let (_, record) = found.ok_or(Error::TooOld { zxid: before.zxid })?;
-            decode(bytes(&record, 2), &mut visit)?;
+            decode(bytes(&record, 2), &mut |change| visit(number, change))?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@
 //!
 //! Invariants, which [`Tree::check`] tests:
 //! * Every znode but the root has a parent, whose family counts it.
-//! * An ephemeral znode has a living session, which lists it.
+//! * An ephemeral znode has a stored session, which lists it.
 //! * A stored ACL has as many uses as znodes name it.
 //! * The totals of the head are those of the records.
 
@@ -31,5 +31,7 @@ pub(crate) use read::Caller;
 pub use read::Tree;
 pub use records::Totals;
 pub(crate) use sessions::EPHEMERAL_PATH_BYTES_MAX;
+#[cfg(test)]
+pub(crate) use sessions::PIECE_ZNODES;
 pub(crate) use writer::Rules;
 pub use writer::TreeWriter;

@@ -3,6 +3,10 @@
 //! A write whose outcome is in doubt may reach the leader after its client has reconnected
 //! elsewhere. So each connect raises the session's *owner* through the log, each write carries the
 //! owner that accepted it, and the leader refuses the writes of older owners.
+//!
+//! A session with many ephemeral znodes ends in pieces, so that other writes come in between. The
+//! first piece takes it from its client for good. The record goes with the last piece, and only
+//! then does a client hear of the end: so its next session never meets the znodes of this one.
 
 use quorate::{Handle, Record};
 
@@ -13,8 +17,15 @@ use crate::error::{Error, ErrorCode};
 use crate::wire::connect::Password;
 use crate::znode::ANY_VERSION;
 
-/// A session ends in one transaction, whose journal record names all its ephemeral znodes.
+/// A session may end in one transaction, whose journal record names all its ephemeral znodes.
 pub(crate) const EPHEMERAL_PATH_BYTES_MAX: i64 = 16 << 20;
+
+/// The most ephemeral znodes that go in one piece, which takes about 25 ms.
+pub(crate) const PIECE_ZNODES: usize = 1_000;
+
+/// The effort of a session's end and of each of its znodes: a whole piece fills a call.
+const SESSION_EFFORT: usize = 128;
+const ZNODE_EFFORT: usize = 1_024;
 
 /// A stored session.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +46,12 @@ impl SessionRecord {
         let timeout_ms = timeout_ms as i32;
         Self { handle, id, password, timeout_ms, owner, ephemerals, ephemeral_bytes }
     }
+
+    /// Whether the session has lost its first piece. A leader of an earlier release, and ZooKeeper
+    /// after an export, end a session without a timeout too.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.timeout_ms <= 0
+    }
 }
 
 impl<'t> Tree<'t> {
@@ -48,8 +65,17 @@ impl<'t> Tree<'t> {
 
     /// The paths of a session's ephemeral znodes that begin with `prefix`.
     pub fn ephemerals(&self, session: i64, prefix: &str) -> Result<Vec<String>, Error> {
+        self.first_ephemerals(session, prefix, usize::MAX)
+    }
+
+    fn first_ephemerals(
+        &self,
+        session: i64,
+        prefix: &str,
+        limit: usize,
+    ) -> Result<Vec<String>, Error> {
         let cursor = self.tx.cursor_of(&self.indexes.ephemeral)?;
-        let rows = cursor.text_prefix(&[session.into()], prefix)?.rows();
+        let rows = cursor.text_prefix(&[session.into()], prefix)?.rows().take(limit);
         Ok(rows.map(|(_, record)| text(&record, 1).to_owned()).collect())
     }
 
@@ -87,6 +113,9 @@ impl TreeWriter<'_> {
         timeout_ms: i32,
     ) -> Result<i64, Error> {
         let session = self.living_session(id)?;
+        if session.is_ending() {
+            return Err(ErrorCode::SessionMoved.at(""));
+        }
         if session.password != password {
             return Err(ErrorCode::SessionExpired.at(""));
         }
@@ -98,16 +127,29 @@ impl TreeWriter<'_> {
     }
 
     /// Ends a session with all its ephemeral znodes, whatever the ACLs of their parents say.
-    pub(crate) fn end_session(&mut self, id: i64) -> Result<(), Error> {
+    /// With `in_pieces` a large session loses only its next piece. Returns whether it is gone.
+    pub(crate) fn end_session(&mut self, id: i64, in_pieces: bool) -> Result<bool, Error> {
         let session = self.living_session(id)?;
+        let limit = if in_pieces { PIECE_ZNODES } else { usize::MAX };
+        let paths = self.first_ephemerals(id, "", limit)?;
+        self.end_run()?;
         self.act_for(Caller::PROGRAM);
-        for path in self.ephemerals(id, "")? {
-            self.delete(&path, ANY_VERSION)?;
+        paths.iter().try_for_each(|path| self.delete(path, ANY_VERSION))?;
+        self.effort += SESSION_EFFORT + ZNODE_EFFORT * paths.len();
+        let is_last = paths.len() as i64 >= session.ephemerals || paths.len() < limit;
+        if is_last {
+            self.tx.delete(session.handle)?;
+            self.head.totals.sessions -= 1;
+            self.note_session(id, i64::MAX);
+        } else if !session.is_ending() {
+            // With another owner and password, an earlier release refuses the client too.
+            let password = session.password.0.map(|byte| !byte).to_vec().into();
+            let owner = (session.owner + 1).into();
+            let values = [("timeout_ms", 0.into()), ("owner", owner), ("password", password)];
+            self.tx.update_fields(session.handle, &values)?;
+            self.note_session(id, i64::MAX);
         }
-        self.tx.delete(session.handle)?;
-        self.head.totals.sessions -= 1;
-        self.note_session(id, i64::MAX);
-        Ok(())
+        Ok(is_last)
     }
 
     pub(super) fn expect_room_for_ephemeral(&self, path: &str) -> Result<(), Error> {

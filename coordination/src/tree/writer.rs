@@ -37,8 +37,8 @@ pub struct TreeWriter<'t> {
     pub(super) journal: Draft,
     /// The parent of a run of creates, with its family that is not stored yet.
     pub(super) run: Option<(Node<'t>, Family)>,
-    /// Work that the size of the requests does not show: the bytes of new ACLs, and four for each
-    /// znode that a new quota counts. A rollback does not take it back.
+    /// Work that the size of the requests does not show: the bytes of new ACLs, four for each
+    /// znode that a new quota counts, and the ends of sessions. A rollback does not take it back.
     pub(super) effort: usize,
     pub(super) rules: Rules,
     pub(super) time_ms: i64,
@@ -119,10 +119,10 @@ impl Tree<'_> {
         self.tx.snapshot().0 as i64 - head.log_index >= RECOVERY_JUMP
     }
 
-    /// Whether the leader has work even without a client: sessions to time, or the head to write.
-    pub(crate) fn needs_ticks(&self) -> Result<bool, Error> {
+    /// Whether the leader has to write the head even without a client.
+    pub(crate) fn needs_head(&self) -> Result<bool, Error> {
         let head = self.head()?;
-        Ok(head.handle.is_none() || head.totals.sessions > 0 || self.was_recovered(&head))
+        Ok(head.handle.is_none() || self.was_recovered(&head))
     }
 }
 

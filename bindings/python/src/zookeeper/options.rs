@@ -74,7 +74,7 @@ pub(crate) fn tree_options(database: &Bound<'_, PyDict>) -> PyResult<Option<Tree
     let mut options = TreeOptions::default();
     fill!(options, given.take, [allows_ttl, enforces_quotas, journal_bytes]);
     fill!(options, given.take, [max_ephemerals, max_sessions]);
-    fill!(options, given.seconds, [collect_interval, heartbeat]);
+    fill!(options, given.seconds, [collect_interval, heartbeat, stall_limit]);
     given.finish(Some(options))
 }
 

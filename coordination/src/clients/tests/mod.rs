@@ -7,4 +7,5 @@ mod model;
 mod rig;
 mod schedules;
 mod sessions;
+mod stalls;
 mod znodes;

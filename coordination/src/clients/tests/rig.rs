@@ -1,13 +1,14 @@
 //! Two servers on one database, whose every step the test takes itself.
 
+use parking_lot::Mutex;
 use quorate::{Access, Database, DatabaseParams, Isolation};
 
 use crate::acl::Acl;
 use crate::clients::{Clients, ConnectionId, Outcome, Peer};
 use crate::error::{Error, ErrorCode};
 use crate::heartbeat::NodeState;
-use crate::leader::expiry::{self, Timers};
-use crate::leader::{Leader, writes};
+use crate::leader::{Leader, expiry, writes};
+use crate::liveness::{Ledger, Sign};
 use crate::options::{ServerOptions, TreeOptions};
 use crate::tree::{Indexes, Rules, Tree, tree_dictionary};
 use crate::wire::connect::Connect;
@@ -22,7 +23,7 @@ pub(super) struct Rig {
     database: Database,
     indexes: Indexes,
     pub(super) rules: Rules,
-    timers: Timers,
+    ledger: Mutex<Ledger>,
     pub(super) term: u64,
     pub(super) now_ms: u64,
     pub(super) servers: [Clients; 2],
@@ -95,12 +96,15 @@ impl Rig {
         let database = Database::open("rig", tree_dictionary(), DatabaseParams::default()).unwrap();
         let indexes = Indexes::of(&database).unwrap();
         let server = |tree: Tree<'_>| Clients::new(options.clone(), &tree).unwrap();
+        let ledger = |tree: Tree<'_>| Ledger::new(&TreeOptions::default(), 1, &tree);
         Self {
             servers: [(); 2].map(|()| read(&database, &indexes, server)),
-            rules: NodeState::new(database.clone(), indexes, TreeOptions::default()).rules(),
+            rules: NodeState::new(database.clone(), indexes, TreeOptions::default())
+                .unwrap()
+                .rules(),
+            ledger: read(&database, &indexes, ledger).unwrap().into(),
             database,
             indexes,
-            timers: Timers::new(HEARTBEAT_MS),
             term: 1,
             now_ms: 0,
             accepted: 0,
@@ -128,11 +132,12 @@ impl Rig {
     }
 
     fn lead(&mut self, procedure: impl Fn(Leader<'_>) -> Result<Vec<u8>, Error>) -> Vec<u8> {
-        self.timers.advance((0, self.term), self.now_ms);
-        let (rules, time_ms, timers) = (self.rules, self.now_ms as i64, &mut self.timers);
+        self.ledger.lock().begin_call((0, self.term), self.now_ms);
+        let (rules, time_ms, ledger) = (self.rules, self.now_ms as i64, &self.ledger);
         let answer = self.database.transact(Isolation::Serializable, |tx| {
-            Ok(procedure(Leader { tree: Tree::new(tx, &self.indexes), rules, time_ms, timers })?)
+            Ok(procedure(Leader { tree: Tree::new(tx, &self.indexes), rules, time_ms, ledger })?)
         });
+        self.read(|tree| ledger.lock().look(&tree));
         answer.unwrap()
     }
 
@@ -145,8 +150,8 @@ impl Rig {
     }
 
     pub(super) fn tick_with(&mut self, due: &[String], unused_ms: i64) {
-        let heard: Vec<_> =
-            self.servers.iter_mut().flat_map(|it| it.common.heard.drain(..)).collect();
+        let signs = self.servers.iter_mut().flat_map(|it| it.common.heard.drain(..));
+        let heard: Vec<_> = signs.filter(|it| it.1 != Sign::Left).map(|it| it.0).collect();
         let args = expiry::arguments(HEARTBEAT_MS, &heard, due, unused_ms);
         self.lead(|leader| expiry::run(leader, &args));
     }

@@ -35,11 +35,12 @@ fn a_session_lives_by_pings_and_expires_without() {
 }
 
 #[test]
-fn a_new_leader_gives_the_whole_timeout_again() {
+fn a_new_term_keeps_the_deadline() {
     let (mut rig, _) = with_ephemeral();
     rig.wait(TIMEOUT_MS);
     rig.term += 1;
-    expires_after_a_whole_timeout(&mut rig);
+    rig.wait(4 * HEARTBEAT_MS);
+    assert!(!rig.has("/e"));
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn run(writer: &mut TreeWriter<'_>, (choice, at, number): Step) -> Result<(i32, 
         }
         _ => {
             body.list(&writer.ephemerals(SESSION, "")?, |out, path| out.text(path));
-            writer.end_session(SESSION)?;
+            writer.end_session(SESSION, false)?;
             op::CLOSE
         }
     };

@@ -28,7 +28,7 @@ fn names(session: &Session, path: &str) -> Vec<String> {
 /// Ends a session as the leader does after its timeout.
 fn expire(node: &Node, session: &Session) {
     let end = |tx: &quorate::Transaction<'_>| {
-        Ok(node.tree.write(tx, |writer| writer.end_session(session.id()))?)
+        Ok(node.tree.write(tx, |writer| writer.end_session(session.id(), false).map(drop))?)
     };
     eventually(|| node.tree.database().transact(Isolation::Serializable, end).is_ok());
 }

@@ -2,12 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use quorate::{Access, CallOptions, CommitError, Isolation};
+use quorate::{Access, CallOptions, CommitError, Isolation, NodeId};
 
 use super::interruptions::Relay;
 use super::*;
 use crate::EventKind::{Created, DataChanged, Deleted};
-use crate::{ANY_VERSION, Fence, Lifetime, QUEUE, WatchMode};
+use crate::tree::PIECE_ZNODES;
+use crate::{ANY_VERSION, Fence, Lifetime, Op, QUEUE, WatchMode};
 
 /// Raises the version of the root by one. A write that was done twice would be refused.
 fn count_up(session: &Session, version: i32) {
@@ -126,7 +127,7 @@ fn a_fence_refuses_the_commit_of_a_former_holder() {
     let tx = connection.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
     order(&tx).unwrap();
     let expire = |tx: &quorate::Transaction<'_>| {
-        Ok(other.tree.write(tx, |writer| writer.end_session(holder.id()))?)
+        Ok(other.tree.write(tx, |writer| writer.end_session(holder.id(), false))?)
     };
     let successor = other.local();
     other.tree.database().transact(Isolation::Serializable, expire).unwrap();
@@ -226,4 +227,71 @@ fn after_recover_zxids_jump_and_a_suspended_session_goes_on() {
     expect_event(&once, Created, "/after");
     assert!(matches!(lasting.recv_timeout(LIMIT), Err(Error::TooOld { .. })));
     assert_eq!(survivor.remote().exists("/before").unwrap(), Some(before));
+}
+
+#[test]
+fn posts_reach_their_topic_and_the_newest_wins() {
+    let nodes = three_nodes(|_| {});
+    let [first, second, _] = nodes.each_ref().map(|node| node.tree.database().cluster().unwrap());
+    let [from, to] = [&first, &second].map(|cluster| cluster.status().unwrap().node_id);
+    assert_eq!((second.take_posts("a"), second.take_posts("b")), (vec![], vec![]));
+    assert!(!first.post(to, "a", vec![0; 1 << 20]) && !first.post(NodeId(9), "a", vec![]));
+    eventually(|| {
+        assert!(first.post(to, "a", vec![1]) && first.post(to, "a", vec![2; 1_000_000]));
+        second.take_posts("a") == [(from, vec![2; 1_000_000])]
+    });
+    assert_eq!(second.take_posts("b"), []);
+}
+
+#[test]
+fn idle_sessions_live_and_commit_nothing() {
+    let nodes = three_nodes(|_| {});
+    let second_tree = Coordination::attach(nodes[1].tree.database(), TreeOptions::default());
+    let host = nodes[2].server.address().to_string();
+    let idle = [
+        nodes[0]
+            .tree
+            .session(SessionOptions { timeout: Duration::from_secs(6), ..patient() })
+            .unwrap(),
+        nodes[1].tree.session(short_lived()).unwrap(),
+        second_tree.unwrap().session(short_lived()).unwrap(),
+        Session::connect(&host, short_lived()).unwrap(),
+    ];
+    let lease = idle[0].lease();
+    let ledgers = nodes.each_ref().map(|node| &node.tree.node.timekeeper.ledger);
+    eventually(|| {
+        let before = nodes[0].tree.database().visible_index();
+        thread::sleep(Duration::from_millis(4_500));
+        nodes[0].tree.database().visible_index() == before && !lease.left().is_zero()
+    });
+    assert!(ledgers.iter().all(|ledger| !ledger.lock().has_outsider()));
+    idle.iter().for_each(|session| _ = session.sync().unwrap());
+}
+
+#[test]
+fn a_clients_write_waits_beyond_the_limit_of_a_commit() {
+    let nodes = three_nodes(|params| params.commit_limit_ms = 1_000);
+    let session = nodes[1].remote();
+    let (started, start) = crossbeam_channel::bounded(1);
+    nodes[0].tree.database().register_in(QUEUE, "stall", move |_, _, _| {
+        started.send(()).unwrap();
+        thread::sleep(Duration::from_secs(2));
+        Ok(Vec::new())
+    });
+    let options = CallOptions::default().run_limit(LIMIT).limit(LIMIT);
+    let _stall = nodes[0].tree.database().call_async("stall", b"", options);
+    start.recv_timeout(LIMIT).unwrap();
+    assert_eq!(session.set("/", None, ANY_VERSION).unwrap().version, 1);
+}
+
+#[test]
+fn a_large_session_has_no_znode_left_when_its_close_returns() {
+    let nodes = three_nodes(|_| {});
+    for session in [nodes[1].local(), nodes[1].remote()] {
+        let create = Op::create("/e", None, Acl::OPEN, CreateMode::EPHEMERAL.sequential());
+        session.multi(&vec![create; PIECE_ZNODES + 1]).unwrap();
+        session.close().unwrap();
+        let totals = nodes[1].tree.read(|tree| tree.totals()).unwrap();
+        assert_eq!(totals.ephemerals, 0);
+    }
 }
