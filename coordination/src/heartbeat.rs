@@ -1,7 +1,7 @@
 //! A node's heartbeat: the thread that keeps the [ledger](crate::liveness) of living sessions,
 //! watches the node's role and memory, and on the leader ends the sessions and znodes that are due.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
@@ -86,7 +86,8 @@ pub(crate) struct NodeState {
     pub(crate) options: TreeOptions,
     mode: Mutex<Mode>,
     pub(crate) timekeeper: Arc<Timekeeper>,
-    heard: Mutex<HashSet<(i64, Sign)>>,
+    /// With their times, since the process may be paused before the next heartbeat.
+    heard: Mutex<HashMap<(i64, Sign), u64>>,
     /// A copy of [`Ledger::doubt`], so that no server waits for the ledger.
     doubt: Mutex<(Option<u64>, Patience)>,
     is_full: AtomicBool,
@@ -129,7 +130,7 @@ impl NodeState {
 
     /// Notes signs of life for the next heartbeat.
     pub(crate) fn hear(&self, signs: impl IntoIterator<Item = (i64, Sign)>) {
-        self.heard.lock().extend(signs);
+        self.heard.lock().extend(signs.into_iter().map(|sign| (sign, self.timekeeper.now_ms())));
     }
 
     /// How long signs of life have been waiting for their confirmation. A session must be told that

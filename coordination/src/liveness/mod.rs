@@ -260,8 +260,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// The sessions that the leader is to end. Those that have begun to end come last, so that a
-    /// large session delays no other.
+    /// The sessions that the leader is to end. A session that has begun to end comes last, so that
+    /// a large session delays no other.
     pub(crate) fn overdue(&self) -> Vec<i64> {
         let over = self.timers.iter().filter(|(_, timer)| self.is_overdue(timer));
         let mut over: Vec<_> = over.map(|(id, timer)| (timer.timeout_ms == Some(0), *id)).collect();

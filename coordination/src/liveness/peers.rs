@@ -115,14 +115,14 @@ impl Peers {
 }
 
 impl Ledger {
-    /// One heartbeat: takes the others' reports and this node's signs of life, and returns the
-    /// reports to send.
+    /// One heartbeat: takes the others' reports and this node's signs of life with their times,
+    /// and returns the reports to send.
     pub(crate) fn exchange(
         &mut self,
         now_ms: u64,
         view: View,
         reports: impl IntoIterator<Item = (u32, Vec<u8>)>,
-        signs: impl IntoIterator<Item = (i64, Sign)>,
+        signs: impl IntoIterator<Item = ((i64, Sign), u64)>,
     ) -> Vec<(u32, Vec<u8>)> {
         self.peers.view = view;
         self.advance(now_ms);
@@ -242,13 +242,13 @@ impl Ledger {
     }
 
     /// A sign is stamped again until it is confirmed, since this node's clock may have been behind.
-    fn take_signs(&mut self, signs: impl IntoIterator<Item = (i64, Sign)>) {
+    fn take_signs(&mut self, signs: impl IntoIterator<Item = ((i64, Sign), u64)>) {
         let (own, mut left) = (self.peers.view.own, Vec::new());
-        for (session, sign) in signs {
+        for ((session, sign), at_ms) in signs {
             if sign == Sign::Left {
                 left.push(session);
             } else {
-                self.unconfirmed.insert(session, (sign, self.now_ms));
+                self.unconfirmed.insert(session, (sign, at_ms.min(self.now_ms)));
                 self.unconfirmed_since_ms.get_or_insert(self.now_ms);
             }
         }

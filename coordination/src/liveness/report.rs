@@ -2,7 +2,7 @@
 
 use crate::wire::jute::{Malformed, Reader, Writer};
 
-/// So many entries fill most of a post.
+/// The most entries of a report, which then fills most of a post.
 pub(super) const ENTRIES_MAX: usize = 50_000;
 
 /// No time or serial number is greater, so that sums of them cannot overflow.

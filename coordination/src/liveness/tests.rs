@@ -34,7 +34,7 @@ struct Trio {
     is_killed: [bool; 3],
     /// The node that hears the session at every heartbeat.
     host: Option<usize>,
-    signs: [Vec<(i64, Sign)>; 3],
+    signs: [Vec<((i64, Sign), u64)>; 3],
     calls: usize,
 }
 
@@ -120,7 +120,8 @@ impl Trio {
         };
         let leader = self.reaches(node, self.leader).then_some(self.leader as u32);
         let view = View { own: node as u32, leader, members: [0, 1, 2].map(member).into() };
-        self.signs[node].extend((self.host == Some(node)).then_some((SESSION, Sign::Client)));
+        self.signs[node]
+            .extend((self.host == Some(node)).then_some(((SESSION, Sign::Client), self.now_ms)));
         let (posts, signs) = (std::mem::take(&mut self.posts[node]), self.signs[node].drain(..));
         let reports = self.ledgers[node].lock().exchange(self.now_ms, view, posts, signs);
         for (to, report) in reports {
@@ -160,7 +161,7 @@ impl Trio {
 
     fn client_dies(&mut self) {
         let host = self.host.take().unwrap();
-        self.signs[host].push((SESSION, Sign::Left));
+        self.signs[host].push(((SESSION, Sign::Left), self.now_ms));
         self.wait(BEAT_MS);
     }
 
@@ -232,6 +233,16 @@ proptest! {
         trio.posts[0].insert(1, bytes);
         trio.wait(4 * BEAT_MS);
     }
+}
+
+#[test]
+fn a_sign_of_life_just_before_a_pause_is_not_dated_after_it() {
+    let mut trio = Trio::new(0);
+    let died_ms = trio.now_ms;
+    trio.host = None;
+    trio.signs[0].extend([Sign::Client, Sign::Left].map(|sign| ((SESSION, sign), died_ms)));
+    trio.hiccup(TIMEOUT_MS * 2 / 3);
+    expect_timely(trio.now_ms - died_ms + trio.time_left());
 }
 
 #[test]
@@ -373,7 +384,8 @@ fn a_crowd_is_reported_in_several_posts_and_the_time_comes_with_the_last() {
     let member = |node| Member { node, rank: 1, is_connected: true, is_well: true };
     let view = |own| View { own, leader: Some(0), members: [0, 1].map(member).into() };
     first.clock_ms += 1_000_000;
-    let crowd = (100..).take(ENTRIES_MAX + 10).map(|session| (session, Sign::Client));
+    let crowd =
+        (100..).take(ENTRIES_MAX + 10).map(|session| ((session, Sign::Client), trio.now_ms));
     let mut reports = first.exchange(trio.now_ms, view(0), [], crowd);
     for is_whole in [false, true] {
         let (_, bytes) = reports.remove(0);

@@ -273,11 +273,14 @@ fn a_clients_write_waits_beyond_the_limit_of_a_commit() {
     let nodes = three_nodes(|params| params.commit_limit_ms = 1_000);
     let session = nodes[1].remote();
     let (started, start) = crossbeam_channel::bounded(1);
-    nodes[0].tree.database().register_in(QUEUE, "stall", move |_, _, _| {
-        started.send(()).unwrap();
-        thread::sleep(Duration::from_secs(2));
-        Ok(Vec::new())
-    });
+    for node in &nodes {
+        let started = started.clone();
+        node.tree.database().register_in(QUEUE, "stall", move |_, _, _| {
+            let _ = started.try_send(());
+            thread::sleep(Duration::from_secs(2));
+            Ok(Vec::new())
+        });
+    }
     let options = CallOptions::default().run_limit(LIMIT).limit(LIMIT);
     let _stall = nodes[0].tree.database().call_async("stall", b"", options);
     start.recv_timeout(LIMIT).unwrap();
