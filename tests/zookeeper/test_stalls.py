@@ -18,6 +18,31 @@ SHORT_MS = 3000
 # With ticks of 500 ms, the limit is three times the stall.
 SETTINGS = {"syncLimit": int(6 * STALL)}
 
+# Preloaded into a server. Each sync adds a byte to the file $DISK/syncs, and then waits for as
+# long as the file $DISK/hangs exists.
+SLOW_DISK = b"""
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static int sync_by(long call, int fd) {
+    char path[4096];
+    snprintf(path, sizeof path, "%s/syncs", getenv("DISK"));
+    int tally = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    if (tally < 0 || write(tally, ".", 1) != 1) abort();
+    close(tally);
+    snprintf(path, sizeof path, "%s/hangs", getenv("DISK"));
+    while (access(path, F_OK) == 0) usleep(10000);
+    return syscall(call, fd);
+}
+
+int fsync(int fd) { return sync_by(SYS_fsync, fd); }
+
+int fdatasync(int fd) { return sync_by(SYS_fdatasync, fd); }
+"""
+
 
 @contextmanager
 def paused(servers: Sequence[Server]) -> Iterator[None]:
@@ -145,8 +170,9 @@ def test_both_sit_out_stalls(ensemble: Callable[..., Ensemble], tmp_path: Path) 
             a_dead_session_ends_among_hiccups(servers)
             a_large_session_ends_before_its_close_is_answered(servers)
 
-    library, source = tmp_path / "slow_disk.so", Path(__file__).with_name("slow_disk.c")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+    library = tmp_path / "slow_disk.so"
+    compiler = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", str(library)]
+    subprocess.run(compiler, input=SLOW_DISK, check=True)
     kinds: list[Kind] = ["quorate", "zookeeper"]
     # Both mostly wait, so they run side by side.
     with ThreadPoolExecutor(2) as threads:
