@@ -18,8 +18,24 @@ pub trait Disk: Debug + Send + Sync {
     /// or absent.
     fn create(&self, name: &str, start: &[u8], bytes: u64) -> io::Result<Box<dyn File>>;
 
+    /// As [`Disk::create`] of a file of zeros, which may be reserved instead of written. That saves
+    /// writing the file twice, but each sync then also stores which of its blocks are in use.
+    fn reserve(&self, name: &str, bytes: u64) -> io::Result<Box<dyn File>> {
+        self.create(name, &[], bytes)
+    }
+
     /// Opens an existing file.
     fn open(&self, name: &str) -> io::Result<Box<dyn File>>;
+
+    /// Removes a file, which a power cut may bring back. `Unsupported` if the disk keeps all files.
+    fn remove(&self, _name: &str) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// The room for further files, in bytes.
+    fn free_bytes(&self) -> io::Result<u64> {
+        Ok(u64::MAX)
+    }
 }
 
 /// A file of a [`Disk`].

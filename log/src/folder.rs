@@ -54,6 +54,16 @@ impl Folder {
             bug: None,
         })
     }
+
+    /// Waits until the name of a new file is on stable storage.
+    fn sync_name(&self, file: Opened) -> io::Result<Box<dyn File>> {
+        #[cfg(feature = "planted-bugs")]
+        if self.bug == Some(crate::Bug::NameUnsynced) {
+            return Ok(Box::new(file));
+        }
+        self.handle.sync()?;
+        Ok(Box::new(file))
+    }
 }
 
 #[cfg(feature = "planted-bugs")]
@@ -68,7 +78,17 @@ impl Folder {
 /// Creates a file of at least `bytes` bytes, `start` followed by zeros, replacing any file with
 /// this name. The name may not be on stable storage yet.
 pub(crate) fn create(folder: &Handle, name: &str, start: &[u8], bytes: u64) -> io::Result<Opened> {
-    let file = fill(folder, start, bytes).inspect_err(|_| {
+    create_with(folder, name, |file| fill(file, start, bytes))
+}
+
+fn create_with(
+    folder: &Handle,
+    name: &str,
+    fill: impl FnOnce(&fs::File) -> io::Result<()>,
+) -> io::Result<Opened> {
+    let filled =
+        |opened: Opened| fill(&opened.file).and_then(|()| sync(&opened.file)).map(|()| opened);
+    let file = unfinished(folder).and_then(filled).inspect_err(|_| {
         // On a full disk the partial file would use up the remaining room. It may not exist.
         let _ = folder.remove_file(UNFINISHED);
     })?;
@@ -76,9 +96,8 @@ pub(crate) fn create(folder: &Handle, name: &str, start: &[u8], bytes: u64) -> i
     Ok(file)
 }
 
-/// Writes a file with this content under the temporary name.
-fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
-    static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+/// Creates an empty file under the temporary name.
+fn unfinished(folder: &Handle) -> io::Result<Opened> {
     let opened = Opened::new(match folder.new_file(UNFINISHED) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             folder.remove_file(UNFINISHED)?; // from a process that was killed
@@ -90,6 +109,26 @@ fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
     if !folder.adopt(file)? {
         folder.share(file, LOCK)?;
     }
+    Ok(opened)
+}
+
+/// Gives the file `bytes` zeros without writing them, if its file system can do that.
+fn reserve(file: &fs::File, bytes: u64) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if let Ok(length) = bytes.try_into() {
+        use nix::errno::Errno;
+        use nix::fcntl::{FallocateFlags, fallocate};
+        match fallocate(file, FallocateFlags::empty(), 0, length) {
+            Ok(()) => return Ok(()),
+            Err(error @ (Errno::ENOSPC | Errno::EDQUOT)) => return Err(error.into()),
+            Err(_) => {} // writing reports any trouble with the disk
+        }
+    }
+    fill(file, &[], bytes)
+}
+
+fn fill(file: &fs::File, start: &[u8], bytes: u64) -> io::Result<()> {
+    static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
     file.write_all_at(start, 0)?;
     // Write the zeros, rather than only setting the length: otherwise each later sync would also
     // have to write the file's block map.
@@ -99,8 +138,7 @@ fn fill(folder: &Handle, start: &[u8], bytes: u64) -> io::Result<Opened> {
         file.write_all_at(&ZEROS[..part as usize], written)?;
         written += part;
     }
-    sync(file)?;
-    Ok(opened)
+    Ok(())
 }
 
 impl Disk for Folder {
@@ -118,13 +156,19 @@ impl Disk for Folder {
     }
 
     fn create(&self, name: &str, start: &[u8], bytes: u64) -> io::Result<Box<dyn File>> {
-        let file = create(&self.handle, name, start, bytes)?;
-        #[cfg(feature = "planted-bugs")]
-        if self.bug == Some(crate::Bug::NameUnsynced) {
-            return Ok(Box::new(file));
-        }
-        self.handle.sync()?;
-        Ok(Box::new(file))
+        self.sync_name(create(&self.handle, name, start, bytes)?)
+    }
+
+    fn reserve(&self, name: &str, bytes: u64) -> io::Result<Box<dyn File>> {
+        self.sync_name(create_with(&self.handle, name, |file| reserve(file, bytes))?)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.handle.remove_file(name)
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.handle.free_bytes()
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn File>> {

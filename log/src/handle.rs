@@ -179,6 +179,16 @@ impl Handle {
         found.is_ok_and(|found| is_folder(&found))
     }
 
+    /// The room that ordinary users have left on the folder's file system, in bytes.
+    #[allow(clippy::useless_conversion, reason = "the types differ between systems")]
+    pub(crate) fn free_bytes(&self) -> io::Result<u64> {
+        let about = nix::sys::statvfs::fstatvfs(&self.file)?;
+        if about.blocks() == 0 {
+            return Ok(u64::MAX); // the file system does not say
+        }
+        Ok(u64::from(about.blocks_available()).saturating_mul(about.fragment_size().into()))
+    }
+
     /// True if anything has this name.
     pub(crate) fn has(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
         match stat::fstatat(&self.file, name.as_ref(), AtFlags::AT_SYMLINK_NOFOLLOW) {

@@ -2,8 +2,9 @@
 //!
 //! A batch goes after the previous one, or into the next file. Files are created full of zeros, and
 //! reused once stable storage records that their batches are no longer needed. The first file is
-//! short, and each new one is as long as all others together, up to a limit. So a log takes at most
-//! twice the room that it needs, and soon has long files.
+//! short, and new ones grow with the log, up to a limit. So a log takes at most twice the room that
+//! it needs, and soon has long files. Free files are removed once they take more than twice the
+//! room of those in use.
 //!
 //! A temporary error (see `error.rs`) leaves the log as it was, or with batches that must be
 //! rewritten before the next batch (`unsynced.rs`).
@@ -21,7 +22,7 @@ use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place,
 use crate::disk::{self, Disk, File};
 use crate::end;
 use crate::error::is_stale;
-use crate::recovery::{Chain, Entries, Recovered, Span, add, recover};
+use crate::recovery::{Chain, Entries, Recovered, Span, add, recover, skim};
 use crate::state::{self, Marks, StateFile};
 use crate::unsynced::{Unsynced, Unwritten, Written, put};
 
@@ -56,8 +57,16 @@ impl Default for Params {
 /// The length of the first file, unless `Params::file_bytes` is smaller.
 const FIRST_FILE_BYTES: u64 = 1 << 17;
 
+/// Beyond this length a new file adds a quarter to the log: only whole files are reused, so long
+/// files would make a short log take several times its room.
+const DOUBLING_BYTES: u64 = 8 << 20;
+
 /// The shortest file to fall back to on a full disk, unless `Params::file_bytes` is smaller.
 const SHORT_FILE_BYTES: u64 = 1 << 16;
+
+/// From this length of its batches on, a log writes no zeros into a new file: that would cost more
+/// than it saves in the few syncs that the file sees.
+const LONG_BATCH_BYTES: u64 = 16 << 10;
 
 /// One entry on its way into the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,7 +144,12 @@ pub(crate) fn files_of(disk: &dyn Disk) -> Result<(Files, bool), LogError> {
 }
 
 /// Reads the state file and recovers the chain of batches.
-fn read(disk: &dyn Disk, params: &Params) -> Result<(StateFile, Files, Chain, bool), LogError> {
+/// With `may_skim`, the bodies of a long log that was closed in order are not read.
+fn read(
+    disk: &dyn Disk,
+    params: &Params,
+    may_skim: bool,
+) -> Result<(StateFile, Files, Chain, bool), LogError> {
     assert!(params.file_bytes.is_multiple_of(4096), "{} bytes a file", params.file_bytes);
     let damaged = |file| LogError::Damaged { file, offset: 0, last_good: 0 };
     let (files, has_state) = files_of(disk)?;
@@ -148,6 +162,12 @@ fn read(disk: &dyn Disk, params: &Params) -> Result<(StateFile, Files, Chain, bo
     let bytes = files.get(&file).map_or(Ok(0), |file| file.bytes());
     if bytes.map_err(LogError::disk("reading a file's length"))? < file_bytes {
         return Err(damaged(name_of(file))); // cut off, or gone
+    }
+    if may_skim
+        && !state.bytes.is_empty()
+        && let Some(chain) = skim(state.key, &files, state.marks, params.file_bytes / 2)
+    {
+        return Ok((state, files, chain, false));
     }
     let (chain, was_cut) = recover(state.key, &files, state.marks, params)?;
     Ok((state, files, chain, was_cut))
@@ -178,7 +198,17 @@ impl Log {
     /// [`LogError::Damaged`]: synced data is gone. Nothing was changed on disk. Other errors: the
     /// system failed.
     pub fn open(disk: Arc<dyn Disk>, params: Params) -> Result<(Log, Recovered), LogError> {
-        let (state, files, mut chain, was_cut) = read(&*disk, &params)?;
+        Log::open_as(disk, params, false)
+    }
+
+    /// As [`Log::open`]. With `may_skim`, damage to an entry may show only when it is read: use it
+    /// for a log whose state is saved after its last entry.
+    pub(crate) fn open_as(
+        disk: Arc<dyn Disk>,
+        params: Params,
+        may_skim: bool,
+    ) -> Result<(Log, Recovered), LogError> {
+        let (state, files, mut chain, was_cut) = read(&*disk, &params, may_skim)?;
         let recovered = Recovered { state: state.bytes.clone(), was_cut };
         let (unsure, synced) = (std::mem::take(&mut chain.unsure), chain.synced);
         let mut log = Log::of(disk, params, state, files, chain)?;
@@ -279,6 +309,17 @@ impl Log {
         (first, self.spans.back().map_or(first, Span::end))
     }
 
+    /// The room on disk of the batches that hold entries from log index `from` on, in bytes.
+    pub fn bytes_from(&self, from: u64) -> u64 {
+        let spans = self.spans.iter().rev().take_while(|span| span.end() > from);
+        spans.map(|span| span.bytes).sum()
+    }
+
+    /// The disk that holds the log.
+    pub fn disk(&self) -> &Arc<dyn Disk> {
+        &self.disk
+    }
+
     /// The state that was saved last; empty if none was.
     pub fn state(&self) -> &[u8] {
         &self.state.bytes
@@ -312,13 +353,40 @@ impl Log {
 
     /// Records the newest synced batch, so that damage to it is not mistaken for a torn write, and
     /// records which batches were released. Call it when there is nothing else to write, and before
-    /// closing the log. Blocks for two syncs of a small file.
+    /// closing the log. Blocks for two syncs of a small file, and removes a file that is to spare.
     ///
     /// # Errors
     ///
     /// A temporary error leaves the previous mark in place. [`LogError::Disk`] ends the log.
     pub fn mark(&mut self) -> Result<(), LogError> {
-        if self.state.marks == self.marks() { Ok(()) } else { self.save() }
+        if self.state.marks != self.marks() {
+            self.save()?;
+        }
+        let removed = self.remove_spare_file();
+        self.noting(removed)
+    }
+
+    /// Gives room back after a time in which the log was long. One file a call keeps it short.
+    fn remove_spare_file(&mut self) -> Result<(), LogError> {
+        let in_use = [self.end.map(|end| end.file), Some(self.state.marks.file)];
+        let free = self.files.iter().filter(|(number, used)| {
+            used.newest < self.needed.max(1) && !in_use.contains(&Some(**number))
+        });
+        let free_bytes: u64 = free.clone().map(|(_, used)| used.bytes).sum();
+        let kept_bytes = (2 * (self.all_bytes() - free_bytes)).max(self.params.file_bytes / 2);
+        // The remains of a cut write are evidence until the cut is accepted.
+        let may_remove = free_bytes > kept_bytes && !self.is_cut;
+        let spare = free.min_by_key(|(_, used)| used.bytes).filter(|_| may_remove);
+        let Some((&number, _)) = spare else { return Ok(()) };
+        // As before a file is reused, the state file must say that its batches are not needed.
+        self.go_on()?;
+        self.state.store()?;
+        // After another error the file may be gone or not. The next opening finds it if it is not.
+        let removed = self.disk.remove(&name_of(number));
+        if !removed.is_err_and(|error| error.kind() == io::ErrorKind::Unsupported) {
+            self.files.remove(&number);
+        }
+        Ok(())
     }
 
     fn marks(&self) -> Marks {
@@ -408,7 +476,8 @@ impl Log {
         (file.newest, file.is_dirty) = (header.sequence, true);
         self.newest = header.sequence;
         self.end = Some(end);
-        let span = Span { sequence: self.newest, place, first, entries: entries.len() as u64 };
+        let (entries, length) = (entries.len() as u64, length as u64);
+        let span = Span { sequence: self.newest, place, first, entries, bytes: length };
         assert!(add(&mut self.spans, span, anew), "gaps are refused before");
         if is_void {
             self.unsynced.clear();
@@ -522,10 +591,14 @@ impl Log {
     /// Adds a file of at least `least` bytes. If the disk has no room for the usual length, a
     /// shorter file will do.
     fn add_file(&mut self, least: u64) -> Result<u32, LogError> {
-        let wanted = self.all_bytes().next_multiple_of(4096).max(FIRST_FILE_BYTES);
+        let all_bytes = self.all_bytes();
+        let wanted = all_bytes.min(DOUBLING_BYTES).max(all_bytes / 4);
+        let wanted = wanted.next_multiple_of(4096).max(FIRST_FILE_BYTES);
         let mut bytes = least.max(wanted.min(self.params.file_bytes));
+        let recent = self.spans.iter().rev().take(15).map(|span| span.bytes).chain([least]);
+        let are_long = recent.clone().sum::<u64>() / recent.count() as u64 >= LONG_BATCH_BYTES;
         loop {
-            match self.add_file_of(bytes) {
+            match self.add_file_of(bytes, are_long) {
                 Err(LogError::Full { .. }) if bytes > least.max(SHORT_FILE_BYTES) => {
                     bytes = (bytes / 8).next_multiple_of(4096).max(least.max(SHORT_FILE_BYTES));
                 }
@@ -539,13 +612,16 @@ impl Log {
         self.files.values().map(|used| used.bytes).sum()
     }
 
-    fn add_file_of(&mut self, bytes: u64) -> Result<u32, LogError> {
+    fn add_file_of(&mut self, bytes: u64, is_reserved: bool) -> Result<u32, LogError> {
         let number = self.files.last_key_value().map_or(1, |(last, _)| last + 1);
         if self.params.total_bytes.is_some_and(|total| self.all_bytes() + bytes > total) {
             let error = io::Error::other("the limit of the log is reached");
             return Err(LogError::Full { error: Arc::new(error) });
         }
-        let file = self.disk.create(&name_of(number), &[], bytes);
+        let file = match is_reserved {
+            true => self.disk.reserve(&name_of(number), bytes),
+            false => self.disk.create(&name_of(number), &[], bytes),
+        };
         let file = file.map_err(LogError::disk("creating a file"))?;
         self.files.insert(number, Used { file, bytes, newest: 0, is_dirty: false });
         Ok(number)

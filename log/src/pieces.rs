@@ -43,7 +43,33 @@ impl Pieces {
     ///
     /// [`LogError::Disk`]: the system failed.
     pub fn open(disk: Arc<dyn Disk>, params: Params) -> Result<Pieces, LogError> {
-        let (log, label, damage) = match Log::open(Arc::clone(&disk), params) {
+        Pieces::open_as(disk, params, false)
+    }
+
+    /// As [`Pieces::open`], but long pieces are not read. Damage within them shows when they are
+    /// read, or with [`Pieces::check`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Pieces::open`].
+    pub fn open_unread(disk: Arc<dyn Disk>, params: Params) -> Result<Pieces, LogError> {
+        Pieces::open_as(disk, params, true)
+    }
+
+    /// Reads all pieces. Afterwards they are as after [`Pieces::open`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Pieces::open`].
+    pub fn check(&mut self) -> Result<(), LogError> {
+        if self.read().any(|piece| piece.is_err()) {
+            *self = Pieces::open(Arc::clone(&self.disk), self.params)?;
+        }
+        Ok(())
+    }
+
+    fn open_as(disk: Arc<dyn Disk>, params: Params, may_skim: bool) -> Result<Pieces, LogError> {
+        let (log, label, damage) = match Log::open_as(Arc::clone(&disk), params, may_skim) {
             Ok((log, recovered)) => (Some(log), recovered.state, None),
             Err(damage @ LogError::Damaged { .. }) => (None, Vec::new(), Some(damage)),
             Err(error) => return Err(error),
@@ -59,6 +85,11 @@ impl Pieces {
     /// The label of the pieces; empty if there are none.
     pub fn label(&self) -> &[u8] {
         &self.label
+    }
+
+    /// The room that the pieces take on disk, in bytes; 0 if there are none.
+    pub fn bytes(&self) -> u64 {
+        self.log.as_ref().filter(|_| !self.label.is_empty()).map_or(0, |log| log.bytes_from(0))
     }
 
     /// Replaces the pieces. The label must not be empty. Blocks until all pieces are on stable

@@ -13,9 +13,10 @@
 //! Newer batches may have been synced too, so their loss is reported: the log *was cut*.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use crate::LogError;
-use crate::batch::{BLOCK_BYTES, HEADER_BYTES, Header, Place, entry_at};
+use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, entry_at};
 use crate::disk::File;
 use crate::end;
 use crate::error::may_be_damage;
@@ -40,6 +41,8 @@ pub(crate) struct Span {
     pub(crate) place: Place,
     pub(crate) first: u64,
     pub(crate) entries: u64,
+    /// The length of the batch with its padding.
+    pub(crate) bytes: u64,
 }
 
 impl Span {
@@ -224,6 +227,34 @@ pub(crate) fn recover(
     Ok((chain, was_cut))
 }
 
+/// Finds a log by its headers alone, if it ends with the batch that `marks` name as synced. `None`
+/// if anything is amiss, or if the files have at most `least_bytes`: then all blocks are searched.
+pub(crate) fn skim(
+    key: u64,
+    files: &BTreeMap<u32, Box<dyn File>>,
+    marks: Marks,
+    least_bytes: u64,
+) -> Option<Chain> {
+    let mut batches = Batches { needed: marks.needed.max(1), ..Batches::default() };
+    let (mut block, mut all_bytes) = ([0; HEADER_BYTES], 0);
+    for (number, file) in files {
+        let (mut place, length) = (Place { file: *number, offset: 0 }, file.bytes().ok()?);
+        all_bytes += length;
+        while place.offset + BLOCK_BYTES as u64 <= length {
+            file.read(place.offset, &mut block).ok()?;
+            let Some(header) = Header::decode(key, place, &block) else { break };
+            let end = place.offset + header.bytes() as u64;
+            if header.sequence > marks.synced || end > length {
+                return None;
+            }
+            batches.whole.insert(header.sequence, Found { header, place });
+            place.offset = end;
+        }
+    }
+    let head = batches.head().0.filter(|head| head.header.sequence == marks.synced)?;
+    batches.chain(Some(head), marks.synced).ok().filter(|_| all_bytes > least_bytes)
+}
+
 /// Without end marks, a batch with a damaged header can only be guessed at.
 fn ends_in_broken_header(
     key: u64,
@@ -295,6 +326,7 @@ impl Batches {
                 place,
                 first: header.first,
                 entries: header.entries.into(),
+                bytes: header.bytes() as u64,
             };
             if !add(&mut chain.spans, span, header.is_anew) {
                 return Err(damaged_at(place, chain.spans.back().map_or(0, |last| last.end() - 1)));
@@ -349,6 +381,17 @@ pub struct Entries<'l> {
     pub(crate) end: u64,
 }
 
+impl Entries<'_> {
+    /// The bytes of the entry that was just passed. A batch's only entry needs no new memory.
+    fn take(&mut self, bytes: Range<usize>) -> Vec<u8> {
+        if self.index < self.end || bytes != (ENTRY_HEADER_BYTES..self.body.len()) {
+            return self.body[bytes].to_vec();
+        }
+        self.body.drain(..bytes.start);
+        std::mem::take(&mut self.body)
+    }
+}
+
 impl Iterator for Entries<'_> {
     /// Log index, term and bytes.
     type Item = Result<(u64, u64, Vec<u8>), LogError>;
@@ -356,8 +399,8 @@ impl Iterator for Entries<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             if self.index == self.end {
-                let next = self.log.spans.iter().find(|span| span.end() > self.from.max(self.end));
-                let span = *next?;
+                let (spans, done) = (&self.log.spans, self.from.max(self.end));
+                let span = *spans.get(spans.partition_point(|span| span.end() <= done))?;
                 match self.log.read_body(&span) {
                     Ok(body) => self.body = body,
                     Err(error) => {
@@ -374,7 +417,7 @@ impl Iterator for Entries<'_> {
             };
             (self.at, self.index) = (bytes.end, self.index + 1);
             if self.index > self.from {
-                return Some(Ok((self.index - 1, term, self.body[bytes].to_vec())));
+                return Some(Ok((self.index - 1, term, self.take(bytes))));
             }
         }
     }

@@ -118,7 +118,7 @@ impl StateFile {
     }
 
     /// Writes and syncs both copies, unless they are stored already.
-    fn store(&mut self) -> Result<(), LogError> {
+    pub(crate) fn store(&mut self) -> Result<(), LogError> {
         if self.is_stored {
             return Ok(());
         }

@@ -111,6 +111,8 @@ struct Machine {
     left: Option<u64>,
     fails_sync: bool,
     files_max: Option<usize>,
+    /// The room that the disk reports, if it reports any.
+    free_bytes: Option<u64>,
     trouble: Option<Trouble>,
 }
 
@@ -174,6 +176,10 @@ impl Simulated {
 
     pub fn limit_files(&self, files: Option<usize>) {
         self.machine().files_max = files;
+    }
+
+    pub fn report_free_bytes(&self, bytes: u64) {
+        self.machine().free_bytes = Some(bytes);
     }
 
     /// The disk gets into trouble, which passes.
@@ -394,6 +400,18 @@ impl Disk for Simulated {
         machine.avoid_trouble()?;
         machine.files.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Box::new(Handle(self.clone(), name.into())))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        let mut machine = self.machine();
+        machine.operate()?;
+        machine.avoid_trouble()?;
+        machine.files.remove(name);
+        Ok(())
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        Ok(self.machine().free_bytes.unwrap_or(u64::MAX))
     }
 }
 
