@@ -3,6 +3,11 @@
 //! The builder follows the grammar in the module `image`: it knows the next section and its length,
 //! and refuses everything else. Tables, indexes and sums grow with each piece, so the last piece
 //! costs no more than any other.
+//!
+//! A piece is first checked, which needs no region, and then stored (`filling`). So one thread can
+//! check the next pieces while another one stores.
+
+pub(super) mod filling;
 
 use std::sync::Arc;
 
@@ -10,6 +15,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary};
 use quorate_store::Region;
 
+use self::filling::{Content, Part, fill};
 use super::class::{ClassBuilder, Sums};
 use super::piece::Row;
 use super::{MAGIC, VERSION};
@@ -18,7 +24,7 @@ use crate::database::Shared;
 use crate::outcome::{ExactlyOnce, Fate, ORIGINS_MAX, Origin};
 use crate::store::{self, Root};
 use crate::writer::Built;
-use crate::{ImageError, Index, dictionary_digest};
+use crate::{ImageError, Index, dictionary_digest, stages};
 
 /// An image that is being received. It is built beside the database without changing it; when it is
 /// complete, [`Applier::install_built`](crate::Applier::install_built) switches to it.
@@ -32,6 +38,10 @@ pub struct ImageBuilder {
     root: Root,
     /// None if there is no memory for it.
     region: Option<Region>,
+    /// By class: the position of its clustering index.
+    clustering: Vec<Option<usize>>,
+    /// The checked parts of the current piece.
+    parts: Vec<Part>,
     exactly_once: ExactlyOnce,
     sums: Sums,
     history: History,
@@ -83,9 +93,13 @@ impl ImageBuilder {
     pub(crate) fn new(dictionary: Arc<Dictionary>, shared: &Shared) -> ImageBuilder {
         // Only the program's own view of a dictionary says which classes are clustered.
         let seen = shared.dictionaries.seen(&dictionary);
+        let region = store::empty_region(&seen, shared.reserved_bytes).ok();
+        let clustering = |class| store::clustering_position(region.as_ref()?.reader(), class);
         ImageBuilder {
             root: Root::default(),
-            region: store::empty_region(&seen, shared.reserved_bytes).ok(),
+            clustering: dictionary.classes().iter().map(clustering).collect(),
+            region,
+            parts: Vec::new(),
             exactly_once: ExactlyOnce::default(),
             dictionary,
             row: Row::default(),
@@ -113,6 +127,8 @@ impl ImageBuilder {
             expected: Expected::Nothing,
             root,
             region: Some(region),
+            clustering: Vec::new(),
+            parts: Vec::new(),
             exactly_once,
             sums: Sums::default(),
             history,
@@ -132,11 +148,30 @@ impl ImageBuilder {
         if let Some(error) = &self.failed {
             return Err(error.clone());
         }
-        let taken = self.take(piece);
-        if let Err(error) = &taken {
-            self.failed = Some(error.clone());
+        let checked = self.check(piece);
+        let stored = checked.store(self.region.as_mut(), &self.dictionary);
+        stored.inspect_err(|error| self.failed = Some(error.clone()))
+    }
+
+    /// [`ImageBuilder::push`] of each piece. The caller's thread reads them, while two others check
+    /// and store the earlier ones. Blocks until all are stored, or one is refused.
+    pub fn push_all(&mut self, pieces: impl Iterator<Item = Vec<u8>>) -> Result<(), ImageError> {
+        if let Some(error) = &self.failed {
+            return Err(error.clone());
         }
-        taken
+        let mut region = self.region.take().ok_or(ImageError::Memory)?;
+        let (dictionary, prepare_memory) = (Arc::clone(&self.dictionary), region.prepare_memory());
+        let store = |checked: &Checked<Vec<u8>>| {
+            checked.store(Some(&mut region), &dictionary).map(|()| region.memory().touched_bytes)
+        };
+        let pieces = pieces.map(|piece| {
+            // A short piece may be full of ids, which take ten times as much with their keys.
+            let bytes = piece.len().max((10 * piece.len()).min(1 << 20));
+            (piece, bytes)
+        });
+        let stored = stages::run(pieces, |piece| self.check(piece), store, prepare_memory);
+        self.region = Some(region);
+        stored.inspect_err(|error| self.failed = Some(error.clone()))
     }
 
     /// The log index of the image, once its first piece was pushed.
@@ -176,6 +211,11 @@ impl ImageBuilder {
 
     pub(crate) fn dictionary(&self) -> &Arc<Dictionary> {
         &self.dictionary
+    }
+
+    fn check<P: AsRef<[u8]>>(&mut self, piece: P) -> Checked<P> {
+        let result = self.take(piece.as_ref());
+        Checked { piece, parts: std::mem::take(&mut self.parts), result }
     }
 
     fn take(&mut self, piece: &[u8]) -> Result<(), ImageError> {
@@ -247,26 +287,24 @@ impl ImageBuilder {
     }
 
     fn class(&mut self, at: usize, from: &mut Reader<'_>) -> Result<Expected, ImageError> {
-        let region = self.region.as_mut().ok_or(ImageError::Memory)?;
-        let tables = ClassBuilder::start(&self.dictionary.classes()[at], region, from)?;
+        let class = &self.dictionary.classes()[at];
+        let tables = ClassBuilder::start(class, self.clustering[at], from)?;
+        self.parts.push(Part { class: at, offset: from.offset(), content: tables.counters() });
         Ok(self.table_after(at, Box::new(tables), Table::Free))
     }
 
     /// The first incomplete list from `table` on.
     fn table_after(&mut self, at: usize, tables: Box<ClassBuilder>, table: Table) -> Expected {
-        let indexes = self.dictionary.classes()[at].indexes.len();
-        let region = self.region.as_ref().expect("the class was begun in it");
         let mut table = table;
         loop {
             let (missing, next) = match table {
-                Table::Free => (tables.missing_free(region), Table::Records),
-                Table::Records => (tables.missing_records(region), Table::Entries(0)),
-                Table::Entries(position) if position < indexes => {
-                    (tables.missing_entries(region, position), Table::Entries(position + 1))
+                Table::Free => (tables.missing_free, Table::Records),
+                Table::Records => (tables.missing_records, Table::Entries(0)),
+                Table::Entries(position) if position < tables.missing_entries.len() => {
+                    (tables.missing_entries[position], Table::Entries(position + 1))
                 }
                 Table::Entries(_) => {
-                    let class = &self.dictionary.classes()[at];
-                    store::ClassView::new(region.reader(), class.id).assert_invariants(class);
+                    self.parts.push(Part { class: at, offset: 0, content: Content::End });
                     return self.class_from(at + 1);
                 }
             };
@@ -285,29 +323,23 @@ impl ImageBuilder {
         table: Table,
         from: &mut Reader<'_>,
     ) -> Result<Expected, ImageError> {
-        let dictionary = Arc::clone(&self.dictionary);
-        let class: &ClassDef = &dictionary.classes()[at];
+        let class: &ClassDef = &self.dictionary.classes()[at];
         let sums = &mut self.sums;
-        let region = self.region.as_mut().expect("the class was begun in it");
-        match table {
+        let content = match table {
             Table::Free => {
-                for _ in 0..run(from, tables.missing_free(region), &mut self.objects)? {
-                    make_room(region, at, 0)?;
-                    tables.free(class, region, sums, from)?;
-                }
+                let count = run(from, tables.missing_free, &mut self.objects)?;
+                tables.free(class, count, sums, from)?
             }
             Table::Records => {
-                for _ in 0..run(from, tables.missing_records(region), &mut self.objects)? {
-                    make_room(region, at, 4 * from.remaining() as u64)?;
-                    tables.record(&dictionary, class, region, self.root.index, sums, from)?;
-                }
+                let count = run(from, tables.missing_records, &mut self.objects)?;
+                tables.records((&self.dictionary, class), (count, self.root.index), sums, from)?
             }
             Table::Entries(position) => {
-                let missing = tables.missing_entries(region, position);
-                let count = run(from, missing, &mut self.objects)?;
-                tables.entries(&dictionary, class, region, position, count, from)?;
+                let count = run(from, tables.missing_entries[position], &mut self.objects)?;
+                tables.entries(class, position, count, from)?
             }
-        }
+        };
+        self.parts.push(Part { class: at, offset: from.offset(), content });
         Ok(self.table_after(at, tables, table))
     }
 
@@ -449,10 +481,26 @@ impl ImageBuilder {
     }
 }
 
-/// Makes sure that there is memory for one more object of a class, and for as many bytes.
-fn make_room(region: &mut Region, class: usize, bytes: u64) -> Result<(), ImageError> {
-    if region.ensure(&[(class, 1)], bytes) { Ok(()) } else { Err(ImageError::Memory) }
+/// A piece with its parts up to the first error in it.
+struct Checked<P> {
+    piece: P,
+    parts: Vec<Part>,
+    result: Result<(), ImageError>,
 }
+
+impl<P: AsRef<[u8]>> Checked<P> {
+    /// Stores the parts, and returns the first error of the piece.
+    fn store(&self, region: Option<&mut Region>, schema: &Dictionary) -> Result<(), ImageError> {
+        if !self.parts.is_empty() {
+            let body = &self.piece.as_ref()[BODY_START..];
+            fill(region.ok_or(ImageError::Memory)?, schema, (body, &self.parts))?;
+        }
+        self.result.clone()
+    }
+}
+
+/// The body of a piece follows its number and the running checksum.
+const BODY_START: usize = 4 + 4;
 
 fn origin_or_history(missing: u32) -> Expected {
     if missing > 0 { Expected::Origin { missing } } else { Expected::History }

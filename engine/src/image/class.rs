@@ -1,4 +1,4 @@
-//! Building the tables of one class from the pieces of an image.
+//! Checking the lists of one class in the pieces of an image, and preparing them for its tables.
 //!
 //! Free places come first, so that each record can be checked against them. Records follow in order
 //! of their ids, and go into the hash indexes at once. Then each ordered index lists the ids of all
@@ -12,18 +12,20 @@
 //!
 //! A clustering index gets each entry with its record, so that the record is written once, in its
 //! place. The list of that index is checked like any other.
+//!
+//! This module must never need the region, so that it can run beside the thread that fills it.
 
 use std::collections::BTreeMap;
 
 use quorate_schema::bytes::{Malformed, Reader};
-use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexKind, RecordRef};
-use quorate_store::Region;
+use quorate_schema::{ClassDef, Dictionary, IndexKind, RecordRef};
 
+use super::builder::filling::{Content, Entries, Record, Records};
 use super::id_bytes;
 use crate::Index;
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
-use crate::store::{ClassView, KeyBytes, clustering_position};
+use crate::store::KeyBytes;
 
 /// The sums over all classes, as `store` keeps them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,13 +41,18 @@ impl Sums {
     }
 }
 
-/// The tables of one class while they are built.
+/// The lists of one class while they are read.
 #[derive(Debug)]
 pub(super) struct ClassBuilder {
-    class: ClassId,
     next_id: u64,
     next_autoid: u64,
     free: u64,
+    /// How many free places and records are still to come.
+    pub(super) missing_free: u64,
+    pub(super) missing_records: u64,
+    /// By position of the index: how many of its entries are still to come.
+    pub(super) missing_entries: Vec<u64>,
+    /// How many records came.
     records: u64,
     /// The free places read so far, as a bitmap keyed by the place divided by 64.
     free_places: BTreeMap<u64, u64>,
@@ -55,8 +62,8 @@ pub(super) struct ClassBuilder {
     keys: Vec<WaitingKeys>,
     /// The last entry of the index that is being built.
     last: Option<(KeyBytes, u64)>,
-    /// The position of the clustering index, and how many of its ids came.
-    clustering: Option<(usize, u64)>,
+    /// The position of the clustering index.
+    clustering: Option<usize>,
 }
 
 /// Keys by id, in chunks, so that growing never moves them.
@@ -65,23 +72,40 @@ struct WaitingKeys {
     chunks: Vec<Vec<Option<KeyBytes>>>,
 }
 
+/// The least bytes of a record in a piece: its id, its creation and its length.
+const RECORD_BYTES: usize = 8 + 8 + 4;
+
 /// How many keys are looked for at once.
 const SIDE_BY_SIDE: usize = 64;
 
 /// How many keys a chunk holds: 96 KiB.
 const CHUNK_KEYS: usize = 4096;
 
-impl WaitingKeys {
-    /// Adds the key of the next place; none if it is free.
-    fn push(&mut self, key: Option<KeyBytes>) {
-        match self.chunks.last_mut() {
-            Some(chunk) if chunk.len() < CHUNK_KEYS => chunk.push(key),
-            _ => {
-                let mut chunk = Vec::with_capacity(CHUNK_KEYS);
-                chunk.push(key);
-                self.chunks.push(chunk);
-            }
+/// Freeing more chunks than this takes longer than reading a piece.
+const FREED_AT_ONCE: usize = 64;
+
+impl Drop for WaitingKeys {
+    /// A node reads pieces between its heartbeats, so another thread frees many keys.
+    fn drop(&mut self) {
+        if self.chunks.len() > FREED_AT_ONCE {
+            let chunks = std::mem::take(&mut self.chunks);
+            let freeing = std::thread::Builder::new().name("quorate-free".into());
+            let _ = freeing.spawn(move || drop(chunks)); // without a thread they are freed here
         }
+    }
+}
+
+impl WaitingKeys {
+    /// Adds the key of a place behind all earlier ones. Skipped chunks take no memory.
+    fn push(&mut self, id: u64, key: KeyBytes) {
+        let at = (id - 1) as usize;
+        if self.chunks.len() <= at / CHUNK_KEYS {
+            self.chunks.resize_with(at / CHUNK_KEYS, Vec::new);
+            self.chunks.push(Vec::with_capacity(CHUNK_KEYS));
+        }
+        let chunk = &mut self.chunks[at / CHUNK_KEYS];
+        chunk.resize_with(at % CHUNK_KEYS, || None);
+        chunk.push(Some(key));
     }
 
     /// Loads the keys of these places into the processor's cache. The loop does nothing else, so
@@ -106,7 +130,7 @@ impl ClassBuilder {
     /// Reads the head of a class.
     pub(super) fn start(
         class: &ClassDef,
-        region: &mut Region,
+        clustering: Option<usize>,
         from: &mut Reader<'_>,
     ) -> Result<Self, Malformed> {
         let (next_id, next_autoid) = (from.u64()?, from.u64()?);
@@ -122,115 +146,93 @@ impl ClassBuilder {
         if next_id > u64::from(u32::MAX) {
             return Err(from.malformed("more places than a class has"));
         }
-        region.set_counters(class.id.0 as usize, next_id, next_autoid);
+        let listed = |kind| if kind == IndexKind::Tree { records } else { 0 };
         Ok(ClassBuilder {
-            clustering: clustering_position(region.reader(), class).map(|position| (position, 0)),
+            clustering,
             keys: class.indexes.iter().map(|_| WaitingKeys::default()).collect(),
-            class: class.id,
             next_id,
             next_autoid,
             free,
-            records,
+            missing_free: free,
+            missing_records: records,
+            missing_entries: class.indexes.iter().map(|index| listed(index.kind)).collect(),
+            records: 0,
             free_places: BTreeMap::new(),
             least: 1,
             last: None,
         })
     }
 
-    /// How many free places are still to come.
-    pub(super) fn missing_free(&self, region: &Region) -> u64 {
-        self.free - self.view(region).free_places()
+    pub(super) fn counters(&self) -> Content {
+        Content::Counters { next_id: self.next_id, next_autoid: self.next_autoid }
     }
 
-    /// How many records are still to come.
-    pub(super) fn missing_records(&self, region: &Region) -> u64 {
-        self.records - self.view(region).records()
-    }
-
-    /// How many entries of an index are still to come.
-    pub(super) fn missing_entries(&self, region: &Region, position: usize) -> u64 {
-        match self.clustering {
-            Some((clustering, came)) if clustering == position => self.records - came,
-            _ => self.records - self.view(region).entries(position),
-        }
-    }
-
-    fn view<'r>(&self, region: &'r Region) -> ClassView<'r> {
-        ClassView::new(region.reader(), self.class)
-    }
-
-    /// Reads one free place.
+    /// Reads `count` free places.
     pub(super) fn free(
         &mut self,
         class: &ClassDef,
-        region: &mut Region,
+        count: u64,
         sums: &mut Sums,
         from: &mut Reader<'_>,
-    ) -> Result<(), Malformed> {
-        debug_assert!(self.missing_free(region) > 0, "a free place beyond the announced number");
-        let id = from.u64()?;
-        let bit = 1 << (id % 64);
-        let places = self.free_places.entry(id / 64).or_default();
-        if id == 0 || id >= self.next_id || *places & bit != 0 {
-            return Err(from.malformed("a free place outside of the class or twice"));
+    ) -> Result<Content, Malformed> {
+        debug_assert!(count <= self.missing_free, "a free place beyond the announced number");
+        let mut ids = Vec::new();
+        for _ in 0..count {
+            let id = from.u64()?;
+            let bit = 1 << (id % 64);
+            let places = self.free_places.entry(id / 64).or_default();
+            if id == 0 || id >= self.next_id || *places & bit != 0 {
+                return Err(from.malformed("a free place outside of the class or twice"));
+            }
+            *places |= bit;
+            sums.add(0, free_digest(class.id, self.free - self.missing_free, id));
+            self.missing_free -= 1;
+            ids.push(id);
         }
-        *places |= bit;
-        let digest = free_digest(class.id, self.view(region).free_places(), id);
-        sums.digest = sums.digest.wrapping_add(digest);
-        region.push_free(class.id.0 as usize, id);
-        Ok(())
+        Ok(Content::Free(ids))
     }
 
-    /// Reads one record.
-    pub(super) fn record(
+    /// Reads `count` records, none of which was created after `upto`.
+    pub(super) fn records(
         &mut self,
-        dictionary: &Dictionary,
-        class: &ClassDef,
-        region: &mut Region,
-        upto: Index,
+        (dictionary, class): (&Dictionary, &ClassDef),
+        (count, upto): (u64, Index),
         sums: &mut Sums,
         from: &mut Reader<'_>,
-    ) -> Result<(), Malformed> {
-        debug_assert_eq!(self.missing_free(region), 0, "a record before the last free place");
-        debug_assert!(self.missing_records(region) > 0, "a record beyond the announced number");
-        let (id, creation) = (from.u64()?, from.u64()?);
-        let image = from.bytes()?;
-        let in_order = id >= self.least && id < self.next_id;
-        if !in_order || self.is_free(id) || !(1..=upto.0).contains(&creation) {
-            return Err(from.malformed("a record out of order"));
-        }
-        // Skipped places are free, so they cannot outnumber the free places, even with a forged id.
-        if id - 1 - self.view(region).records() > self.free {
-            return Err(from.malformed("a record behind places that are not there"));
-        }
-        check_image(dictionary, class, image, self.next_autoid, from)?;
-        let table = class.id.0 as usize;
-        if let Some((position, _)) = self.clustering {
-            // A duplicate key is found again, and refused, when the ids of the index are read.
-            let key = key_of(dictionary, &class.indexes[position], image);
-            region.try_add_entry(table, position, &key.bytes, id);
-        }
-        region.put_record(table, id, creation, image);
-        for (position, index) in class.indexes.iter().enumerate() {
-            let key = key_of(dictionary, index, image);
-            sums.bytes = sums.bytes.saturating_add_signed(entry_bytes(&key.bytes));
-            if index.kind == IndexKind::Tree {
-                let keys = &mut self.keys[position];
-                (self.least..id).for_each(|_| keys.push(None));
-                keys.push(Some(KeyBytes::from(&*key.bytes)));
-                continue;
+    ) -> Result<Content, Malformed> {
+        debug_assert_eq!(self.missing_free, 0, "a record before the last free place");
+        debug_assert!(count <= self.missing_records, "a record beyond the announced number");
+        let mut rows = Vec::with_capacity((from.remaining() / RECORD_BYTES).min(count as usize));
+        let mut keys = vec![Vec::new(); class.indexes.len()];
+        for _ in 0..count {
+            let (id, creation) = (from.u64()?, from.u64()?);
+            let image = from.bytes()?;
+            let in_order = id >= self.least && id < self.next_id;
+            if !in_order || self.is_free(id) || !(1..=upto.0).contains(&creation) {
+                return Err(from.malformed("a record out of order"));
             }
-            let view = ClassView::new(region.reader(), class.id);
-            let is_held = || view.ids_of(dictionary, index, position, &key.bytes).next().is_some();
-            if index.unique && !key.has_null && is_held() {
-                return Err(from.malformed("a key that its unique index holds twice"));
+            // Skipped places are free, so they cannot outnumber the free places, even with a forged
+            // id.
+            if id - 1 - self.records > self.free {
+                return Err(from.malformed("a record behind places that are not there"));
             }
-            region.add_entry(table, position, &key.bytes, id);
+            check_image(dictionary, class, image, self.next_autoid, from)?;
+            for (position, index) in class.indexes.iter().enumerate() {
+                let key = key_of(dictionary, index, image);
+                sums.add(entry_bytes(&key.bytes), 0);
+                if index.kind == IndexKind::Tree {
+                    self.keys[position].push(id, KeyBytes::from(&*key.bytes));
+                }
+                if index.kind == IndexKind::Hash || self.clustering == Some(position) {
+                    keys[position].push((KeyBytes::from(&*key.bytes), key.has_null));
+                }
+            }
+            (self.least, self.records) = (id + 1, self.records + 1);
+            sums.add(record_bytes(image), record_digest(class.id, id, creation, image));
+            rows.push(Record { id, creation, image: from.offset() - image.len()..from.offset() });
         }
-        self.least = id + 1;
-        sums.bytes = sums.bytes.saturating_add_signed(record_bytes(image));
-        sums.digest = sums.digest.wrapping_add(record_digest(class.id, id, creation, image));
-        Ok(())
+        self.missing_records -= count;
+        Ok(Content::Records(Records { rows, keys, clustering: self.clustering }))
     }
 
     fn is_free(&self, id: u64) -> bool {
@@ -241,45 +243,37 @@ impl ClassBuilder {
     /// Reads `count` entries of an index: the ids of the records with the next keys.
     pub(super) fn entries(
         &mut self,
-        dictionary: &Dictionary,
         class: &ClassDef,
-        region: &mut Region,
         position: usize,
         count: u64,
         from: &mut Reader<'_>,
-    ) -> Result<(), Malformed> {
+    ) -> Result<Content, Malformed> {
         debug_assert_eq!(class.indexes[position].kind, IndexKind::Tree, "a hash index has no list");
-        debug_assert_eq!(self.missing_records(region), 0, "entries before the last record");
-        debug_assert!(count <= self.missing_entries(region, position), "{count} entries too many");
+        debug_assert_eq!(self.missing_records, 0, "entries before the last record");
+        debug_assert!(count <= self.missing_entries[position], "{count} entries too many");
         // All keys are fetched first, so that the loads overlap.
-        for entry in self.take_entries(position, count, from)? {
-            if let Some(before) = &self.last {
-                if *before >= entry {
+        let mut entries = self.take_entries(position, count, from)?;
+        let (mut last, mut repeated) = (self.last.as_ref(), Vec::new());
+        for entry in &entries {
+            if let Some(before) = last.replace(entry) {
+                if before >= entry {
                     return Err(from.malformed("index entries out of order"));
                 }
-                let index = &class.indexes[position];
-                let view = ClassView::new(region.reader(), class.id);
-                if index.unique
-                    && before.0 == entry.0
-                    && !has_null(dictionary, index, view, entry.1)
-                {
-                    return Err(from.malformed("a key that its unique index holds twice"));
+                if class.indexes[position].unique && before.0 == entry.0 {
+                    repeated.push(entry.1);
                 }
             }
-            if let Some((_, came)) = self.clustering.as_mut().filter(|(at, _)| *at == position) {
-                *came += 1;
-            } else if region.ensure(&[(class.id.0 as usize, 1)], 2 * entry.0.len() as u64) {
-                region.add_entry(class.id.0 as usize, position, &entry.0, entry.1);
-            } else {
-                return Err(from.malformed("more than there is memory for"));
-            }
-            self.last = Some(entry);
         }
-        if self.missing_entries(region, position) == 0 {
+        self.last = last.cloned();
+        self.missing_entries[position] -= count;
+        if self.missing_entries[position] == 0 {
             self.last = None;
             self.keys[position] = WaitingKeys::default();
         }
-        Ok(())
+        if self.clustering == Some(position) {
+            entries.clear();
+        }
+        Ok(Content::Entries(Entries { position, entries, repeated }))
     }
 
     fn take_entries(
@@ -309,11 +303,6 @@ impl ClassBuilder {
         debug_assert_eq!(entries.len() as u64, count, "a run was read in part");
         Ok(entries)
     }
-}
-
-fn has_null(dictionary: &Dictionary, index: &IndexDef, view: ClassView<'_>, id: u64) -> bool {
-    let record = view.place(id).expect("its key was waiting");
-    key_of(dictionary, index, record.image).has_null
 }
 
 /// Checks that a stored image awaits no patches, and that its autoid was assigned.

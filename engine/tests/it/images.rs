@@ -378,3 +378,38 @@ fn an_image_of_another_dictionary_or_an_older_state_is_not_installed() {
     );
     assert_eq!(other.visible_index(), Index(0));
 }
+
+/// The pieces are short and many, so that most of them pass through the other threads.
+#[test]
+fn pieces_that_are_loaded_side_by_side_give_the_same_state_or_the_first_error() {
+    let mut source = Source::new(5);
+    (0..300).for_each(|_| source.step());
+    let ddl = "declare database images; class Row { unsigned<8> k; string s;
+        unique hash<k> by_k; tree<s> by_s; };";
+    let open = |ddl: &str| Database::open("images", Dictionary::parse(ddl).unwrap(), params());
+    let rows = open(ddl).unwrap();
+    let fill = |tx: &Transaction<'_>| {
+        (0..8_000).try_for_each(|k: u64| {
+            let s = Value::Text(format!("{:040}", k * 7919 % 5000));
+            tx.insert_values("Row", &[("k", Value::Unsigned(k)), ("s", s)]).map(drop)
+        })
+    };
+    rows.connect().unwrap().transact(Isolation::Snapshot, |tx| fill(tx)).unwrap();
+    let clustered = ddl.replace("tree<s>", "clustered tree<s>");
+    let copies = [open(ddl).unwrap(), open(&clustered).unwrap(), empty()];
+    for (copy, source) in copies.iter().zip([&rows, &rows, &source.db]) {
+        let pieces: Vec<Vec<u8>> = pieces(source, 300, 9000).iter().map(|it| it.to_vec()).collect();
+        let mut builder = copy.applier().image_builder();
+        builder.push_all(pieces.iter().cloned()).unwrap();
+        copy.applier().install_built(builder).unwrap();
+        copy.check().unwrap();
+        assert_eq!(copy.state_hash(), source.state_hash());
+
+        let (mut builder, lost) = (copy.applier().image_builder(), pieces.len() - 2);
+        let others = pieces[..lost].iter().chain(&pieces[lost + 1..]).chain(&pieces);
+        let refused = builder.push_all(others.cloned());
+        let (expected, found) = (lost as u32, lost as u32 + 1);
+        assert_eq!(refused, Err(ImageError::OutOfOrder { expected, found }));
+        assert_eq!(copy.applier().install_built(builder), refused.map(|()| Index(0)));
+    }
+}

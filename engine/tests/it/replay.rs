@@ -64,3 +64,22 @@ fn write_sets_before_a_malformed_one_are_applied() {
         database.check().unwrap();
     }
 }
+
+/// The log is long enough for its end to pass through the other threads.
+#[test]
+fn a_long_log_is_replayed_up_to_its_first_malformed_write_set() {
+    let good: Vec<Vec<u8>> = log(4000).iter().map(|write_set| write_set.to_vec()).collect();
+    let cut = good[3500][..good[3500].len() - 1].to_vec();
+    for (bad, wrong) in [(cut, "cut off"), (good[3].clone(), "applied before")] {
+        let (database, _) = captured::open(DDL, DatabaseParams::default());
+        let applier = database.applier();
+        let mut log = good.clone();
+        log[3500] = bad;
+        applier.replay_all(log.into_iter()).expect_err(wrong);
+        assert_eq!(applier.applied(), Index(3500), "{wrong}");
+        applier.replay_all(good[3500..].iter().cloned()).unwrap();
+        applier.publish();
+        assert_eq!(applier.applied(), Index(4000), "{wrong}");
+        database.check().unwrap();
+    }
+}

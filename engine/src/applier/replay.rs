@@ -1,0 +1,102 @@
+//! Replaying a stored log: write sets are applied without history, and decoded ahead.
+
+#![allow(clippy::mem_forget, reason = "`self_cell` disarms a guard of its own this way")]
+
+use quorate_schema::Dictionary;
+use quorate_schema::bytes::Malformed;
+
+use super::{Applier, make_room};
+use crate::{WriteSet, stages};
+
+/// How much of the log is applied at once: enough to prefetch the records of many entries in
+/// parallel, and little enough for them to stay in the processor's cache until they are used.
+const AT_ONCE: usize = 32;
+
+/// About how many bytes go from one thread to the next at once.
+const GROUP_BYTES: usize = 1 << 18;
+
+/// The approximate fixed cost of a decoded write set, in bytes.
+const OVERHEAD_BYTES: usize = 512;
+
+/// The write sets up to the first one that is malformed, and its error.
+type Decoded<'b> = (Vec<WriteSet<'b>>, Result<(), Malformed>);
+
+self_cell::self_cell!(
+    struct Group {
+        owner: Vec<Vec<u8>>,
+        #[not_covariant]
+        dependent: Decoded,
+    }
+);
+
+impl Applier {
+    /// Applies the write sets that follow [`Applier::applied`] when a log is replayed. This is
+    /// faster than [`Applier::apply`] for each: their memory is prefetched together, and no history
+    /// is kept for certification. Transactions that began before end with `SnapshotTooOld` if they
+    /// write. Some write sets may be published before [`Applier::publish`], to free memory.
+    ///
+    /// # Errors
+    ///
+    /// [`Malformed`] for the first write set that does not apply. The earlier write sets are
+    /// applied, so it is the one after [`Applier::applied`].
+    pub fn replay<B: AsRef<[u8]>>(&self, write_sets: &[B]) -> Result<(), Malformed> {
+        let (decoded, is_sound) = decode(write_sets, self.dictionary());
+        self.replay_decoded(&decoded).and(is_sound)
+    }
+
+    /// [`Applier::replay`] for a log of any length. The caller's thread reads it, while two others
+    /// decode and apply the earlier write sets. Blocks until all are applied.
+    ///
+    /// # Errors
+    ///
+    /// As [`Applier::replay`]. Later write sets may have been taken from the iterator.
+    pub fn replay_all(&self, write_sets: impl Iterator<Item = Vec<u8>>) -> Result<(), Malformed> {
+        let (writer, dictionary) = (&self.database.shared.writer, self.dictionary());
+        let mut write_sets = write_sets.fuse();
+        let groups = std::iter::from_fn(|| {
+            let (mut group, mut bytes) = (Vec::new(), 0);
+            while bytes < GROUP_BYTES
+                && let Some(write_set) = write_sets.next()
+            {
+                bytes += write_set.len() + OVERHEAD_BYTES;
+                group.push(write_set);
+            }
+            (bytes > 0).then_some((group, bytes))
+        });
+        let check = |group| Group::new(group, |group| decode(group, dictionary));
+        let store = |group: &Group| {
+            group.with_dependent(|_, (decoded, is_sound)| {
+                decoded.chunks(AT_ONCE).try_for_each(|some| self.replay_decoded(some))?;
+                (*is_sound).map(|()| writer.lock().region().memory().touched_bytes)
+            })
+        };
+        let prepare_memory = writer.lock().region().prepare_memory();
+        stages::run(groups, check, store, prepare_memory)?;
+        self.replay_decoded(&[]) // an empty log, too, leaves no history
+    }
+
+    fn replay_decoded(&self, decoded: &[WriteSet<'_>]) -> Result<(), Malformed> {
+        let (shared, dictionary) = (&self.database.shared, self.dictionary());
+        let mut writer = shared.writer.lock();
+        writer.look_ahead(dictionary, decoded);
+        let replayed = decoded.iter().try_for_each(|write_set| {
+            if writer.make_room(write_set).is_err() {
+                shared.publish(&mut writer); // frees the older versions without readers
+                make_room(&mut writer, write_set)?;
+            }
+            writer.replay(dictionary, write_set)
+        });
+        writer.forget_history();
+        debug_assert_eq!(writer.floor(), writer.root().index, "history survived a replay");
+        replayed
+    }
+}
+
+fn decode<'b, B: AsRef<[u8]>>(write_sets: &'b [B], dictionary: &Dictionary) -> Decoded<'b> {
+    let mut decoded = Vec::with_capacity(write_sets.len());
+    let is_sound = write_sets.iter().try_for_each(|bytes| {
+        decoded.push(WriteSet::decode(bytes.as_ref(), dictionary)?);
+        Ok(())
+    });
+    (decoded, is_sound)
+}

@@ -1,0 +1,218 @@
+//! Filling a region with the checked contents of an image's pieces.
+//!
+//! Only one thread can write a region, so this module gets the work that needs the region and no
+//! other. It refuses only what the tables alone can show: a key that a unique index has already,
+//! and a lack of memory.
+
+use std::ops::Range;
+
+use quorate_schema::bytes::Malformed;
+use quorate_schema::{ClassDef, Dictionary, IndexKind};
+use quorate_store::Region;
+
+use crate::ImageError;
+use crate::keys::key_of;
+use crate::store::{ClassView, KeyBytes};
+
+/// Memory is made sure of for this many neighbouring records or entries at once.
+const AT_ONCE: usize = 256;
+
+/// How many buckets of a hash index are prefetched together.
+const SIDE_BY_SIDE: usize = 16;
+
+/// A checked part of a piece, for the class at position `class` of the dictionary.
+#[derive(Debug)]
+pub(in crate::image) struct Part {
+    pub(in crate::image) class: usize,
+    /// Where it ends in the body of its piece, for errors.
+    pub(in crate::image) offset: usize,
+    pub(in crate::image) content: Content,
+}
+
+#[derive(Debug)]
+pub(in crate::image) enum Content {
+    Counters {
+        next_id: u64,
+        next_autoid: u64,
+    },
+    Free(Vec<u64>),
+    Records(Records),
+    Entries(Entries),
+    /// The class is complete.
+    End,
+}
+
+/// A run of records, in order of their ids.
+#[derive(Debug)]
+pub(in crate::image) struct Records {
+    pub(in crate::image) rows: Vec<Record>,
+    /// By position of the index: a key for each row, if the index gets its entries with the
+    /// records. The flag is true if a part of the key is null.
+    pub(in crate::image) keys: Vec<Vec<(KeyBytes, bool)>>,
+    /// The position of the clustering index.
+    pub(in crate::image) clustering: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(in crate::image) struct Record {
+    pub(in crate::image) id: u64,
+    pub(in crate::image) creation: u64,
+    /// Its place in the body of the piece.
+    pub(in crate::image) image: Range<usize>,
+}
+
+/// A run of entries of an ordered index, which ascend.
+#[derive(Debug)]
+pub(in crate::image) struct Entries {
+    pub(in crate::image) position: usize,
+    /// Empty for a clustering index, which has them already.
+    pub(in crate::image) entries: Vec<(KeyBytes, u64)>,
+    /// In a unique index: the records with the same key as the entry before theirs.
+    pub(in crate::image) repeated: Vec<u64>,
+}
+
+/// Stores the parts of the piece with this body.
+pub(super) fn fill(
+    region: &mut Region,
+    dictionary: &Dictionary,
+    (body, parts): (&[u8], &[Part]),
+) -> Result<(), ImageError> {
+    for Part { class: table, offset, content } in parts {
+        let class = &dictionary.classes()[*table];
+        let mut filling = Filling { region, dictionary, class, table: *table, offset: *offset };
+        match content {
+            Content::Counters { next_id, next_autoid } => {
+                region.set_counters(*table, *next_id, *next_autoid);
+            }
+            Content::Free(ids) => filling.free(ids)?,
+            Content::Records(records) => filling.records(body, records)?,
+            Content::Entries(entries) => filling.entries(entries)?,
+            Content::End => filling.view().assert_invariants(class),
+        }
+    }
+    Ok(())
+}
+
+struct Filling<'a> {
+    region: &'a mut Region,
+    dictionary: &'a Dictionary,
+    class: &'a ClassDef,
+    table: usize,
+    offset: usize,
+}
+
+impl Filling<'_> {
+    fn view(&self) -> ClassView<'_> {
+        ClassView::new(self.region.reader(), self.class.id)
+    }
+
+    fn held_twice(&self) -> ImageError {
+        Malformed { what: "a key that its unique index holds twice", offset: self.offset }.into()
+    }
+
+    /// How many objects from the start of `wanted` have memory now: all of them, or a single one if
+    /// memory is short. `bytes_of` gives the bytes of an object.
+    fn make_room(
+        &mut self,
+        wanted: Range<usize>,
+        bytes_of: impl Fn(usize) -> usize,
+    ) -> Result<Range<usize>, ImageError> {
+        let mut has_room = |some: &Range<usize>| {
+            let bytes: usize = some.clone().map(&bytes_of).sum();
+            self.region.ensure(&[(self.table, some.len() as u64)], bytes as u64)
+        };
+        let one = wanted.start..wanted.start + 1;
+        [wanted, one].into_iter().find(&mut has_room).ok_or(ImageError::Memory)
+    }
+
+    fn free(&mut self, ids: &[u64]) -> Result<(), ImageError> {
+        for id in ids {
+            self.make_room(0..1, |_| 0)?;
+            self.region.push_free(self.table, *id);
+        }
+        Ok(())
+    }
+
+    fn records(&mut self, body: &[u8], records: &Records) -> Result<(), ImageError> {
+        let Records { rows, keys, clustering } = records;
+        let bytes_of = |at: usize| {
+            let keys = keys.iter().filter_map(|keys| keys.get(at));
+            rows[at].image.len() + keys.map(|(key, _)| key.len()).sum::<usize>()
+        };
+        let (mut done, mut images) = (0, Vec::with_capacity(AT_ONCE));
+        while let Some(first) = rows.get(done) {
+            // Groups end where pages of records do, so that pages are written whole.
+            let count = AT_ONCE - (first.id % AT_ONCE as u64) as usize;
+            let some = self.make_room(done..rows.len().min(done + count), bytes_of)?;
+            done = some.end;
+            let rows = &rows[some.clone()];
+            if let Some(position) = *clustering {
+                for (row, (key, _)) in rows.iter().zip(&keys[position][some.clone()]) {
+                    // A duplicate key is refused when the ids of the index are read.
+                    self.region.try_add_entry(self.table, position, key, row.id);
+                    let image = &body[row.image.clone()];
+                    self.region.put_record(self.table, row.id, row.creation, image);
+                }
+            } else {
+                for rows in rows.chunk_by(|a, b| a.creation == b.creation) {
+                    images.clear();
+                    images.extend(rows.iter().map(|row| (&body[row.image.clone()], row.id)));
+                    self.region.put_new_records(self.table, rows[0].creation, &images);
+                }
+            }
+            for (position, index) in self.class.indexes.iter().enumerate() {
+                if index.kind == IndexKind::Hash {
+                    self.hash_entries(position, rows, &keys[position][some.clone()])?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn hash_entries(
+        &mut self,
+        position: usize,
+        rows: &[Record],
+        keys: &[(KeyBytes, bool)],
+    ) -> Result<(), ImageError> {
+        let index = &self.class.indexes[position];
+        let mut ahead: Vec<&[u8]> = Vec::with_capacity(SIDE_BY_SIDE);
+        for (rows, keys) in rows.chunks(SIDE_BY_SIDE).zip(keys.chunks(SIDE_BY_SIDE)) {
+            ahead.clear();
+            ahead.extend(keys.iter().map(|(key, _)| &**key));
+            self.view().prefetch_keys(position, &ahead);
+            for (row, (key, has_null)) in rows.iter().zip(keys) {
+                let is_held =
+                    || self.view().ids_of(self.dictionary, index, position, key).next().is_some();
+                if index.unique && !has_null && is_held() {
+                    return Err(self.held_twice());
+                }
+                self.region.add_entry(self.table, position, key, row.id);
+            }
+        }
+        Ok(())
+    }
+
+    fn entries(&mut self, run: &Entries) -> Result<(), ImageError> {
+        let Entries { position, entries, repeated } = run;
+        let has_null = |id: &u64| {
+            let record = self.view().place(*id).expect("its key was waiting");
+            key_of(self.dictionary, &self.class.indexes[*position], record.image).has_null
+        };
+        if !repeated.iter().all(has_null) {
+            return Err(self.held_twice());
+        }
+        let (mut done, mut keys) = (0, Vec::with_capacity(AT_ONCE));
+        while done < entries.len() {
+            let wanted = done..entries.len().min(done + AT_ONCE);
+            let some = self.make_room(wanted, |at| 2 * entries[at].0.len())?;
+            done = some.end;
+            keys.clear();
+            keys.extend(entries[some].iter().map(|(key, id)| (&**key, *id)));
+            if !self.region.try_add_entries(self.table, *position, &keys) {
+                return Err(self.held_twice());
+            }
+        }
+        Ok(())
+    }
+}
