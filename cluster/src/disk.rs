@@ -33,7 +33,11 @@ pub(crate) fn open(durability: &Durability) -> Result<Storage, DurableError> {
         }
         opened => opened,
     };
-    opened.map_err(|error| error.in_folder(folder))
+    let mut storage = opened.map_err(|error| error.in_folder(folder))?;
+    if durability.follows_data() {
+        storage.follow_data();
+    }
+    Ok(storage)
 }
 
 pub(crate) fn storage_params(durability: &Durability) -> StorageParams {

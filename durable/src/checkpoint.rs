@@ -5,7 +5,7 @@
 use std::borrow::BorrowMut;
 use std::sync::Arc;
 
-use quorate_engine::{Applier, ImageStream, Index};
+use quorate_engine::{Applier, ImageBuilder, ImageStream, Index};
 use quorate_log::{Disk, LogError, Params, Pieces};
 use tracing::warn;
 
@@ -21,6 +21,8 @@ pub(crate) struct Checkpoint {
     pieces: Pieces,
     /// Its log index; `None` if it is incomplete.
     pub(crate) index: Option<Index>,
+    /// The bytes that its records took when it was installed; 0 if it was not.
+    pub(crate) installed_bytes: u64,
 }
 
 /// The remaining pieces of an image, in the size in which they are stored.
@@ -28,16 +30,36 @@ pub fn pieces_of(mut image: impl BorrowMut<ImageStream>) -> impl Iterator<Item =
     std::iter::from_fn(move || image.borrow_mut().next_piece(PIECE_OBJECTS, PIECE_BYTES))
 }
 
+/// Gives the stored pieces of an image to `builder`, with the help of other threads.
+///
+/// # Errors
+///
+/// The first piece that cannot be read, or is refused.
+pub fn load_pieces(
+    builder: &mut ImageBuilder,
+    pieces: impl Iterator<Item = Result<Vec<u8>, LogError>>,
+) -> Result<(), DurableError> {
+    let mut unread = Ok(());
+    builder.push_all(pieces.map_while(|piece| piece.map_err(|error| unread = Err(error)).ok()))?;
+    Ok(unread?)
+}
+
 impl Checkpoint {
     /// Opens the checkpoint. A damaged one counts as absent, and stays on disk until it is
-    /// overwritten.
+    /// overwritten. Damage within a long checkpoint shows only when it is installed.
     pub(crate) fn open(disk: Arc<dyn Disk>, params: Params) -> Result<Checkpoint, LogError> {
-        let pieces = Pieces::open(disk, params)?;
+        let pieces = Pieces::open_unread(disk, params)?;
         if let Some(damage) = pieces.damage() {
             warn!(%damage, "a checkpoint cannot be used");
         }
         let index = <[u8; 8]>::try_from(pieces.label()).ok();
-        Ok(Checkpoint { pieces, index: index.map(|bytes| Index(u64::from_le_bytes(bytes))) })
+        let index = index.map(|bytes| Index(u64::from_le_bytes(bytes)));
+        Ok(Checkpoint { pieces, index, installed_bytes: 0 })
+    }
+
+    /// Its length on disk; 0 if it is incomplete.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.index.map_or(0, |_| self.pieces.bytes())
     }
 
     /// Overwrites the checkpoint. Blocks until the new one is on stable storage; calls `rest`
@@ -57,11 +79,10 @@ impl Checkpoint {
     }
 
     /// Loads the checkpoint into an empty database.
-    pub(crate) fn install(&self, applier: &Applier) -> Result<Index, DurableError> {
+    pub(crate) fn install(&mut self, applier: &Applier) -> Result<Index, DurableError> {
         let mut builder = applier.image_builder();
-        for piece in self.pieces.read() {
-            builder.push(&piece?)?;
-        }
+        load_pieces(&mut builder, self.pieces.read())?;
+        self.installed_bytes = builder.used_bytes();
         // The files may still hold an older image.
         if builder.index() != self.index {
             return Err(DurableError::Unfit { why: "the image is of another index".into() });

@@ -1,4 +1,4 @@
-//! Scheduling checkpoints: a background thread writes one whenever the log has grown enough.
+//! The two checkpoints: a background thread writes one whenever the `schedule` says so.
 //!
 //! A failed checkpoint is retried after a pause that grows with each failure.
 
@@ -7,12 +7,12 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, ImageStream, Index};
-use quorate_log::LogError;
+use quorate_log::{Log, LogError};
 use tracing::{error, warn};
 
-use crate::Pace;
 use crate::checkpoint::Checkpoint;
 use crate::trouble::Pauses;
+use crate::{Durability, Pace, Schedule};
 
 type Written = (Checkpoint, Result<(), LogError>);
 
@@ -24,24 +24,38 @@ pub(crate) struct Checkpoints {
     writing: Option<JoinHandle<Written>>,
     /// The pace of the checkpoint that is being written.
     pace: Pace,
-    /// A checkpoint is due when the log has grown by this many bytes.
-    checkpoint_bytes: u64,
-    /// Bytes stored since the last checkpoint began.
-    grown_bytes: u64,
+    schedule: Schedule,
+    /// When the schedule last heard that a second has passed.
+    ticked_at: Instant,
+    /// The database is closing.
+    is_ending: bool,
     pauses: Pauses,
     /// After a failure, the earliest time for the next attempt.
     not_before: Option<Instant>,
 }
 
 impl Checkpoints {
-    /// `grown_bytes` of the log are newer than both checkpoints.
-    pub(crate) fn new(both: [Checkpoint; 2], checkpoint_bytes: u64, grown_bytes: u64) -> Self {
+    /// `grown_bytes` of the log's entries are newer than both checkpoints; `u64::MAX` makes a
+    /// checkpoint due at once.
+    pub(crate) fn new(
+        mut both: [Checkpoint; 2],
+        (log, grown_bytes): (&Log, u64),
+        durability: &Durability,
+        applier: &Applier,
+    ) -> Self {
+        both.sort_by_key(|checkpoint| checkpoint.index);
+        let ([older, newer], mut schedule) = (&both, Schedule::new(durability.checkpoint_bytes));
+        schedule.found(grown_bytes, log.bytes_from(newer.index.map_or(0, |index| index.0 + 1)));
+        if durability.follows_data() {
+            schedule.follow(applier, log, [newer.bytes(), older.bytes()], newer.installed_bytes);
+        }
         Checkpoints {
             idle: both.into(),
             writing: None,
             pace: Pace::default(),
-            checkpoint_bytes,
-            grown_bytes,
+            schedule,
+            ticked_at: Instant::now(),
+            is_ending: false,
             pauses: Pauses::new(Duration::from_millis(100), Duration::from_secs(30)),
             not_before: None,
         }
@@ -49,18 +63,28 @@ impl Checkpoints {
 
     /// The log has grown.
     pub(crate) fn grown(&mut self, bytes: u64) {
-        self.grown_bytes += bytes;
+        self.schedule.grown(bytes);
     }
 
     /// Makes a checkpoint due at once, to free room in the log.
     pub(crate) fn hurry(&mut self) {
-        self.grown_bytes = self.grown_bytes.max(self.checkpoint_bytes);
+        self.schedule.hurry();
     }
 
-    pub(crate) fn is_due(&self) -> bool {
-        self.grown_bytes >= self.checkpoint_bytes
-            && self.idle.len() == 2
-            && self.not_before.is_none_or(|not_before| Instant::now() >= not_before)
+    /// The database closes: a checkpoint that was postponed is due now, and no other.
+    pub(crate) fn end(&mut self) {
+        self.is_ending = true;
+    }
+
+    pub(crate) fn is_due(&mut self) -> bool {
+        let is_due = if self.is_ending { Schedule::is_due_at_end } else { Schedule::is_due };
+        let may_begin = self.idle.len() == 2
+            && self.not_before.is_none_or(|not_before| Instant::now() >= not_before);
+        if !may_begin || !is_due(&self.schedule) {
+            return false;
+        }
+        self.schedule.look_for_backup();
+        is_due(&self.schedule)
     }
 
     /// Begins a checkpoint of the applied state. The log must already be synced up to that state.
@@ -78,7 +102,7 @@ impl Checkpoints {
         };
         match thread::Builder::new().name("quorate-checkpoint".into()).spawn(write) {
             Ok(writing) => {
-                self.grown_bytes = 0;
+                self.schedule.begun();
                 give.send(self.idle.swap_remove(older)).expect("there is room for one");
                 self.writing = Some(writing);
             }
@@ -90,16 +114,23 @@ impl Checkpoints {
     /// which the log can be released: that of the older checkpoint. So if one checkpoint is
     /// damaged, the log still continues from the other.
     pub(crate) fn take_back(&mut self, wait: bool) -> Option<Index> {
-        let share = self.grown_bytes as f64 / self.checkpoint_bytes.max(1) as f64;
-        self.pace.press(if wait { 1.0 } else { share });
+        if self.ticked_at.elapsed() >= Duration::from_secs(1) {
+            self.ticked_at = Instant::now();
+            self.schedule.tick();
+        }
+        if self.writing.is_some() {
+            self.pace.press(if wait { 1.0 } else { self.schedule.pressure() });
+        }
         let done = self.writing.take_if(|writing| wait || writing.is_finished())?;
         let Ok((checkpoint, written)) = done.join() else {
             error!("the thread that writes checkpoints panicked");
             return None;
         };
+        let bytes = checkpoint.bytes();
         self.idle.push(checkpoint);
         match written {
             Ok(()) => {
+                self.schedule.written(bytes);
                 self.pauses.reset();
                 self.not_before = None;
             }

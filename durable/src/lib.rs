@@ -29,6 +29,7 @@ mod recovery;
 mod refused;
 mod renewal;
 mod restore;
+mod schedule;
 mod schema;
 mod trouble;
 
@@ -40,12 +41,13 @@ use quorate_log::{LogError, Params};
 use thiserror::Error;
 
 pub use backup::{Backup, BackupError, BackupInfo, RestoreError, backup, backup_since};
-pub use checkpoint::pieces_of;
+pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
 pub use pace::Pace;
 pub use path::Fate;
 pub use recovery::{Disks, LOG, is_of_database, open, open_on, open_read_only};
 pub use restore::{restore, restore_on};
+pub use schedule::Schedule;
 pub use trouble::Pauses;
 
 /// How a database is kept on disk. `local` classes are not stored.
@@ -56,11 +58,16 @@ pub struct Durability {
     pub folder: PathBuf,
     /// When a commit counts as done.
     pub mode: Mode,
-    /// A checkpoint is written whenever the log has grown by this many bytes; default 256 MiB. The
-    /// log takes a few times as much room, more while checkpoints fail, and opening replays the log
-    /// after the checkpoint. A checkpoint is written slowly, so that commits hardly notice, and
-    /// faster the more the log grows meanwhile.
+    /// A checkpoint is written whenever the log has grown by this many bytes. The log takes a few
+    /// times as much room, more while checkpoints fail, and opening replays the log after the
+    /// checkpoint. A checkpoint is written slowly, so that commits hardly notice, and faster the
+    /// more the log grows meanwhile.
+    ///
+    /// While this has its default of 256 MiB, checkpoints come in proportion to the data instead:
+    /// see [`Durability::follows_data`].
     pub checkpoint_bytes: u64,
+    /// The program has called [`Durability::checkpoint_bytes()`].
+    has_interval: bool,
     /// The program reads no field by position; default false. See [`Durability::fields_by_name()`].
     pub fields_by_name: bool,
     /// The planted bug to switch on.
@@ -98,13 +105,16 @@ pub enum Mode {
     },
 }
 
+const CHECKPOINT_BYTES: u64 = 256 << 20;
+
 impl Durability {
     /// Keeps a database in `folder`; acknowledged means on stable storage.
     pub fn sync(folder: impl Into<PathBuf>) -> Durability {
         Durability {
             folder: folder.into(),
             mode: Mode::Sync,
-            checkpoint_bytes: 256 << 20,
+            checkpoint_bytes: CHECKPOINT_BYTES,
+            has_interval: false,
             fields_by_name: false,
             #[cfg(feature = "planted-bugs")]
             bug: None,
@@ -133,10 +143,18 @@ impl Durability {
         if let Some(Bug::Log(bug)) = self.bug { Some(bug) } else { None }
     }
 
-    /// Writes a checkpoint whenever the log has grown by `bytes`.
+    /// True unless the program set `checkpoint_bytes`. A checkpoint is then due when the log has
+    /// grown by the length of the last one, and by 4 MiB at least. While many records are inserted
+    /// it waits until the load calms down or the database closes. After a backup of a database
+    /// alone the interval is at least 256 MiB, and on a disk that is short of room at most that.
+    pub fn follows_data(&self) -> bool {
+        !self.has_interval && self.checkpoint_bytes == CHECKPOINT_BYTES
+    }
+
+    /// Writes a checkpoint whenever the log has grown by `bytes`, whatever the size of the data.
     #[must_use]
     pub fn checkpoint_bytes(mut self, bytes: u64) -> Durability {
-        self.checkpoint_bytes = bytes;
+        (self.checkpoint_bytes, self.has_interval) = (bytes, true);
         self
     }
 

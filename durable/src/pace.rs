@@ -2,7 +2,7 @@
 //!
 //! No caller waits for a checkpoint, but it competes with commits for a processor and the disk. So
 //! the writer rests between pieces: long at first, and less the more the log has grown since the
-//! checkpoint began. It then finishes about when the next one is due.
+//! checkpoint began. It then finishes by the time that the next one is due.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

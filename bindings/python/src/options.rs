@@ -30,7 +30,7 @@ macro_rules! set {
 
 pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
     let mut options = Options::default();
-    let mut fields_by_name = false;
+    let (mut fields_by_name, mut checkpoint_bytes) = (false, None);
     let mut database = DatabaseParams::default().with_half_of_memory();
     for (name, value) in given {
         let name: String = name.extract()?;
@@ -41,6 +41,7 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
             "durable" if value.is_none() => {}
             "durable" => options = options.durable(durability(&value)?),
             "fields_by_name" => fields_by_name = take("fields_by_name", &value)?,
+            "checkpoint_bytes" => checkpoint_bytes = take("checkpoint_bytes", &value)?,
             "segment_size_bytes" => {
                 database = database.with_segment_size_bytes(take("segment_size_bytes", &value)?);
             }
@@ -59,6 +60,13 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
     }
     if let Some(durability) = &mut options.durability {
         durability.fields_by_name = fields_by_name;
+    }
+    if let Some(bytes) = checkpoint_bytes {
+        let Some(durability) = options.durability.take() else {
+            let why = "checkpoint_bytes is for a database on disk; give durable, or leave it out";
+            return Err(error(given.py(), "ParameterError", why.to_owned()));
+        };
+        options = options.durable(durability.checkpoint_bytes(bytes));
     }
     Ok(options.database(database))
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 import quorate
 from conftest import SCHEMA
 from quorate import exdb
@@ -33,3 +34,22 @@ def test_a_small_database_of_exdb_takes_little_room(tmp_path: Path) -> None:
         assert 0 < room(tmp_path) < 400 << 10
     finally:
         database.close()
+
+
+@pytest.mark.parametrize(("interval", "has_checkpoint"), [(None, False), (50_000, True)])
+def test_a_program_sets_the_interval_of_checkpoints(
+    tmp_path: Path, interval: int | None, has_checkpoint: bool
+) -> None:
+    with (
+        quorate.open("small", SCHEMA, durable=tmp_path, checkpoint_bytes=interval) as db,
+        db.transaction() as tx,
+    ):
+        tx.Item.insert(name="a" * 60_000)
+    assert any(tmp_path.glob("checkpoint-*/*.log")) == has_checkpoint
+
+
+def test_an_interval_of_checkpoints_needs_a_folder_and_a_number(tmp_path: Path) -> None:
+    with pytest.raises(quorate.ParameterError, match="give durable"):
+        quorate.open("small", SCHEMA, checkpoint_bytes=1 << 20)
+    with pytest.raises(quorate.ParameterError, match="checkpoint_bytes is -1"):
+        quorate.open("small", SCHEMA, durable=tmp_path, checkpoint_bytes=-1)

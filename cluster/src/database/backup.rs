@@ -52,7 +52,7 @@ impl Database {
     /// Writes an incremental backup: the commits after `since`, which is the [`BackupInfo::index`]
     /// of the previous backup. It needs a database on disk whose log reaches back that far. The log
     /// keeps at least the last [`checkpoint_bytes`](crate::Durability::checkpoint_bytes) of write
-    /// sets.
+    /// sets, if the program set that or has made a backup while the database was open for writing.
     ///
     /// Blocks as [`Database::backup`] does; commits wait while a part of the log is read.
     ///

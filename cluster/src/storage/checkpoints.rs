@@ -3,6 +3,10 @@
 //! A checkpoint is written concurrently with other work, in any thread. Until it is complete, the
 //! previous checkpoint counts.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use quorate_engine::Applier;
 use quorate_log::LogError;
 
 use super::Storage;
@@ -16,20 +20,60 @@ pub struct CheckpointWriter {
     slot: Slot,
     label: Label,
     checkpoint: Checkpoint,
+    signs: Arc<CheckpointSigns>,
+}
+
+/// The facts about checkpoints that other threads need when the node ends.
+#[derive(Debug, Default)]
+pub(crate) struct CheckpointSigns {
+    is_due_at_end: AtomicBool,
+    pieces: AtomicU64,
+}
+
+impl CheckpointSigns {
+    /// True if the node should write a checkpoint before it ends.
+    pub(crate) fn is_due_at_end(&self) -> bool {
+        self.is_due_at_end.load(Ordering::Relaxed)
+    }
+
+    /// A count that rises while a checkpoint makes progress.
+    pub(crate) fn pieces(&self) -> u64 {
+        self.pieces.load(Ordering::Relaxed)
+    }
 }
 
 impl Storage {
-    /// True if it is time for a checkpoint, and none is being written.
-    pub fn wants_checkpoint(&self) -> bool {
-        self.slots.len() == 2
-            && self.life.generation > 0
-            && self.grown_bytes >= self.params.checkpoint_bytes
+    /// Lets checkpoints come in proportion to the data, not after
+    /// [`checkpoint_bytes`](super::StorageParams::checkpoint_bytes). Call it before loading.
+    pub fn follow_data(&mut self) {
+        self.follows_data = true;
     }
 
-    /// The growth of the log since the last checkpoint began, as a share of the growth at which the
-    /// next checkpoint is due.
+    /// Tells the schedule of the data, which is that of the newest checkpoint now.
+    pub(super) fn watch_data(&mut self, applier: &Applier) {
+        if self.follows_data {
+            self.oldest_slot();
+            let lengths = [self.slots[1].bytes(), self.slots[0].bytes()];
+            self.schedule.follow(applier, &self.log, lengths, applier.visible_bytes());
+        }
+    }
+
+    pub(crate) fn checkpoint_signs(&self) -> Arc<CheckpointSigns> {
+        Arc::clone(&self.signs)
+    }
+
+    pub(super) fn show_schedule(&self) {
+        self.signs.is_due_at_end.store(self.schedule.is_due_at_end(), Ordering::Relaxed);
+    }
+
+    /// True if it is time for a checkpoint, and none is being written.
+    pub fn wants_checkpoint(&self) -> bool {
+        self.slots.len() == 2 && self.life.generation > 0 && self.schedule.is_due()
+    }
+
+    /// How urgent the checkpoint is that is being written: from 1 on it should not rest.
     pub fn growth(&self) -> f64 {
-        self.grown_bytes as f64 / self.params.checkpoint_bytes.max(1) as f64
+        self.schedule.pressure()
     }
 
     /// Begins to store a checkpoint, unless one is being written. Everything that the node queued
@@ -51,10 +95,12 @@ impl Storage {
             return Ok(None);
         }
         self.sync()?;
-        self.grown_bytes = 0;
+        self.schedule.begun();
+        self.show_schedule();
         self.oldest_slot();
         let label = Label { generation: self.life.generation, last: checkpoint.last };
-        Ok(Some(CheckpointWriter { slot: self.slots.remove(0), label, checkpoint }))
+        let signs = self.checkpoint_signs();
+        Ok(Some(CheckpointWriter { slot: self.slots.remove(0), label, checkpoint, signs }))
     }
 
     /// Takes the writer back. If it failed, the log keeps its entries, and another checkpoint is
@@ -64,9 +110,12 @@ impl Storage {
     ///
     /// As [`Storage::store`]. The files wait for the next sync then.
     pub fn checkpoint_written(&mut self, writer: CheckpointWriter) -> Result<(), LogError> {
-        if writer.slot.label != Some(writer.label) {
-            self.grown_bytes = self.grown_bytes.max(self.params.checkpoint_bytes);
+        if writer.slot.label == Some(writer.label) {
+            self.schedule.written(writer.slot.bytes());
+        } else {
+            self.schedule.hurry();
         }
+        self.show_schedule();
         self.slots.push(writer.slot);
         // Only entries that both checkpoints cover are released: if one checkpoint is damaged, the
         // log goes on from the other.
@@ -107,7 +156,10 @@ impl CheckpointWriter {
     /// # Errors
     ///
     /// As [`CheckpointWriter::write`].
-    pub fn write_slowly(&mut self, rest: impl FnMut()) -> Result<(), LogError> {
-        self.slot.write(self.label, &self.checkpoint, rest)
+    pub fn write_slowly(&mut self, mut rest: impl FnMut()) -> Result<(), LogError> {
+        self.slot.write(self.label, &self.checkpoint, || {
+            self.signs.pieces.fetch_add(1, Ordering::Relaxed);
+            rest();
+        })
     }
 }

@@ -32,6 +32,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, HardState, Incarnation};
+use quorate_durable::Schedule;
 use quorate_log::{Disk, Entry, Log, LogError, Params};
 use tracing::warn;
 
@@ -39,6 +40,7 @@ use crate::replica::{Checkpoint, Memory, Persist};
 use format::{Label, Life, encode_entry};
 use slot::{Left, Slot};
 
+pub(crate) use checkpoints::CheckpointSigns;
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
 
@@ -127,8 +129,10 @@ pub struct Storage {
     begun: u64,
     /// The next entries are the first of their disk generation.
     begins_anew: bool,
-    /// Bytes of entries stored since the last checkpoint was begun.
-    grown_bytes: u64,
+    schedule: Schedule,
+    /// The schedule is to follow the data, once that is loaded.
+    follows_data: bool,
+    signs: Arc<CheckpointSigns>,
     is_unsynced: bool,
     /// The newest sequence that is written but not yet reported.
     written: Option<u64>,
@@ -263,7 +267,8 @@ impl Storage {
             }
             self.begins_anew = false;
             self.is_unsynced = true;
-            self.grown_bytes += bytes as u64;
+            self.schedule.grown(bytes as u64);
+            self.show_schedule();
         }
         self.commit = commit;
         queue.drain(..count);
@@ -307,7 +312,7 @@ impl Storage {
         // The state outranks the note, so a note that stays does no harm.
         self.has_promise = self.has_promise && promise::clear(&*self.disk).is_err();
         // The other checkpoint slot must get this state too.
-        self.grown_bytes = self.grown_bytes.max(self.params.checkpoint_bytes);
+        self.schedule.hurry();
         Ok(())
     }
 
@@ -377,7 +382,7 @@ impl Storage {
 
     /// Records the newest commit, so that the next start need not ask other nodes for it, and how
     /// far the log is synced, so that the next start can distinguish damage from a power cut. Call
-    /// it about once a second.
+    /// it about once a second: the schedule of checkpoints counts these calls.
     ///
     /// # Errors
     ///
@@ -386,11 +391,12 @@ impl Storage {
         if self.life.generation == 0 {
             return Ok(()); // nothing is stored yet
         }
+        self.schedule.tick();
         if !self.is_memory_stored {
             self.store_memory();
         }
         if !self.is_unsynced && self.life.commit < self.commit {
-            return self.save_life(Life { commit: self.commit, ..self.life });
+            self.save_life(Life { commit: self.commit, ..self.life })?;
         }
         self.log.mark()
     }

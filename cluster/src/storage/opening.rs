@@ -15,7 +15,7 @@
 use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, HardState, Term};
-use quorate_durable::{Disks, DurableError, is_of_database};
+use quorate_durable::{Disks, DurableError, Schedule, is_of_database};
 use quorate_engine::Applier;
 use quorate_log::{Disk, Log, LogError, Params};
 use quorate_schema::Dictionary;
@@ -123,7 +123,9 @@ impl Storage {
             past,
             begun: 0,
             begins_anew: false,
-            grown_bytes: 0,
+            schedule: Schedule::new(params.checkpoint_bytes),
+            follows_data: false,
+            signs: Arc::default(),
             is_unsynced: false,
             written: None,
             imaged: None,
@@ -163,6 +165,7 @@ impl Storage {
                 return self.resume(incarnation, stored).map(Some);
             }
         }
+        self.watch_data(applier);
         Ok(None)
     }
 
@@ -259,7 +262,9 @@ impl Storage {
             return Err(DurableError::Unfit { why });
         }
         let mut stored = self.install_newest(applier)?;
+        self.watch_data(applier);
         self.read_entries(&mut stored)?;
+        self.show_schedule();
         Ok(stored)
     }
 
@@ -301,7 +306,7 @@ impl Storage {
             self.begins_anew = true;
             return Ok(());
         }
-        let generation = self.life.generation;
+        let (generation, mut grown_bytes) = (self.life.generation, 0);
         for entry in self.log.entries(next.0) {
             let (index, term, bytes) = entry?;
             let (index, term) = (EntryIndex(index), Term(term));
@@ -315,9 +320,11 @@ impl Storage {
             };
             assert_eq!(index, next, "the log has no gaps");
             next = index.next();
-            self.grown_bytes += bytes.len() as u64;
+            grown_bytes += bytes.len() as u64;
             stored.log.entries.push(entry);
         }
+        let disk_bytes = self.log.bytes_from(stored.last.next().0) - self.log.bytes_from(next.0);
+        self.schedule.found(grown_bytes, disk_bytes);
         // If the checkpoint is ahead of the log, the entries between them are a gap, which the log
         // would refuse.
         self.begins_anew |= self.log.range().1 <= stored.last.0;

@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_durable::{DurableError, pieces_of};
+use quorate_durable::{DurableError, load_pieces, pieces_of};
 use quorate_engine::{Applier, ImageBuilder};
 use quorate_log::{Disk, LogError, Params, Pieces};
 use quorate_schema::bytes::{Reader, Writer};
@@ -40,12 +40,30 @@ impl fmt::Debug for Left {
 
 impl Slot {
     fn open(disk: Arc<dyn Disk>, params: Params) -> Result<Slot, LogError> {
-        let pieces = Pieces::open(disk, params)?;
-        if let Some(damage) = pieces.damage() {
+        let mut slot = Slot { pieces: Pieces::open_unread(disk, params)?, label: None, left: None };
+        slot.read_label();
+        Ok(slot)
+    }
+
+    fn read_label(&mut self) {
+        if let Some(damage) = self.pieces.damage() {
             warn!(%damage, "a checkpoint cannot be used");
         }
-        let label = Label::decode(pieces.label());
-        Ok(Slot { pieces, label, left: None })
+        self.label = Label::decode(self.pieces.label());
+    }
+
+    /// Reads the whole checkpoint. It loses its label if it is damaged.
+    fn check(&mut self) -> Result<(), LogError> {
+        if self.label.is_some() {
+            self.pieces.check()?;
+            self.read_label();
+        }
+        Ok(())
+    }
+
+    /// The length of the checkpoint on disk; 0 if there is none.
+    pub(super) fn bytes(&self) -> u64 {
+        self.label.map_or(0, |_| self.pieces.bytes())
     }
 
     /// Calls `rest` before each piece that it writes.
@@ -97,9 +115,7 @@ impl Slot {
         let head = decode_head(pieces.next().transpose()?.as_deref())?;
         let dictionary = Arc::clone(&head.lineage.dictionary);
         let mut builder: ImageBuilder = applier.image_builder_of(dictionary);
-        for piece in pieces {
-            builder.push(&piece?)?;
-        }
+        load_pieces(&mut builder, pieces)?;
         applier.adopt_built(builder)?;
         let (log, memory) = (StoredLog::default(), Memory::default());
         Ok(Stored { last: label.last, head, log, run: 0, memory })
@@ -112,9 +128,18 @@ fn decode_head(first_piece: Option<&[u8]>) -> Result<ImageHead, DurableError> {
     wire::decode_head(&mut Reader::new(head)).map_err(|error| unfit(&error.to_string()))
 }
 
-/// Opens both slots.
+/// Opens both slots. The node must know at once whether it has a state, so the newer checkpoint is
+/// checked; the older one only if the newer one cannot stand for it.
 pub(super) fn open_slots(disks: [Arc<dyn Disk>; 2], params: Params) -> Result<Vec<Slot>, LogError> {
-    disks.into_iter().map(|disk| Slot::open(disk, params)).collect()
+    let [a, b] = disks.map(|disk| Slot::open(disk, params));
+    let (mut a, mut b) = (a?, b?);
+    let (newer, older) = if a.label > b.label { (&mut a, &mut b) } else { (&mut b, &mut a) };
+    newer.check()?;
+    let generation = |slot: &Slot| slot.label.map(|label| label.generation);
+    if generation(newer) != generation(older) {
+        older.check()?;
+    }
+    Ok(vec![a, b])
 }
 
 /// The pieces of a checkpoint, its head first. They can be taken once.

@@ -1,6 +1,8 @@
 //! Checkpoints that are damaged, truncated, ahead of the log or without room: the database survives
 //! and continues.
 
+mod proportion;
+
 use std::thread::sleep;
 use std::time::Duration;
 

@@ -381,10 +381,11 @@ def open(
     text, or a ``Path`` to a file that holds it. With ``fields_by_name=True`` an older schema also
     opens a folder after a schema change that reordered a row's values. ``durable`` is a folder to
     keep the data in; with a pair of folder and milliseconds, a power cut may lose the commits of
-    that many milliseconds. ``procedures`` are functions that take a transaction and further
-    arguments. Every node can ``call`` them by name while this node leads, so give every node the
-    same ones. The other options are the fields of the library's ``DatabaseParams``, such as
-    ``segment_size_bytes``.
+    that many milliseconds. Checkpoints come in proportion to the data, or with ``checkpoint_bytes``
+    whenever the log has grown by that much. ``procedures`` are functions that take a transaction
+    and further arguments. Every node can ``call`` them by name while this node leads, so give every
+    node the same ones. The other options are the fields of the library's ``DatabaseParams``, such
+    as ``segment_size_bytes``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
     >>> with db.transaction() as tx:

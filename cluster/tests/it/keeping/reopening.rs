@@ -4,6 +4,8 @@ use std::net::TcpListener;
 
 use crate::support::{Node, add, amount, dictionary, free_addresses, params};
 use quorate_cluster::{Database, Durability, OpenError, Options};
+use quorate_engine::Isolation;
+use quorate_schema::Value;
 
 fn open_one(folder: &std::path::Path, addresses: &[String]) -> Result<Node, OpenError> {
     let params = params(addresses, &[1], 0).with_connect(3_000, 50);
@@ -92,4 +94,39 @@ fn a_cluster_that_all_have_left_can_be_opened_again() {
     }
     let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
     assert!(nodes.iter().all(|node| amount(&node.db, "shared") == Some(1)));
+}
+
+#[test]
+fn a_node_writes_one_checkpoint_of_a_load_when_it_ends() {
+    for detaches in [false, true] {
+        let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(1));
+        let open = || {
+            let options = Options::default().cluster(params(&addresses, &[1], 0));
+            let options = options.durable(Durability::sync(folder.path()));
+            let db = Database::open("test", dictionary(), options).unwrap();
+            Node { id: 0, listener: db.spawn_listener().unwrap(), db }
+        };
+        let node = open();
+        for number in 0..12 {
+            let bytes = Value::Bytes(vec![7; 1 << 20]);
+            let fields = [("number", Value::Unsigned(number)), ("bytes", bytes)];
+            let stored = node
+                .db
+                .transact(Isolation::Snapshot, |tx| tx.insert_values("Picture", &fields).map(drop));
+            stored.unwrap();
+        }
+        let hash = node.db.state_hash();
+        if detaches {
+            node.db.connect().unwrap().detach().unwrap();
+        }
+        kill(node);
+        let length = |name: &str| -> u64 {
+            let files = std::fs::read_dir(folder.path().join(name)).unwrap();
+            files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
+        };
+        let mut lengths = ["checkpoint-0", "checkpoint-1"].map(length);
+        lengths.sort_unstable();
+        assert!(lengths[0] < 10 << 20 && lengths[1] > 12 << 20, "{lengths:?}");
+        assert_eq!(open().db.state_hash(), hash);
+    }
 }

@@ -1,0 +1,17 @@
+//! The checkpoint with which a node ends, if it has postponed one: the next start then need not
+//! replay a long log.
+
+use quorate_consensus::Ticks;
+
+use super::Runtime;
+use crate::replica::Input;
+
+impl Runtime {
+    /// Call it when the end is asked for: a replica that has ended makes no checkpoint. The keeper
+    /// completes the checkpoint before it records the end.
+    pub(super) fn checkpoint_before_end(&mut self, now: Ticks) {
+        if self.shared.checkpoints.get().is_some_and(|signs| signs.is_due_at_end()) {
+            self.replica.step(now, Input::Checkpoint, &mut self.outputs);
+        }
+    }
+}
