@@ -386,3 +386,41 @@ fn nodes_are_added_changed_and_removed_and_leadership_is_moved() {
     let (code, failure) = json(&["recover", "--from", &asked, "--yes"]);
     assert_eq!((code, &failure["may_still_happen"]), (Some(1), &false.into()), "{failure}");
 }
+
+/// No node dials a removed one, and the node with the lowest id dials none: it is never told.
+#[test]
+fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_cluster() {
+    let (folder, addresses) = (tempfile::tempdir().expect("a folder"), free_addresses(3));
+    let canceller = quorate::Canceller::default();
+    let open_first = || {
+        let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
+        let mut params = ClusterParams::new(0, nodes).with_connect(60_000, 50);
+        params.canceller = Some(canceller.clone());
+        let text = "declare database test; class A { unsigned<4> x; list; };";
+        let options = Options::from(params).durable(quorate::Durability::sync(folder.path()));
+        Database::open("test", Dictionary::parse(text).expect("a good schema"), options)
+    };
+    thread::scope(|scope| {
+        let addresses = &addresses;
+        let others = [1, 2].map(|id| scope.spawn(move || open(id, addresses)));
+        let first = open_first().expect("it opens");
+        let listener = first.spawn_listener().expect("it listens");
+        let others = others.map(|other| other.join().ok());
+        let open = [Some((first, listener))].into_iter().chain(others).collect();
+        let mut nodes = Nodes { addresses: addresses.clone(), open };
+        nodes.insert(0);
+        nodes.kill(0);
+        let ask = |node: usize| run(&["status", "--node", &addresses[node]]).1;
+        nodes.eventually("it is removed", |_| {
+            run(&["member", "--node", &addresses[1], "remove", "0"]);
+            [1, 2].into_iter().all(|node| !ask(node).contains(&addresses[0]))
+        });
+        scope.spawn(open_first);
+        nodes.eventually("it answers", |_| ask(0).contains("NO QUORUM"));
+        let (said, (code, _, stderr)) =
+            (ask(0), run(&["recover", "--from", &addresses[0], "--yes"]));
+        canceller.cancel();
+        assert!(said.contains("ask it whether the cluster has removed this node"), "{said}");
+        assert!(code == Some(1) && stderr.contains("node 0 was removed"), "{stderr}");
+    });
+}

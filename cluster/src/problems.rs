@@ -181,7 +181,8 @@ impl ClusterStatus {
             Some(other) => format!("node {} has one, so mend this node only", other.info.node_id),
             None if self.members.iter().any(is_stuck) => "mend the disks first".to_owned(),
             None => "bring the other nodes back, or if they are lost for good use `quorate \
-                     recover`"
+                     recover`; ask each of them first, because nodes that run may have removed \
+                     this one, and `recover` would then make a second cluster"
                 .to_owned(),
         };
         format!("node {} reaches no quorum, so it commits nothing; {step}", self.node_id)
@@ -227,7 +228,8 @@ impl ClusterStatus {
             let text = format!("node {node} cannot commit now ({}); {why}", health.phase);
             found.push((ProblemKind::NotReady, text));
         }
-        if member.behind_for >= LAGGING_FROM && !is_stuck {
+        // Without a quorum no leader sends it the log.
+        if member.behind_for >= LAGGING_FROM && !is_stuck && self.quorum {
             let (lag, seconds) = (member.lag.unwrap_or(0), member.behind_for.as_secs());
             let text = format!(
                 "node {node} is {lag} transactions behind, and has been behind for {seconds} s; \
@@ -263,6 +265,14 @@ impl ClusterStatus {
                     other.info.node_id
                 );
                 (ProblemKind::Unreachable, text)
+            }
+            // Removing a node needs a quorum.
+            None if !self.quorum => {
+                let text = format!(
+                    "node {node} at {addr} is not connected{why}; start it, or if it runs, see \
+                     `quorate status --node {addr}`"
+                );
+                (ProblemKind::Down, text)
             }
             None => {
                 let text = format!(

@@ -80,7 +80,8 @@ impl fmt::Display for QuorumReason {
                     "this node reaches rank {connected_rank} of {total_rank} and needs {needed}; \
                      not connected: {}; start them or mend the network. If they lost their data, \
                      as nodes without a disk do when they end, only `recover` helps: it forms the \
-                     cluster again from one that has the data",
+                     cluster again from one that has the data. If they run, they may have \
+                     removed this node, and `recover` would make a second cluster",
                     Nodes(missing)
                 )
             }

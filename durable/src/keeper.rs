@@ -73,6 +73,7 @@ impl Keeper {
         durability: &Durability,
     ) -> io::Result<Keeper> {
         let Files { log, checkpoints, grown_bytes } = files;
+        let checkpoints = Checkpoints::new(checkpoints, (&log, grown_bytes), durability, &applier);
         let log = Arc::new(Mutex::new(log));
         let now = Instant::now();
         let storing = Storing {
@@ -80,7 +81,7 @@ impl Keeper {
             applier,
             schema,
             log: Arc::clone(&log),
-            checkpoints: Checkpoints::new(checkpoints, durability.checkpoint_bytes, grown_bytes),
+            checkpoints,
             #[cfg(not(feature = "planted-bugs"))]
             mode: durability.mode,
             #[cfg(feature = "planted-bugs")]
@@ -140,9 +141,11 @@ impl Keeper {
         })
     }
 
-    /// Blocks until all commits that are visible now are on stable storage.
+    /// For a backup: blocks until all commits that are visible now are on stable storage.
     pub(crate) fn sync_log(&self) -> Result<(), LogError> {
-        self.log.lock().sync()
+        let mut log = self.log.lock();
+        crate::schedule::note_backup(&log);
+        log.sync()
     }
 
     /// The log index of the first transaction in the log, and one past the last.
@@ -227,6 +230,9 @@ impl Storing {
             self.look_at_checkpoint(false);
         }
         self.tell_losers(true);
+        self.look_at_checkpoint(true);
+        self.checkpoints.end();
+        self.look_at_checkpoint(false);
         self.look_at_checkpoint(true);
         if self.has_failed {
             return;

@@ -31,11 +31,6 @@ pub const LOG: &str = "log";
 /// The folders of the log and of the two checkpoints.
 pub(crate) const PARTS: [&str; 3] = [LOG, "checkpoint-0", "checkpoint-1"];
 
-/// How much of the log is applied at once: enough to prefetch the records of many entries in
-/// parallel, and little enough for them to stay in the processor's cache until they are used.
-const AT_ONCE: usize = 32;
-const BYTES_AT_ONCE: usize = 1 << 18;
-
 /// Opens the database in a folder, or creates an empty one there. Blocks while it reads all the
 /// data. The database accepts commits for as long as the [`Keeper`] lives.
 ///
@@ -154,7 +149,7 @@ pub fn open_on(
     now.keep(schema.as_ref(), &*disk, &mut files.log, &recovered.state)?;
     if since > Index(0) && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none()) {
         // The log is useless before the schema change, so both checkpoints must be newer.
-        files.grown_bytes = durability.checkpoint_bytes;
+        files.grown_bytes = u64::MAX;
     }
     let keeper =
         Keeper::start(path, applier, (files, SchemaFile { disk, schema: now }), durability);
@@ -335,28 +330,19 @@ fn install(
 
 /// Applies the log's entries after the checkpoint; returns their size in bytes.
 fn apply(applier: &Applier, log: &Log) -> Result<u64, DurableError> {
-    let mut bytes = 0;
-    let mut next = applier.applied().next();
-    let mut entries = log.entries(next.0);
-    loop {
-        let (mut write_sets, mut taken) = (Vec::with_capacity(AT_ONCE), 0);
-        while write_sets.len() < AT_ONCE && taken < BYTES_AT_ONCE {
-            let Some(entry) = entries.next() else { break };
-            let (index, _, write_set) = entry?;
-            assert_eq!(index, next.0 + write_sets.len() as u64, "the log has no gaps");
-            taken += write_set.len();
-            write_sets.push(write_set);
-        }
-        let is_over = write_sets.is_empty();
-        applier.replay(&write_sets).map_err(|error| DurableError::Unfit {
-            why: format!("{}: {error}", applier.applied().next().0),
-        })?;
-        next = Index(next.0 + write_sets.len() as u64);
-        bytes += taken as u64;
-        if is_over {
-            // Publish only now: published data would be copied before each change.
-            applier.publish();
-            return Ok(bytes);
-        }
-    }
+    let (mut bytes, mut unread) = (0, Ok(()));
+    let first = applier.applied().next().0;
+    let write_sets = log.entries(first).zip(first..).map_while(|(entry, next)| {
+        let (index, _, write_set) = entry.map_err(|error| unread = Err(error)).ok()?;
+        assert_eq!(index, next, "the log has no gaps");
+        bytes += write_set.len() as u64;
+        Some(write_set)
+    });
+    applier.replay_all(write_sets).map_err(|error| DurableError::Unfit {
+        why: format!("{}: {error}", applier.applied().next().0),
+    })?;
+    unread?;
+    // Publish only now: published data would be copied before each change.
+    applier.publish();
+    Ok(bytes)
 }

@@ -3,6 +3,7 @@
 mod certifying;
 mod decoded;
 mod images;
+mod replay;
 mod unwritten;
 
 use std::sync::Arc;
@@ -121,36 +122,6 @@ impl Applier {
         Ok(())
     }
 
-    /// Applies the write sets that follow [`Applier::applied`] when a log is replayed. This is
-    /// faster than [`Applier::apply`] for each: their memory is prefetched together, and no history
-    /// is kept for certification. Transactions that began before end with `SnapshotTooOld` if they
-    /// write. Some write sets may be published before [`Applier::publish`], to free memory.
-    ///
-    /// # Errors
-    ///
-    /// [`Malformed`] for the first write set that does not apply. The earlier write sets are
-    /// applied, so it is the one after [`Applier::applied`].
-    pub fn replay<B: AsRef<[u8]>>(&self, write_sets: &[B]) -> Result<(), Malformed> {
-        let (shared, dictionary) = (&self.database.shared, self.dictionary());
-        let mut decoded = Vec::with_capacity(write_sets.len());
-        let is_sound = write_sets.iter().try_for_each(|bytes| {
-            decoded.push(WriteSet::decode(bytes.as_ref(), dictionary)?);
-            Ok(())
-        });
-        let mut writer = shared.writer.lock();
-        writer.look_ahead(dictionary, &decoded);
-        let replayed = decoded.iter().try_for_each(|write_set| {
-            if writer.make_room(write_set).is_err() {
-                shared.publish(&mut writer); // frees the older versions without readers
-                make_room(&mut writer, write_set)?;
-            }
-            writer.replay(dictionary, write_set)
-        });
-        writer.forget_history();
-        debug_assert_eq!(writer.floor(), writer.root().index, "history survived a replay");
-        replayed.and(is_sound)
-    }
-
     /// Skips `index`, a log item without data.
     ///
     /// # Panics
@@ -229,6 +200,11 @@ impl Applier {
     /// size of an image. Equal on all nodes that applied the same log.
     pub fn used_bytes(&self) -> u64 {
         self.database.shared.writer.lock().root().used_bytes
+    }
+
+    /// [`Applier::used_bytes`] of the visible state. It never waits for the writer.
+    pub fn visible_bytes(&self) -> u64 {
+        self.database.shared.newest().meta.used_bytes
     }
 
     /// The limit of [`Applier::used_bytes`] here. Applying does not check it.

@@ -42,6 +42,7 @@ mod params;
 mod pending;
 mod ring;
 mod room;
+mod stages;
 mod statistics;
 mod store;
 mod transact;

@@ -17,6 +17,7 @@
 //! Indexes by hash give candidates: their user compares the records. The hash is keyed by a seed
 //! that only this region knows, so a user cannot choose keys that collide.
 
+mod ahead;
 mod bulk;
 mod cluster;
 

@@ -111,6 +111,23 @@ impl Segment {
         Some(now)
     }
 
+    /// Asks the system for the memory of these opened bytes now. No byte changes.
+    pub(crate) fn populate(&self, bytes: std::ops::Range<usize>) {
+        assert!(bytes.end as u64 <= self.opened_bytes(), "{bytes:?} are not opened");
+        #[cfg(all(target_os = "linux", not(miri)))]
+        {
+            use nix::sys::mman::{MmapAdvise, madvise};
+            // The start of a page on any machine.
+            let start = bytes.start & !0xFFFF;
+            // SAFETY: inside of the mapping, and the advice neither reads nor changes its bytes.
+            // Where it is refused, each page comes with its first use.
+            let _ = unsafe {
+                let advice = MmapAdvise::MADV_POPULATE_WRITE;
+                madvise(self.base.add(start).cast(), bytes.end - start, advice)
+            };
+        }
+    }
+
     /// From now on there is an object at `at`.
     pub(crate) fn open(&self, at: Address, units: u32) {
         self.mark(at, units, true);

@@ -320,10 +320,11 @@ impl Trie {
         }
     }
 
-    /// Prefetches the line that a lookup of `hash` reads first.
+    /// Prefetches the lines that adding `hash` reads first: its own, and the bucket's header.
     #[inline]
     pub(crate) fn prefetch(&self, segment: &Segment, hash: u32) {
         if let Some(at) = self.bucket_of(segment, hash) {
+            segment.prefetch(at, 0);
             segment.prefetch(at, 64 * home(hash));
         }
     }

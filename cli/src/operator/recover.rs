@@ -1,17 +1,21 @@
 //! `quorate recover`: a cluster formed again from a survivor.
 
 use std::io::{self, BufRead as _};
+use std::thread;
 
 use quorate::{AdminAnswer, AdminRequest, ClusterStatus, Recovery};
 use serde::Serialize;
 
 use super::{Failure, ask_change, ask_status, connect, to_json};
 use crate::SUCCESS;
-use crate::arguments::RecoverOptions;
+use crate::arguments::{Reach, RecoverOptions};
 use crate::output;
 
 /// The word that the user must type, too long to be typed by accident.
 const CONFIRMATION: &str = "recover";
+
+/// How long a node that is thought to be lost has for each step of showing that it is not.
+const ASK_SECONDS: u64 = 2;
 
 /// The JSON object of a recovery; described in `cli/README.md`.
 #[derive(Debug, Serialize)]
@@ -35,19 +39,43 @@ pub(crate) fn recover(options: &RecoverOptions) -> u8 {
 }
 
 fn run(options: &RecoverOptions) -> Result<String, Failure> {
-    let mut client = connect(&options.from, &options.reach)?;
+    let status = ask_status(&mut connect(&options.from, &options.reach)?)?;
+    refuse_if_removed(&status, &options.reach)?;
     if !options.yes {
-        let status = ask_status(&mut client)?;
         output::note(&warning(&status, &options.from));
         confirm()?;
-        // The node closes a connection that has been idle for long.
-        client = connect(&options.from, &options.reach)?;
     }
+    // The node closes a connection that has been idle for long.
+    let mut client = connect(&options.from, &options.reach)?;
     let recovery = match ask_change(&mut client, &AdminRequest::Recover, &options.reach)? {
         AdminAnswer::Recovered(recovery) => recovery,
         other => return Err(Failure::unexpected(&other)),
     };
     Ok(if options.reach.json { to_json(&Done::from(recovery)) } else { told(&recovery) })
+}
+
+/// A node that was removed while it was away may never learn of it, and sees its cluster as lost.
+/// So the nodes that it misses are asked, all at once.
+fn refuse_if_removed(own: &ClusterStatus, reach: &Reach) -> Result<(), Failure> {
+    let reach = &Reach { timeout: reach.timeout.min(ASK_SECONDS), ..reach.clone() };
+    let has_removed = |other: &ClusterStatus| {
+        let is_listed = other.members.iter().any(|member| member.info.node_id == own.node_id);
+        other.cluster_id == own.cluster_id && other.quorum && !is_listed
+    };
+    let witness = thread::scope(|scope| {
+        let missed = own.members.iter().filter(|member| !member.connected);
+        let ask = |addr| move || ask_status(&mut connect(addr, reach).ok()?).ok();
+        let asked: Vec<_> = missed.map(|member| scope.spawn(ask(&member.info.addr))).collect();
+        asked.into_iter().filter_map(|asked| asked.join().ok()?).find(has_removed)
+    });
+    let Some(witness) = witness else { return Ok(()) };
+    let error = format!(
+        "node {} was removed from its cluster, which goes on: node {} has a quorum, so `recover` \
+         would make a second cluster; nothing was changed; end this node, and add a new one with \
+         `quorate member add` if its machine is to take part again",
+        own.node_id, witness.node_id
+    );
+    Err(Failure { error, may_still_happen: false })
 }
 
 fn warning(status: &ClusterStatus, from: &str) -> String {

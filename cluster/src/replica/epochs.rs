@@ -91,7 +91,12 @@ impl Replica {
         }
         // A node in question cannot use its quorum, even if its own rank alone is one.
         if member.has_quorum() && !self.node.witness.is_in_question() {
-            return Err(AdminError::StillQuorum);
+            let lacks = member.lack_by_newer_ranks(&self.node).is_some();
+            let Some((peer, _)) = member.newer_ranks(&self.node).filter(|_| lacks) else {
+                return Err(AdminError::StillQuorum);
+            };
+            let what = format!("node {peer} is connected and has a newer log: use `recover` there");
+            return Err(AdminError::Invalid { what });
         }
         // The log index of a status does not show this: it ends at the newest known commit.
         if let Some(peer) = self.node.witness.peer_with_more(member.core()) {

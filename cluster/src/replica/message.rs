@@ -146,6 +146,15 @@ pub enum PeerMessage {
     /// The sender's disk currently refuses writes, for this reason; `None` when it works again.
     /// Sent only to peers that understand it: see [`READS_DISKS`](crate::wire::READS_DISKS).
     DiskTrouble(Option<String>),
+    /// The sender knows no leader, and has these ranks. Sent only to peers that understand it.
+    Ranks {
+        /// The last entry of the sender's log.
+        last: EntryIndex,
+        /// Its term.
+        term: Term,
+        /// The configuration as of that entry.
+        config: Config,
+    },
     /// The answer to [`PeerMessage::AskRead`], confirmed by a quorum after it was asked.
     ReadIndex {
         /// The token of the query.

@@ -394,7 +394,13 @@ impl Replica {
 
     fn link_up(&mut self, peer: Identity, provenance: Option<Provenance>) {
         debug_assert!(!self.node.links.contains_key(&peer.node), "a second link to {peer:?}");
-        let link = Link { identity: peer, standing: None, provenance, disk_trouble: None };
+        let link = Link {
+            identity: peer,
+            standing: None,
+            provenance,
+            disk_trouble: None,
+            ranks: Default::default(),
+        };
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
         self.node.send(peer, PeerMessage::Standing(self.standing()));

@@ -46,6 +46,7 @@ pub(super) struct Link {
     pub(super) provenance: Option<Provenance>,
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
+    pub(super) ranks: super::member::ranks::Exchanged,
 }
 
 /// Whether the node was asked to end, and how.

@@ -1,6 +1,6 @@
 //! A node's status: its view of itself and of its cluster.
 
-use quorate_consensus::{NodeId, Role, Term};
+use quorate_consensus::{Config, NodeId, Role, Term};
 
 use super::api::{MemberStatus, Status};
 use super::joining::Joining;
@@ -30,11 +30,16 @@ impl Replica {
             role: member.map_or(Role::Follower, |member| member.core().role()),
             term: member.map_or(Term(0), |member| member.core().term()),
             leader: member.and_then(|member| member.core().leader()).map(|leader| leader.node),
-            quorum: member.is_some_and(|member| member.may_commit(&self.node)),
+            quorum: member.is_some_and(|member| self.has_quorum(member)),
             members: self.member_statuses(member),
             ready,
             waiting_for,
         }
+    }
+
+    /// A quorum by outdated ranks does not count.
+    fn has_quorum(&self, member: &Member) -> bool {
+        member.may_commit(&self.node) && member.lack_by_newer_ranks(&self.node).is_none()
     }
 
     /// The peers that are connected, but not linked because this node is in question.
@@ -88,7 +93,8 @@ impl Replica {
     }
 
     fn member_status(&self, member: Option<&Member>, node: NodeId) -> MemberStatus {
-        let config = member.map(|member| &member.config().current);
+        let newer = member.and_then(|member| Some(member.newer_ranks(&self.node)?.1));
+        let config = newer.or(member.map(Member::config)).map(|config| &config.current);
         let entry = config.and_then(|members| {
             members.iter().filter(|m| m.identity.node == node).max_by_key(|m| m.rank)
         });
@@ -101,6 +107,37 @@ impl Replica {
             joined: entry.is_some(),
             connected: node == self.node_id() || self.node.links.contains_key(&node),
         }
+    }
+
+    /// Why an absent node is waited for, by the newest ranks; none if it is to have no rank.
+    fn why_needed(&self, member: &Member, node: NodeId) -> Option<String> {
+        let newer = member.newer_ranks(&self.node);
+        let config = newer.map_or(member.core().config(), |(_, config)| config);
+        let has_rank = |config: &Config, node: NodeId| {
+            let mut voters = config.current.iter().chain(config.next.iter().flatten());
+            voters.any(|voter| voter.identity.node == node && voter.rank > 0)
+        };
+        let wanted = self.node.roster.iter().filter(|(_, listed)| listed.rank > 0);
+        let out = wanted.map(|(node, _)| node).filter(|node| !has_rank(config, *node));
+        let out: Vec<NodeId> = out.collect();
+        let mut why = "not connected, and its rank may be needed".to_owned();
+        if !has_rank(config, node) {
+            // It may have got its rank back in a part of the log that only absent nodes have.
+            return self.node.roster.rank(node).is_some_and(|rank| rank > 0).then_some(why);
+        }
+        if !out.is_empty() {
+            let log = newer.map_or(self.node_id(), |(peer, _)| peer);
+            why += &format!(
+                ": by the log of node {log}, the newest here, the rank of {} does not count, as \
+                 after `detach`, so node {node} may have the only copy of the last commits",
+                Nodes(&out)
+            );
+        }
+        // The node with the greater id dials, and no node dials one that was removed.
+        if node > self.node_id() && self.node.links.is_empty() {
+            why += "; if it runs, ask it whether the cluster has removed this node";
+        }
+        Some(why)
     }
 
     /// The nodes that keep this blank node from forming a cluster, and why.
@@ -193,19 +230,17 @@ impl Replica {
             return self.waits_for_witnesses();
         }
         let Some(member) = member else { return reasons };
-        if !member.may_commit(&self.node) {
-            let nodes = self.node.roster.iter().filter(|(_, listed)| listed.rank > 0);
+        if !self.has_quorum(member) {
             let absent = |node: &NodeId| *node != own && !self.node.links.contains_key(node);
-            for node in nodes.map(|(node, _)| node).filter(absent) {
-                let reason = if self.node.witness.is_aside(node) {
-                    format!(
+            for node in self.node.roster.iter().map(|(node, _)| node).filter(absent) {
+                let Some(mut reason) = self.why_needed(member, node) else { continue };
+                if self.node.witness.is_aside(node) {
+                    reason = format!(
                         "{SET_ASIDE} its disk was put back to an earlier state, or its files were \
                          copied, or its log ends in a broken write: it waits until enough others \
                          are there"
-                    )
-                } else {
-                    "not connected, and its rank may be needed".to_string()
-                };
+                    );
+                }
                 reasons.push((node, reason));
             }
             for node in member.without_their_data(&self.node) {

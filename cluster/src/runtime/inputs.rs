@@ -121,6 +121,7 @@ impl Runtime {
             }
             Command::End { orderly, slot } => {
                 self.ends.push((orderly, slot));
+                self.checkpoint_before_end(now);
                 if orderly { Input::Stop } else { Input::Detach }
             }
             Command::Verdict { round, allowed } => {
@@ -138,6 +139,7 @@ impl Runtime {
             }
             Command::Standing(slot) => return slot.fill(self.standing()),
             Command::Abandon => {
+                self.checkpoint_before_end(now);
                 self.finished = Some(Err(ClusterError::Ended));
                 return;
             }

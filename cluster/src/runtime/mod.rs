@@ -39,6 +39,7 @@ mod memory;
 mod outputs;
 #[cfg(test)]
 mod pair;
+mod parting;
 mod patches;
 mod settings;
 mod shared;

@@ -131,6 +131,7 @@ impl Runtime {
         let (mut keeper, mut stored) = (None, None);
         if let Some(disk) = disk {
             stored = disk.stored;
+            shared.checkpoints.get_or_init(|| disk.storage.checkpoint_signs());
             keeper = Some(Keeper::start(disk.storage, disk.mode, Arc::clone(&shared))?);
         }
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));

@@ -55,6 +55,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::AskApplied { .. } => "AskApplied",
         PeerMessage::Applied { .. } => "Applied",
         PeerMessage::Digest { .. } => "Digest",
+        PeerMessage::Ranks { .. } => "Ranks",
         PeerMessage::AskDisk => "AskDisk",
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",

@@ -33,7 +33,8 @@ impl Transport {
         if matches!(message, PeerMessage::DiskTrouble(_)) && connection.reads & READS_DISKS == 0 {
             return;
         }
-        if matches!(message, PeerMessage::Working) && connection.reads & READS_AUTOIDS == 0 {
+        let is_new = matches!(message, PeerMessage::Working | PeerMessage::Ranks { .. });
+        if is_new && connection.reads & READS_AUTOIDS == 0 {
             return;
         }
         let mut frame = FrameWriter::new();

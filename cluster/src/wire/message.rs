@@ -86,6 +86,7 @@ wire_enum!(PeerMessage, "no such message", {
     31 => Transfer { to },
     40 => Digest { epoch, entry: counted_entry, digest },
     41 => DiskTrouble(trouble: (encode_trouble, decode_trouble)),
+    42 => Ranks { last, term, config },
     50 => AskDisk,
     51 => Disk(testimony),
     52 => Holds { entry },

@@ -6,7 +6,7 @@ use std::thread;
 use crate::support::mini::{Machine, Mini, ranks, ready, set_rank, settings};
 use crate::support::{Node, add, amount, dictionary, eventually, free_addresses, params};
 use quorate_cluster::replica::{Channel, Input, PeerMessage};
-use quorate_cluster::{Database, Durability, Options};
+use quorate_cluster::{AdminAnswer, AdminRequest, Database, Durability, Options};
 
 /// How a node goes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -141,4 +141,43 @@ fn a_late_question_cuts_no_node_off() {
     }
     mini.commit(other, "after");
     mini.run_until("it follows", |mini| mini.nodes[late].knows("after"));
+}
+
+#[test]
+fn after_all_have_detached_each_node_names_the_last_one() {
+    for count in [3, 5] {
+        let ranks = vec![1; count];
+        let disks: Vec<Machine> = (0..count).map(|_| Machine::default()).collect();
+        let mut mini = Mini::open(&ranks, &disks, true);
+        mini.link_all();
+        mini.commit_when_ready("before");
+        let last = mini.leader().unwrap();
+        let others: Vec<usize> = (0..count).filter(|node| *node != last).collect();
+        // The log of the first one does not show that it is out: by that log it has a quorum.
+        let first = others[0];
+        mini.hold(move |_, to, message| to == first && message.channel() == Channel::Bulk);
+        for &node in &others {
+            mini.step(node, Input::Detach);
+            mini.run_until("its end", |mini| mini.nodes[node].finished.is_some());
+        }
+        drop(mini);
+        let mut mini = Mini::open_again(&ranks, &disks, true, 1);
+        for (at, &a) in others.iter().enumerate() {
+            others[..at].iter().for_each(|&b| mini.link(a, b));
+        }
+        mini.run(2_000);
+        for &node in &others {
+            let status = mini.nodes[node].replica.status();
+            let (awaited, why) = &status.waiting_for[0];
+            assert!(!status.quorum && awaited.0 as usize == last, "{node}: {status:?}");
+            assert!(why.contains("`detach`"), "{node}: {why}");
+            let answer = mini.operate_now(node, set_rank(0, 2));
+            let AdminAnswer::Refused(error) = answer else { panic!("{answer:?}") };
+            assert!(error.to_string().contains(&format!("connected: node {last};")), "{error}");
+        }
+        let answer = mini.operate_now(first, AdminRequest::Recover);
+        assert!(format!("{answer:?}").contains("has a newer log"), "{answer:?}");
+        others.iter().for_each(|&node| mini.link(node, last));
+        mini.commit_when_ready("after");
+    }
 }

@@ -348,6 +348,11 @@ impl Writer {
         self.assert_invariants();
     }
 
+    /// The replicated tables of the working state.
+    pub(crate) fn region(&self) -> &quorate_store::Region {
+        self.store.region(REPLICATED)
+    }
+
     /// Prefetches the memory that applying these write sets will read.
     pub(crate) fn look_ahead(&self, dictionary: &Dictionary, write_sets: &[WriteSet<'_>]) {
         store::look_ahead(self.store.region(REPLICATED), dictionary, write_sets);

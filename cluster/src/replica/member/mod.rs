@@ -33,6 +33,7 @@ mod losers;
 mod membership;
 mod operators;
 mod outcomes;
+pub(super) mod ranks;
 mod reach;
 mod reads;
 mod renewal;
@@ -361,6 +362,9 @@ impl Member {
             PeerMessage::Leave => self.remove_member(node, from),
             PeerMessage::Left { entry, term } => self.told_left(node, entry, term),
             PeerMessage::Removed => self.removed(),
+            PeerMessage::Ranks { last, term, config } => {
+                Self::ranks_told(node, from, (term, last), config);
+            }
             PeerMessage::Transfer { to } => self.hand_over(node, to),
             PeerMessage::Working => self.told_working(node, from),
             PeerMessage::Goodbye => self.farewell.goodbye_from(from),
@@ -406,6 +410,7 @@ impl Member {
         self.take_deferred(node);
         self.refuse_without_quorum(node);
         self.announce(node);
+        self.tell_ranks(node);
         let able = self.may_commit(node) && self.core.leader().is_some();
         self.unable_since = if able { None } else { self.unable_since.or(Some(node.now)) };
         if std::mem::take(&mut self.retry_waiting) {

@@ -73,7 +73,7 @@ impl Member {
         };
         let refused = if node.ending != Ending::No {
             Some(AdminError::Stopped)
-        } else if !self.may_commit(node) {
+        } else if !self.may_commit(node) || self.lack_by_newer_ranks(node).is_some() {
             Some(AdminError::NoQuorum { reason: self.why_no_quorum(node) })
         } else {
             None

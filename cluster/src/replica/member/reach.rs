@@ -41,6 +41,9 @@ impl Member {
 
     /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
+        if let Some(lack) = self.lack_by_newer_ranks(node) {
+            return lack;
+        }
         let config = self.core.config();
         let halves = std::iter::once(&config.current).chain(&config.next);
         for half in halves {

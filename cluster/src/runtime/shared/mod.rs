@@ -19,7 +19,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -36,6 +36,7 @@ use crate::event::NodeInfo;
 use crate::fresh::FreshError;
 use crate::procedure::{CallError, Called, RanBatch, Reply};
 use crate::status::ClusterStatus;
+use crate::storage::CheckpointSigns;
 use crate::transport::Waker;
 use ids::Ids;
 
@@ -104,6 +105,8 @@ pub(crate) struct Shared {
     /// Holds the runtime while the listener sleeps.
     pub(super) idle: IdleRuntime,
     pub(super) lease: Lease,
+    /// Set on a node with a disk.
+    pub(super) checkpoints: OnceLock<Arc<CheckpointSigns>>,
     /// For the tickets of a client with a lease.
     itself: Weak<Self>,
     pub(super) limits: Limits,
@@ -170,6 +173,7 @@ impl Shared {
             ids: Mutex::new(Ids::new(origin)),
             waker,
             idle: IdleRuntime::default(),
+            checkpoints: OnceLock::new(),
             lease: Lease::default(),
             itself: Weak::clone(itself),
             limits,
@@ -204,9 +208,12 @@ impl Shared {
     }
 
     /// The database was dropped: makes the listener end, and waits for it a little, so that the
-    /// address is free again when the drop is done.
+    /// address is free again when the drop is done. It also waits while a checkpoint makes
+    /// progress, which keeps the folder locked.
     pub(crate) fn abandon(&self) {
-        let deadline = Instant::now() + Duration::from_secs(2);
+        const PATIENCE: Duration = Duration::from_secs(2);
+        let pieces = || self.checkpoints.get().map(|signs| signs.pieces());
+        let (mut deadline, mut written) = (Instant::now() + PATIENCE, pieces());
         let mut inbox = self.inbox.lock();
         if !matches!(inbox.stage, Stage::Listening) {
             return;
@@ -214,7 +221,10 @@ impl Shared {
         self.push(&mut inbox, Command::Abandon);
         while matches!(inbox.stage, Stage::Listening) {
             if self.changed.wait_until(&mut inbox, deadline).timed_out() {
-                return;
+                if std::mem::replace(&mut written, pieces()) == written {
+                    return;
+                }
+                deadline = Instant::now() + PATIENCE;
             }
         }
     }

@@ -247,6 +247,8 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
         1 => proptest::option::of("[a-z ]{1,40}").prop_map(PeerMessage::DiskTrouble),
         1 => (any::<u64>(), entry_index(), term())
             .prop_map(|(token, index, term)| PeerMessage::ReadIndex { token, index, term }),
+        1 => (entry_index(), term(), config())
+            .prop_map(|(last, term, config)| PeerMessage::Ranks { last, term, config }),
         1 => Just(PeerMessage::AskDisk),
         1 => testimony().prop_map(PeerMessage::Disk),
         1 => entry_index().prop_map(|entry| PeerMessage::Holds { entry }),
