@@ -48,6 +48,7 @@ impl Checkpoints {
         schedule.found(grown_bytes, log.bytes_from(newer.index.map_or(0, |index| index.0 + 1)));
         if durability.follows_data() {
             schedule.follow(applier, log, [newer.bytes(), older.bytes()], newer.installed_bytes);
+            schedule.keep_for_increments();
         }
         Checkpoints {
             idle: both.into(),
@@ -76,15 +77,11 @@ impl Checkpoints {
         self.is_ending = true;
     }
 
-    pub(crate) fn is_due(&mut self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         let is_due = if self.is_ending { Schedule::is_due_at_end } else { Schedule::is_due };
         let may_begin = self.idle.len() == 2
             && self.not_before.is_none_or(|not_before| Instant::now() >= not_before);
-        if !may_begin || !is_due(&self.schedule) {
-            return false;
-        }
-        self.schedule.look_for_backup();
-        is_due(&self.schedule)
+        may_begin && is_due(&self.schedule)
     }
 
     /// Begins a checkpoint of the applied state. The log must already be synced up to that state.

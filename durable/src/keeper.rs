@@ -141,11 +141,9 @@ impl Keeper {
         })
     }
 
-    /// For a backup: blocks until all commits that are visible now are on stable storage.
+    /// Blocks until all commits that are visible now are on stable storage.
     pub(crate) fn sync_log(&self) -> Result<(), LogError> {
-        let mut log = self.log.lock();
-        crate::schedule::note_backup(&log);
-        log.sync()
+        self.log.lock().sync()
     }
 
     /// The log index of the first transaction in the log, and one past the last.

@@ -144,9 +144,9 @@ impl Durability {
     }
 
     /// True unless the program set `checkpoint_bytes`. A checkpoint is then due when the log has
-    /// grown by the length of the last one, and by 4 MiB at least. While many records are inserted
-    /// it waits until the load calms down or the database closes. After a backup of a database
-    /// alone the interval is at least 256 MiB, and on a disk that is short of room at most that.
+    /// grown by the length of the last one: by 4 MiB at least on a node, and by 256 MiB in a
+    /// database alone. While many records are inserted it waits until the load calms down or the
+    /// database closes. On a disk that is short of room the interval is 256 MiB at most.
     pub fn follows_data(&self) -> bool {
         !self.has_interval && self.checkpoint_bytes == CHECKPOINT_BYTES
     }

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! The fixed default interval still applies in two cases. It is the most if the disk is short of
-//! room. It is the least once a backup was made, because increments are read from the log.
+//! room. It is the least in a database alone, because increments are read from its log.
 //!
 //! This module must never use a clock or a thread: its caller reports each second.
 
@@ -38,9 +38,6 @@ const CALM_BYTES: u64 = 1 << 20;
 /// The room that the log needs until two checkpoints at the fixed interval have freed its files.
 const SPARE_BYTES: u64 = 1 << 30;
 
-/// An empty file beside the log, which says that a backup was made.
-const BACKED_UP: &str = "backed-up";
-
 /// See the module.
 #[derive(Debug)]
 pub struct Schedule {
@@ -52,6 +49,8 @@ pub struct Schedule {
     entry_bytes: u64,
     disk_bytes: u64,
     is_hurried: bool,
+    /// Incremental backups are read from this log.
+    has_increments: bool,
     /// Bytes of entries, of which a quarter is forgotten each second.
     recent_bytes: u64,
     /// The seconds since the log last grew.
@@ -68,17 +67,6 @@ struct Data {
     /// [`Applier::visible_bytes`] when the last checkpoint began.
     bytes_then: u64,
     is_short_of_room: bool,
-    is_backed_up: bool,
-}
-
-/// Notes that increments may be asked of this log from now on.
-pub(crate) fn note_backup(log: &Log) {
-    let disk = log.disk();
-    if disk.open(BACKED_UP).is_err()
-        && let Err(error) = disk.create(BACKED_UP, &[], 0)
-    {
-        warn!(%error, "the backup is not noted: the log may not reach back to it for an increment");
-    }
 }
 
 impl Schedule {
@@ -90,6 +78,7 @@ impl Schedule {
             entry_bytes: 0,
             disk_bytes: 0,
             is_hurried: false,
+            has_increments: false,
             recent_bytes: 0,
             idle_seconds: 0,
         }
@@ -99,9 +88,12 @@ impl Schedule {
     /// checkpoints, the newest first, in which the records took `bytes_then`.
     pub fn follow(&mut self, applier: &Applier, log: &Log, lengths: [u64; 2], bytes_then: u64) {
         let (applier, disk) = (applier.clone(), Arc::clone(log.disk()));
-        let (is_short_of_room, is_backed_up) = (false, false);
-        self.data =
-            Some(Data { applier, disk, lengths, bytes_then, is_short_of_room, is_backed_up });
+        self.data = Some(Data { applier, disk, lengths, bytes_then, is_short_of_room: false });
+    }
+
+    /// The log has to reach back by the fixed interval, however little data there is.
+    pub(crate) fn keep_for_increments(&mut self) {
+        self.has_increments = true;
     }
 
     /// The log was opened with this much after the newest checkpoint.
@@ -159,13 +151,6 @@ impl Schedule {
         self.data.is_some() && self.share(0) >= 1.0
     }
 
-    /// Looks whether a backup was made. Call it before a checkpoint begins that is due.
-    pub(crate) fn look_for_backup(&mut self) {
-        if let Some(data) = self.data.as_mut().filter(|data| !data.is_backed_up) {
-            data.is_backed_up = data.disk.open(BACKED_UP).is_ok();
-        }
-    }
-
     /// The share to give to [`Pace::press`](crate::Pace::press).
     pub fn pressure(&self) -> f64 {
         match &self.data {
@@ -198,7 +183,7 @@ impl Schedule {
         if data.is_short_of_room {
             own = own.max(share(self.disk_bytes, self.checkpoint_bytes));
         }
-        if data.is_backed_up { own.min(fixed) } else { own }
+        if self.has_increments { own.min(fixed) } else { own }
     }
 }
 

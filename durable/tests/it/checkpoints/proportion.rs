@@ -15,14 +15,6 @@ fn opened(durability: &Durability) -> (Database, Keeper) {
     open("d", dictionary(), DatabaseParams::default(), durability).unwrap()
 }
 
-fn room(folder: &Path) -> u64 {
-    let of = |entry: std::fs::DirEntry| match entry.metadata().unwrap() {
-        about if about.is_dir() => room(&entry.path()),
-        about => about.len(),
-    };
-    std::fs::read_dir(folder).unwrap().map(|entry| of(entry.unwrap())).sum()
-}
-
 /// The log indexes of the checkpoints of a closed database.
 fn checkpoints(folder: &Path) -> Vec<Index> {
     let found = doctor::examine(folder).unwrap().checkpoints;
@@ -51,24 +43,14 @@ fn live(durability: &Durability, times: u64) {
 }
 
 #[test]
-fn little_data_has_a_small_folder_after_many_changes() {
-    let folder = tempfile::tempdir().unwrap();
-    let durability = Durability::sync(folder.path());
-    // In several lives, each of which completes its checkpoint however slow the machine is.
-    (0..16).for_each(|_| live(&durability, 72));
-    assert!(room(folder.path()) < 36 * MIB, "{} bytes after 72 MiB", room(folder.path()));
-    assert_eq!(numbers(&opened(&durability).0), [71]);
-}
-
-#[test]
 fn a_load_is_written_as_one_checkpoint_when_the_database_closes() {
     let folder = tempfile::tempdir().unwrap();
     let durability = Durability::sync(folder.path());
     let (db, keeper) = opened(&durability);
-    (0..40).for_each(|number| insert_sized(&db, number, 1 << 20).unwrap());
+    (0..260).for_each(|number| insert_sized(&db, number, 1 << 20).unwrap());
     let hash = db.state_hash();
     drop((db, keeper));
-    assert_eq!(checkpoints(folder.path()), [Index(40)]);
+    assert_eq!(checkpoints(folder.path()), [Index(260)]);
     assert_eq!(opened(&durability).0.state_hash(), hash);
 
     // A long checkpoint is not read before it is loaded. Its damage is found then.
