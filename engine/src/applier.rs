@@ -261,7 +261,12 @@ impl Applier {
     /// The maximum size of this database's segment, in bytes. The cluster's leader needs it; see
     /// [`Applier::meet_segments`].
     pub fn segment_size_bytes(&self) -> u64 {
-        self.database.shared.writer.lock().room.segment_bytes()
+        self.database.shared.segment_bytes
+    }
+
+    /// The memory budget of this database's process.
+    pub fn memory_budget(&self) -> crate::MemoryBudget {
+        crate::MemoryBudget::of_machine()
     }
 
     /// Sets the maximum segment sizes of the cluster's other nodes, in bytes. As a leader this node

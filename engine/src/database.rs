@@ -73,6 +73,8 @@ pub(crate) struct Shared {
     pub(crate) params: DatabaseParams,
     /// The address space reserved for a copy of the replicated classes.
     pub(crate) reserved_bytes: u64,
+    /// How large the segment may become.
+    pub(crate) segment_bytes: u64,
     /// The published versions, from which snapshots are taken.
     pub(crate) versions: Arc<Versions<Root>>,
     /// The log index of the newest published version.
@@ -143,7 +145,7 @@ impl Database {
         params.validate()?;
         let dictionary = Arc::new(dictionary);
         let room = Room::new(&params);
-        let reserved_bytes = room.reserved_bytes();
+        let (reserved_bytes, segment_bytes) = (room.reserved_bytes(), room.segment_bytes());
         let is_alone = commit_path.as_ref().is_none_or(|path| path.is_alone());
         let writer = Writer::new(&dictionary, params.clone(), room, is_alone);
         let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
@@ -160,6 +162,7 @@ impl Database {
             chosen: Chosen::default(),
             params,
             reserved_bytes,
+            segment_bytes,
             commit_path,
             key_points,
             open_writers: is_alone.then(OpenWriters::default),

@@ -1,7 +1,7 @@
 //! How a database is opened.
 
-use crate::OpenError;
 use crate::room::{LEAST_BYTES, MOST_BYTES};
+use crate::{MemoryBudget, OpenError};
 
 /// The parameters of one database, to be changed field by field from [`DatabaseParams::default`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,8 @@ pub struct DatabaseParams {
     pub segment_size_bytes: u64,
     /// The machine's memory limits the segment, not `segment_size_bytes`.
     pub(crate) takes_half_of_memory: bool,
-    /// Memory for the history that finds conflicts, in bytes; default 64 MiB, at least 64 KiB.
+    /// Memory for the history that finds conflicts, in bytes; at least 64 KiB. The default is
+    /// 64 MiB, or a sixteenth of the memory in a machine or container with less than 1 GiB.
     ///
     /// It holds which records the newest transactions wrote: some 50 to 100 bytes for each. In a
     /// database of up to some 100 000 records, a record that is written repeatedly counts a few
@@ -28,7 +29,7 @@ pub struct DatabaseParams {
     ///
     /// Replicated and local classes each have a history of this size. In addition there may be an
     /// open history generation (a sixteenth, or the writes of 64 transactions), and briefly an
-    /// eighth while older generations are joined. All nodes of a cluster should use the same value.
+    /// eighth while older generations are joined. In a cluster the leader's value decides.
     pub history_bytes: u64,
     /// How many connections may be open at once; default 10, at least 1.
     pub max_connections: u32,
@@ -52,7 +53,7 @@ impl Default for DatabaseParams {
         DatabaseParams {
             segment_size_bytes: LEAST_BYTES,
             takes_half_of_memory: false,
-            history_bytes: 64 << 20,
+            history_bytes: MemoryBudget::of_machine().buffer_bytes(),
             max_connections: 10,
             transaction_limit_ms: 60_000,
             transact_attempts: 100,

@@ -11,7 +11,7 @@
 //! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
 //! log is applied beyond both; the oldest readers end instead (`writer::readers`).
 
-use crate::DatabaseParams;
+use crate::{DatabaseParams, MemoryBudget};
 
 /// The size that a segment may always have, regardless of the machine and of other databases.
 pub(crate) const LEAST_BYTES: u64 = 128 << 20;
@@ -31,13 +31,14 @@ pub(crate) struct Room {
     shared_bytes: Option<u64>,
     /// The sizes of the other nodes' segments.
     peers: Vec<u64>,
+    budget: MemoryBudget,
 }
 
 impl Room {
     pub(crate) fn new(params: &DatabaseParams) -> Room {
         if !params.takes_half_of_memory {
-            let segment_bytes = params.segment_size_bytes;
-            return Room { segment_bytes, shared_bytes: None, peers: Vec::new() };
+            let (segment_bytes, budget) = (params.segment_size_bytes, MemoryBudget::of_machine());
+            return Room { segment_bytes, shared_bytes: None, peers: Vec::new(), budget };
         }
         let memory_bytes = quorate_store::memory_bytes().unwrap_or(0);
         Room::of_share(memory_bytes / 2, quorate_store::has_addresses)
@@ -57,7 +58,8 @@ impl Room {
             (LEAST_BYTES..=MOST_BYTES).contains(&segment_bytes),
             "a segment of {segment_bytes} bytes"
         );
-        Room { segment_bytes, shared_bytes: Some(shared_bytes), peers: Vec::new() }
+        let budget = MemoryBudget::of_machine();
+        Room { segment_bytes, shared_bytes: Some(shared_bytes), peers: Vec::new(), budget }
     }
 
     /// How large this segment may become.
@@ -103,10 +105,13 @@ impl Room {
         left.map_or(segment_bytes, |left| left.min(segment_bytes)).saturating_add(TABLES_BYTES)
     }
 
-    /// How far old versions may take a database beyond `memory_bytes`: to twice as much, but twice
-    /// the half of a machine would leave nothing of it.
+    /// How far old versions may take a database beyond `memory_bytes`: to twice as much, unless that
+    /// would leave nothing of the machine.
     pub(crate) fn ceiling_bytes(&self, memory_bytes: u64) -> u64 {
-        let Some(shared_bytes) = self.shared_bytes else { return memory_bytes.saturating_mul(2) };
+        let Some(shared_bytes) = self.shared_bytes else {
+            let twice = memory_bytes.saturating_mul(2);
+            return self.budget.versions_bytes().clamp(memory_bytes, twice);
+        };
         memory_bytes + memory_bytes.min(shared_bytes / 4)
     }
 
@@ -203,6 +208,11 @@ mod tests {
         let room = share(4 * GIB);
         assert!(room.ceiling_bytes(room.memory_bytes(0, 0)) < 8 * GIB / 3 * 2);
         assert_eq!(room.ceiling_bytes(LEAST_BYTES), 2 * LEAST_BYTES);
+        let given = |memory| {
+            let room = Room::new(&DatabaseParams::default());
+            Room { budget: MemoryBudget::of(memory), ..room }.ceiling_bytes(LEAST_BYTES)
+        };
+        assert_eq!([96, 240, 1024].map(|memory| given(memory * MIB) / MIB), [128, 160, 256]);
     }
 
     #[test]

@@ -14,14 +14,23 @@ pub fn memory_bytes() -> Option<u64> {
     least_limit(&|path: &Path| fs::read_to_string(path).ok())
 }
 
+/// The memory that this process has taken, in bytes; none if the system does not tell. Mapped files
+/// do not count, as the system can take their pages back.
+pub fn resident_bytes() -> Option<u64> {
+    bytes_in(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// The size in a line such as `MemTotal:   16777216 kB`.
+fn bytes_in(text: &str, label: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(label))?;
+    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
+    kib.checked_mul(1024)
+}
+
 fn least_limit(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
     /// Each machine on which this is tried has as much, and the system is not asked so easily.
     const MAC_BYTES: u64 = 8 << 30;
-    let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| {
-        let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-        let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-        kib.checked_mul(1024)
-    });
+    let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| bytes_in(&text, "MemTotal:"));
     let of_machine = of_machine.or(cfg!(target_os = "macos").then_some(MAC_BYTES));
     of_machine.into_iter().chain(limits_of_groups(read)).min()
 }

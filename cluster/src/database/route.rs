@@ -32,7 +32,7 @@ impl Route {
         procedures: Arc<Procedures>,
         params: &ClusterParams,
     ) -> Self {
-        let bytes = usize::try_from(params.cluster_send_buf_bytes / 2).unwrap_or(usize::MAX);
+        let bytes = usize::try_from(params.send_burst_bytes() / 2).unwrap_or(usize::MAX);
         Self::Cluster { shared, procedures, budget: Budget::new(bytes) }
     }
 

@@ -178,7 +178,7 @@ impl ClusterParams {
         in_range("conn_pool_factor", self.conn_pool_factor.into(), 1, 100)?;
         at_least(
             "cluster_send_buf_bytes",
-            self.cluster_send_buf_bytes,
+            self.send_burst_bytes(),
             8 * self.sync_msg_size_bytes.max(self.window_bytes),
             "it must hold a few windows (window_bytes) and pieces of state (sync_msg_size_bytes)",
         )

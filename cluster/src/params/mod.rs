@@ -6,6 +6,8 @@ mod checks;
 
 use std::sync::Arc;
 
+use quorate_engine::MemoryBudget;
+
 use crate::address::NetworkType;
 use crate::cancel::Canceller;
 use crate::error::MpiError;
@@ -105,9 +107,12 @@ pub struct ClusterParams {
     /// How many bytes of state a leader sends in a second, to all joining nodes together; default
     /// 0: as many as it can, and while transactions commit one piece in three milliseconds.
     pub sync_rate_bytes_per_s: u64,
-    /// The most data that may wait to be sent on one connection, bytes; default 64 MiB. A peer that
-    /// falls further behind is disconnected and catches up when it is back; the other nodes are not
+    /// The most data that may wait to be sent on one connection, bytes. A peer that falls
+    /// further behind is disconnected and catches up when it is back; the other nodes are not
     /// affected.
+    ///
+    /// The default is 64 MiB. In a machine or container with less than 1 GiB it is a sixteenth of
+    /// the memory, and up to 64 MiB may wait as long as the peer keeps reading.
     pub cluster_send_buf_bytes: u64,
     /// How many guests this node serves at once, each with a thread and a queue of at most
     /// `cluster_send_buf_bytes`; default 16, at most 1024. With 0 it refuses guests.
@@ -120,11 +125,14 @@ pub struct ClusterParams {
     /// the network is slower than compression, about a gigabit a second; 4096 is a good value then.
     /// Data that would not shrink is sent as it is.
     pub compression_from_bytes: Option<u64>,
-    /// How much of the log is kept for nodes that were away, bytes; default 64 MiB. It is capped at
-    /// a quarter of the state's size or 4 MiB, whichever is more: a node that needs more receives
-    /// the whole state, which is faster. Until that node has caught up, the log is kept for it up
-    /// to the size of the state or twice this value. That allowance doubles each time it was not
-    /// enough, up to sixteen times. For a connected node at least four full windows
+    /// How much of the log is kept for nodes that were away, bytes; default 64 MiB, or a sixteenth
+    /// of the memory in a machine or container with less than 1 GiB.
+    ///
+    /// It is capped at a quarter of the state's size or 4 MiB, whichever is more: a node that needs
+    /// more receives the whole state, which is faster. Until that node has caught up, the log is
+    /// kept for it up to the size of the state or twice this value, but within a quarter of the
+    /// segment or 32 MiB. That allowance doubles each time it was not enough, up to sixteen times
+    /// and as far as the memory allows. For a connected node at least four full windows
     /// (`window_bytes`) are kept.
     pub log_keep_bytes: u64,
     /// Share of the database's connections that may have a commit under way at once, percent;
@@ -159,11 +167,21 @@ pub struct ClusterParams {
     secret_optional: bool,
     /// See [`ClusterParams::with_link_silence`].
     pub(crate) link_silence_ms: u64,
+    /// The budget that the defaults were taken from.
+    budget: MemoryBudget,
 }
 
 impl ClusterParams {
     /// Parameters with all defaults: this node's position in the list, and the list.
     pub fn new(node_id: u32, nodes: Vec<ClusterNodeParams>) -> Self {
+        Self::within(MemoryBudget::of_machine(), node_id, nodes)
+    }
+
+    pub(crate) fn within(
+        budget: MemoryBudget,
+        node_id: u32,
+        nodes: Vec<ClusterNodeParams>,
+    ) -> Self {
         Self {
             node_id,
             nodes,
@@ -185,11 +203,11 @@ impl ClusterParams {
             sync_msg_size_bytes: 256 << 10,
             sync_msg_objects: 1_024,
             sync_rate_bytes_per_s: 0,
-            cluster_send_buf_bytes: 64 << 20,
+            cluster_send_buf_bytes: budget.buffer_bytes(),
             max_guests: 16,
             cluster_recv_buf_bytes: 256 << 10,
             compression_from_bytes: None,
-            log_keep_bytes: 64 << 20,
+            log_keep_bytes: budget.buffer_bytes(),
             conn_pool_factor: 50,
             tls: None,
             debug_output: false,
@@ -203,7 +221,18 @@ impl ClusterParams {
             former_secret: None,
             secret_optional: false,
             link_silence_ms: 0,
+            budget,
         }
+    }
+
+    /// The most that may wait for a peer that keeps reading. A default that a small machine has
+    /// lowered must refuse no program that runs elsewhere, and a burst takes no memory of its own:
+    /// its bytes are those of the log, or of pending commits.
+    pub(crate) fn send_burst_bytes(&self) -> u64 {
+        if self.cluster_send_buf_bytes == self.budget.buffer_bytes() {
+            return MemoryBudget::UNLIMITED.buffer_bytes();
+        }
+        self.cluster_send_buf_bytes
     }
 
     /// Parameters with all defaults for a cluster over MPI: each process of the job is a node of

@@ -64,6 +64,7 @@ pub(crate) fn bind(
         ping_ms: 4 * params.heartbeat_ms.min(silence_ms / 16),
         alive_ms: params.election_timeout_ms,
         send_limit_bytes: size(params.cluster_send_buf_bytes),
+        send_burst_bytes: size(params.send_burst_bytes()),
         turn_bytes: size(params.cluster_recv_buf_bytes),
         compress_from_bytes: params.compression_from_bytes.map(size),
         traces_messages: params.debug_output,
@@ -176,6 +177,24 @@ mod tests {
             params = params.with_cluster_buffers(send_buf_bytes, 1 << 20);
             assert_eq!(settings(&params).core.max_in_flight, in_flight);
         }
+    }
+
+    #[test]
+    fn a_small_container_lowers_the_defaults_and_keeps_given_values() {
+        let within = |mebibytes: u64| {
+            let budget = quorate_engine::MemoryBudget::of(mebibytes << 20);
+            ClusterParams::within(budget, 0, vec![ClusterNodeParams::new("localhost:1")])
+        };
+        let sizes = |params: &ClusterParams| {
+            let settings = settings(params);
+            let burst = params.send_burst_bytes() >> 20;
+            (settings.log_keep_bytes >> 20, settings.core.max_in_flight, burst)
+        };
+        assert_eq!(sizes(&within(4096)), (64, 32, 64));
+        assert_eq!(sizes(&within(256)), (16, 8, 64));
+        let given = within(256).with_log_keep(64 << 20).with_cluster_buffers(32 << 20, 4096);
+        assert_eq!(sizes(&given), (64, 16, 32));
+        assert_eq!(sizes(&within(256).with_window(8 << 20, 100, 0)), (16, 1, 64));
     }
 
     #[test]

@@ -23,22 +23,26 @@
 //! A recent transaction is checked against the newest one or two generations only. Therefore the
 //! newest closed generation is not joined yet, and stays small.
 //!
+//! The open generation cannot close between two boundaries, and 64 very large write sets could fill
+//! the machine. So before it takes another one it forgets its oldest writes, and with them all
+//! closed generations, if it exceeds its part of the memory budget. Only this depends on the node.
+//!
 //! Invariants:
 //! * each generation starts where the previous one ends, and the open one ends at `last`;
-//! * starts are multiples of [`BOUNDARY`], except the first start after a schema change or a replay
-//!   of the log;
+//! * starts are multiples of [`BOUNDARY`], except the first start after a schema change, a replay
+//!   of the log, or such a burst;
 //! * every write in `floor+1 ..= last` is in a generation;
 //! * the newest closed generation is kept regardless of its size, so a snapshot that is at most
-//!   [`BOUNDARY`] transactions old can always be certified.
+//!   [`BOUNDARY`] transactions old can be certified, unless these were such a burst.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::footprint::{Footprint, RangeRead, adder_point, raise};
 use super::history::{self, Generation, History};
 use super::points::{Points, sorted};
 use super::runs::Runs;
-use crate::Index;
+use crate::{Index, MemoryBudget};
 
 /// History generations end at multiples of this log index. Small, so that big write sets do not
 /// make a generation far greater than its share.
@@ -58,6 +62,8 @@ const SORTED_BYTES_PER_US: u64 = 500;
 #[derive(Clone, Debug)]
 pub(crate) struct Base {
     limit_bytes: u64,
+    /// The limit of the open generation, beside its newest write set.
+    burst_bytes: u64,
     last: Index,
     /// Oldest first.
     closed: VecDeque<Arc<Generation>>,
@@ -85,6 +91,7 @@ impl Base {
     pub(crate) fn new(limit_bytes: u64) -> Base {
         Base {
             limit_bytes,
+            burst_bytes: u64::MAX,
             last: Index(0),
             closed: VecDeque::new(),
             closed_bytes: 0,
@@ -94,9 +101,19 @@ impl Base {
         }
     }
 
-    /// A base that continues `history`, with the limit of this base.
+    /// The same base, which keeps to `budget` even during a burst of very large write sets.
+    pub(crate) fn within(self, budget: MemoryBudget) -> Base {
+        Base { burst_bytes: budget.history_burst_bytes().max(self.limit_bytes), ..self }
+    }
+
+    /// An empty base with the limits of this base.
+    fn emptied(&self) -> Base {
+        Base { burst_bytes: self.burst_bytes, ..Base::new(self.limit_bytes) }
+    }
+
+    /// A base that continues `history`, with the limits of this base.
     pub(crate) fn restored(&self, history: History) -> Base {
-        let mut base = Base::new(self.limit_bytes);
+        let mut base = self.emptied();
         for generation in history.generations {
             base.last = generation.end;
             base.closed_bytes += generation.bytes();
@@ -104,12 +121,7 @@ impl Base {
         }
         let newest = base.closed.pop_back().expect("a history has at least one generation");
         base.closed_bytes -= newest.bytes();
-        base.open = Open {
-            start: newest.start,
-            points: newest.points.iter().copied().collect(),
-            ordered: Runs::from_sorted(newest.ordered.clone()),
-            noted: newest.noted,
-        };
+        base.open = Open::from(Arc::unwrap_or_clone(newest));
         base.last_adder = base.last; // unknown, so always search for adders
         base
     }
@@ -168,6 +180,9 @@ impl Base {
     /// Adds the footprint of the transaction at `index`, the one after [`Base::last`].
     pub(crate) fn observe(&mut self, index: Index, footprint: &Footprint) {
         self.advance(index);
+        if self.open.bytes() > self.burst_bytes {
+            self.make_room_for(footprint);
+        }
         if !footprint.adders.is_empty() {
             self.last_adder = index;
         }
@@ -176,9 +191,35 @@ impl Base {
             raise(self.open.points.entry(point).or_default(), index);
         }
         self.open.noted = self.open.noted.saturating_add(footprint.ordered.len() as u64);
-        for key in &footprint.ordered {
-            self.open.ordered.push(*key, index);
+        self.open.ordered.extend(&footprint.ordered, index);
+    }
+
+    /// Shrinks the open generation to half of its limit, unless the write set is small: all small
+    /// ones up to the next boundary add another half at most.
+    #[cold]
+    fn make_room_for(&mut self, footprint: &Footprint) {
+        let bytes =
+            history::bytes(footprint.written().count() as u64, footprint.ordered.len() as u64);
+        if bytes <= self.burst_bytes / (2 * BOUNDARY) {
+            return;
         }
+        let mut open = std::mem::take(&mut self.open).close(self.last);
+        let mut written: BTreeMap<Index, (u64, u64)> = BTreeMap::new();
+        open.points.iter().for_each(|(_, index)| written.entry(*index).or_default().0 += 1);
+        open.ordered.iter().for_each(|(_, index)| written.entry(*index).or_default().1 += 1);
+        let (mut points, mut keys) = (0, 0);
+        let too_many = written.into_iter().rev().find(|(_, more)| {
+            (points, keys) = (points + more.0, keys + more.1);
+            history::bytes(points, keys) > self.burst_bytes / 2
+        });
+        if let Some((floor, _)) = too_many {
+            open.points.retain(|(_, index)| *index > floor);
+            open.ordered.retain(|(_, index)| *index > floor);
+            open.ordered.shrink_to_fit();
+            (open.start, self.closed, self.closed_bytes) = (floor, VecDeque::new(), 0);
+        }
+        open.noted = open.ordered.len() as u64;
+        self.open = Open::from(open);
     }
 
     /// Advances to `index` without a write.
@@ -233,7 +274,7 @@ impl Base {
     pub(crate) fn restart(&mut self, index: Index) {
         assert!(index >= self.last, "a restart at {index}, before {}", self.last);
         if !(self.closed.is_empty() && self.open.points.is_empty() && self.open.noted == 0) {
-            *self = Base::new(self.limit_bytes);
+            *self = self.emptied();
         }
         self.sorted = None;
         (self.last, self.open.start, self.last_adder) = (index, index, Index(0));
@@ -279,6 +320,13 @@ impl Base {
     fn after(&self, snapshot: Index) -> impl Iterator<Item = &Generation> {
         let newest_first = self.closed.iter().rev().map(|generation| &**generation);
         newest_first.take_while(move |generation| generation.end > snapshot)
+    }
+}
+
+impl From<Generation> for Open {
+    fn from(Generation { start, points, ordered, noted, .. }: Generation) -> Open {
+        let (points, ordered) = (points.into_iter().collect(), Runs::from_sorted(ordered));
+        Open { start, points, ordered, noted }
     }
 }
 
@@ -426,6 +474,35 @@ mod tests {
             assert!(base.closed_bytes <= 4 * once, "{} bytes at {number}", base.closed_bytes);
         }
         assert_eq!(base.floor(), Index(0), "something was forgotten");
+    }
+
+    #[test]
+    fn a_burst_of_large_write_sets_keeps_to_the_budget_and_hides_no_conflict() {
+        const EACH: u64 = 500;
+        let (burst_bytes, each_bytes) = (100_000, history::bytes(EACH, EACH));
+        let mut base = Base { burst_bytes, ..Base::new(burst_bytes) };
+        for number in 1..=3 * BOUNDARY {
+            let many: Vec<u64> = (number * EACH..(number + 1) * EACH).collect();
+            base.observe(Index(number), &footprint(&many));
+            base.assert_invariants();
+            assert!(base.open.bytes() <= burst_bytes + each_bytes, "at {number}");
+            assert!(base.floor().0 <= number.saturating_sub(3), "floor {}", base.floor());
+            let joined = base.restored(base.history());
+            for index in base.floor().0 + 1..=number {
+                let (point, before) = (index * EACH + 7, Index(index - 1));
+                assert!(base.written_after(point, before) && joined.written_after(point, before));
+                assert!(base.range_written_after(&range(point, point), before));
+                assert!(!base.written_after(point, Index(index)));
+            }
+        }
+    }
+
+    #[test]
+    fn a_burst_on_the_same_keys_moves_no_floor() {
+        let mut base = Base { burst_bytes: 100_000, ..Base::new(100_000) };
+        let many: Vec<u64> = (0..500).collect();
+        (1..BOUNDARY).for_each(|number| base.observe(Index(number), &footprint(&many)));
+        assert_eq!(base.floor(), Index(0));
     }
 
     #[test]

@@ -33,8 +33,9 @@ impl Runs {
         Runs { newest: Vec::new(), runs: vec![notes] }
     }
 
-    pub(super) fn push(&mut self, key: OrderedKey, index: Index) {
-        self.newest.push((key, index));
+    /// Notes the keys of one write set. Many keys become one run, without merging copies of them.
+    pub(super) fn extend(&mut self, keys: &[OrderedKey], index: Index) {
+        self.newest.extend(keys.iter().map(|key| (*key, index)));
         if self.newest.len() < NEWEST_MAX {
             return;
         }
@@ -129,7 +130,7 @@ mod tests {
         for index in 1..5000 {
             number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let key = (IndexId((number >> 60) as u32 % 2), key_prefix(&[(number >> 40) as u8; 2]));
-            runs.push(key, Index(index));
+            runs.extend(&[key], Index(index));
             model.insert(key, Index(index));
             let low = (number >> 50) as u8;
             let range = RangeRead {

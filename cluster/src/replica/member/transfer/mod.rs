@@ -78,7 +78,9 @@ impl Transfers {
 
     /// A window was applied.
     pub(super) fn note_commit(&mut self, now: Ticks) {
-        self.pace.note_commit(now);
+        if !self.tails.values().any(Tail::is_pressed) {
+            self.pace.note_commit(now);
+        }
     }
 
     /// True if there is periodic work to do.
@@ -152,6 +154,7 @@ impl Member {
         let sending = Sending::new(id, head, stream, node.now);
         let before = self.transfers.tails.get(&to);
         let tail = Tail::new(last, sending.total_bytes(), before);
+        let tail = tail.within(node.applier.memory_budget(), node.applier.segment_size_bytes());
         self.transfers.tails.insert(to, tail);
         self.transfers.sending.insert(to, sending);
         node.counters.images_sent += 1;
@@ -210,6 +213,9 @@ impl Member {
             if self.core.progress(peer).is_none() {
                 self.transfers.sending.remove(&peer); // not a member any more
                 continue;
+            }
+            if first_kept > id.last.next() {
+                sending.release_state();
             }
             match sending.due(node.now) {
                 // The log after the image is gone, so the image is useless however much of it

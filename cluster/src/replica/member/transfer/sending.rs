@@ -52,7 +52,8 @@ pub(super) struct PieceLimits {
 pub(super) struct Sending {
     id: ImageId,
     head: ImageHead,
-    stream: ImageStream,
+    /// None once the image is useless: see [`Sending::release_state`].
+    stream: Option<ImageStream>,
     /// Pieces made and not confirmed; the first one's number is `confirmed`.
     window: VecDeque<Payload>,
     window_bytes: u64,
@@ -107,7 +108,7 @@ impl Sending {
         Self {
             id,
             head,
-            stream,
+            stream: Some(stream),
             window: VecDeque::new(),
             window_bytes: 0,
             confirmed: 0,
@@ -139,7 +140,16 @@ impl Sending {
     /// The approximate size of the image; more than the confirmed bytes, until all are confirmed.
     pub(super) fn total_bytes(&self) -> u64 {
         let made = self.confirmed_bytes + self.window_bytes;
-        if self.exhausted { made } else { self.stream.total_bytes().max(made + 1) }
+        let expected = self.stream.as_ref().map_or(0, ImageStream::total_bytes);
+        if self.exhausted { made } else { expected.max(made + 1) }
+    }
+
+    /// The log after the image is gone, so no further piece is made, and the old version is freed.
+    /// The pieces in flight stay: the answer to them shows when the receiver is back.
+    pub(super) fn release_state(&mut self) {
+        if !self.window.is_empty() {
+            self.stream = None;
+        }
     }
 
     /// True if the receiver has reported at least once.
@@ -165,6 +175,7 @@ impl Sending {
     pub(super) fn has_room(&self, limits: PieceLimits) -> bool {
         self.may_send()
             && !self.exhausted
+            && self.stream.is_some()
             && self.window.len() < PIECES_IN_FLIGHT
             && self.window_bytes < FULL_PIECES_IN_FLIGHT * limits.bytes as u64
     }
@@ -175,15 +186,16 @@ impl Sending {
         if self.window.is_empty() {
             self.moved_at = now; // nothing was in flight, so no progress was due
         }
-        let before = self.stream.work();
-        let Some(piece) = self.stream.next_piece(limits.objects, limits.bytes) else {
+        let stream = self.stream.as_mut()?;
+        let before = stream.work();
+        let Some(piece) = stream.next_piece(limits.objects, limits.bytes) else {
             self.exhausted = true;
             return None;
         };
         let bytes = piece.len() as u64;
         self.window_bytes += bytes;
         self.window.push_back(piece);
-        Some(Made { work: self.stream.work() - before, bytes })
+        Some(Made { work: stream.work() - before, bytes })
     }
 
     /// The next piece that is made and not sent.

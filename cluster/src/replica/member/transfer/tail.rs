@@ -6,14 +6,21 @@
 //! faster than the writers: its tail is shorter than the image, and the tail's tail is shorter
 //! again. If the writers outrun a receiver anyway, its allowance doubles for the next image, at
 //! most [`DOUBLINGS_MAX`] times.
+//!
+//! The receiver may be paused, so the first allowance is small beside the segment, and no allowance
+//! exceeds the memory budget. Once it cannot grow, the image is sent without rests instead.
 
 use quorate_consensus::{EntryIndex, Ticks};
+use quorate_engine::MemoryBudget;
 
 use super::super::super::node::Node;
 use super::sending::KEEP_MS;
 
 /// How often the allowance doubles, at most: a bound on memory.
 const DOUBLINGS_MAX: u32 = 4;
+
+/// The first allowance is a quarter of the segment at most, or this much.
+const FIRST_BYTES_MIN: u64 = 32 << 20;
 
 /// This many full windows are kept for every linked follower.
 const WINDOWS_UNDER_WAY: usize = 4;
@@ -27,6 +34,9 @@ pub(super) struct Tail {
     /// How many images were useless because the log after them was gone.
     outruns: u32,
     cut_at: Option<Ticks>,
+    /// The bounds that memory sets to the first allowance, and to all.
+    first_bytes_max: usize,
+    bytes_max: usize,
 }
 
 /// A part of the log that must not be compacted yet.
@@ -42,14 +52,35 @@ impl Tail {
     /// The tail of a new image. `before` is that of the previous image, if it was outrun.
     pub(super) fn new(last: EntryIndex, image_bytes: u64, before: Option<&Self>) -> Self {
         let outruns = before.map_or(0, |before| before.outruns.saturating_add(1));
-        Self { last, image_bytes, outruns, cut_at: None }
+        let (first_bytes_max, bytes_max) = (usize::MAX, usize::MAX);
+        Self { last, image_bytes, outruns, cut_at: None, first_bytes_max, bytes_max }
+    }
+
+    /// The same tail, on a leader with this budget and segment.
+    pub(super) fn within(self, budget: MemoryBudget, segment_bytes: u64) -> Self {
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let first_bytes_max = size((segment_bytes / 4).max(FIRST_BYTES_MIN));
+        Self {
+            first_bytes_max,
+            bytes_max: size(budget.transfer_log_bytes(self.image_bytes)),
+            ..self
+        }
+    }
+
+    /// True if the writers have outrun the receiver, and memory allows no more log for it.
+    pub(super) fn is_pressed(&self) -> bool {
+        self.outruns > 0 && self.allowance_bytes(0) == self.bytes_max
+    }
+
+    fn allowance_bytes(&self, log_keep_bytes: usize) -> usize {
+        let image_bytes = usize::try_from(self.image_bytes).unwrap_or(usize::MAX);
+        let once = log_keep_bytes.saturating_mul(2).max(image_bytes).min(self.first_bytes_max);
+        once.saturating_mul(1 << self.outruns.min(DOUBLINGS_MAX)).min(self.bytes_max)
     }
 
     /// The hold for a follower that has everything up to `matched`.
     pub(super) fn hold(&self, matched: EntryIndex, log_keep_bytes: usize) -> Hold {
-        let image_bytes = usize::try_from(self.image_bytes).unwrap_or(usize::MAX);
-        let once = log_keep_bytes.saturating_mul(2).max(image_bytes);
-        let limit_bytes = once.saturating_mul(1 << self.outruns.min(DOUBLINGS_MAX));
+        let limit_bytes = self.allowance_bytes(log_keep_bytes).max(log_keep_bytes);
         Hold { from: matched.max(self.last), limit_bytes }
     }
 
@@ -97,6 +128,21 @@ mod tests {
         assert_eq!(limit(&Tail::new(EntryIndex(7), u64::MAX, Some(&tail)), 1), usize::MAX);
         assert_eq!(tail.hold(EntryIndex(3), 1).from, EntryIndex(7));
         assert_eq!(tail.hold(EntryIndex(9), 1).from, EntryIndex(9));
+    }
+
+    #[test]
+    fn the_allowance_keeps_to_the_memory_and_then_presses_the_image() {
+        let allowances = |memory_mebibytes: u64| {
+            let budget = MemoryBudget::of(memory_mebibytes << 20);
+            let next = |before: Option<&Tail>| {
+                Some(Tail::new(EntryIndex(7), 76 << 20, before).within(budget, 128 << 20))
+            };
+            let tails = std::iter::successors(next(None), |tail| next(Some(tail))).take(3);
+            let limit = |tail: &Tail| tail.hold(EntryIndex(0), 16 << 20).limit_bytes >> 20;
+            Vec::from_iter(tails.map(|tail| (limit(&tail), tail.is_pressed())))
+        };
+        assert_eq!(allowances(256), [(32, false), (40, true), (40, true)]);
+        assert_eq!(allowances(4096), [(32, false), (64, false), (128, false)]);
     }
 
     #[test]

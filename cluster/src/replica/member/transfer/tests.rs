@@ -176,6 +176,23 @@ fn pieces_under_way_are_bounded_by_number_too() {
 }
 
 #[test]
+fn a_useless_image_frees_its_version_and_still_asks_its_receiver() {
+    let db = database(100);
+    let mut sending = sending(&db.applier());
+    sending.release_state();
+    let sent = pump(&mut sending, 0).len() as u64;
+    assert!(sent > 0, "without a piece the receiver would never answer");
+    let values = [("n", Value::Unsigned(0))];
+    db.transact(Isolation::Snapshot, |tx| tx.insert_values("Word", &values)).unwrap();
+    let before = db.statistics().oldest_snapshot;
+    sending.release_state();
+    assert!(db.statistics().oldest_snapshot > before);
+    assert_eq!(sending.due(sending.due_at()), Due::Ask);
+    sending.receiver_holds(sent, 1);
+    assert!(sending.is_answered() && !sending.has_room(LIMITS) && !sending.is_confirmed());
+}
+
+#[test]
 fn impossible_reports_change_nothing() {
     let db = database(100);
     let mut sending = sending(&db.applier());
