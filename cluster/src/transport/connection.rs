@@ -12,6 +12,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 use thiserror::Error;
 
 use super::admin::AdminState;
+use super::aside::{Aside, Sealing};
 use super::room::Caller;
 use super::secrets::Visitor;
 use super::socket::Socket;
@@ -22,7 +23,7 @@ use crate::replica::{Channel, PeerMessage};
 use crate::secret::Called;
 use crate::wire::{
     self, ADMIN_REQUEST_BYTES_MAX, AdminHello, FrameError, HANDSHAKE_BYTES_MAX, Hello, Incoming,
-    Kind, Misplaced, Outgoing, PAYLOAD_BYTES_MAX, Proof, Stamp, Welcome,
+    Kind, LONG_PAYLOAD_BYTES, Misplaced, Outgoing, PAYLOAD_BYTES_MAX, Proof, Stamp, Welcome,
 };
 
 /// One connection.
@@ -47,7 +48,11 @@ pub(super) struct Connection {
     /// The operating system reported an error, or that the other side sends no more.
     pub(super) is_ending: bool,
     pub(super) outgoing: Outgoing,
+    /// Messages on their way into `outgoing`.
+    pub(super) sealing: Sealing,
     incoming: Incoming,
+    /// A long message that comes before the frames in `incoming`.
+    pub(super) decoding: Option<Aside<Result<Received, Ended>>>,
     finishing: bool,
 }
 
@@ -83,7 +88,7 @@ pub(super) enum Heard {
     /// The turn is over; there may be more.
     Part,
     /// The connection must not be read now: it has ended or is still connecting, its link is not up
-    /// yet, or an operator has to wait for an answer.
+    /// yet, a long message is being decoded, or an operator has to wait for an answer.
     Blocked,
 }
 
@@ -148,7 +153,9 @@ impl Connection {
             sent: now,
             is_ending: false,
             outgoing: Outgoing::new(),
+            sealing: Sealing::default(),
             incoming: Incoming::new(),
+            decoding: None,
             finishing: false,
         }
     }
@@ -185,12 +192,24 @@ impl Connection {
     }
 
     /// Decodes the next frame, if a whole one has arrived. `ours` is this node's stamp. The
-    /// uncompressed length of the payload is subtracted from `left`, down to 0.
+    /// uncompressed length of the payload is subtracted from `left`, down to 0. A long message is
+    /// left in `decoding` instead, and is the result of a call after that has finished.
     pub(super) fn next(
         &mut self,
         ours: Stamp,
         left: &mut usize,
     ) -> Result<Option<Received>, Ended> {
+        let ours = Stamp { connection_epoch: self.epoch, ..ours };
+        if let State::Open(peer) = self.state {
+            if self.decoding.is_none()
+                && let Some(long) = self.incoming.split_long(PAYLOAD_BYTES_MAX)
+            {
+                self.decoding = Some(Aside::start((long, peer, ours), decode_long));
+            }
+            if self.decoding.is_some() {
+                return self.decoding.take_if(|it| it.is_done()).map(Aside::wait).transpose();
+            }
+        }
         let open = self.state.is_open();
         let limit = match self.state {
             State::Open(_) => PAYLOAD_BYTES_MAX,
@@ -199,7 +218,7 @@ impl Connection {
         };
         let Some((header, payload)) = self.incoming.next_frame(limit)? else { return Ok(None) };
         *left = left.saturating_sub(payload.len());
-        header.stamp.check(Stamp { connection_epoch: self.epoch, ..ours }, open)?;
+        header.stamp.check(ours, open)?;
         let (payload, is_believed) = match &self.state {
             State::AwaitWelcome(_, calling) => calling.open(payload),
             _ => (payload, true),
@@ -244,24 +263,35 @@ impl Connection {
         Ok(Some(received))
     }
 
-    /// Writes as much of the queue as the socket takes.
-    pub(super) fn write(&mut self, now: Ticks) -> Result<(), Ended> {
+    /// Writes as much of the queue as the socket takes, for one turn. True if the turn ended first,
+    /// so that no readiness event will announce the rest.
+    pub(super) fn write(&mut self, now: Ticks) -> Result<bool, Ended> {
+        let mut written = 0;
         while !self.outgoing.is_empty() {
+            if written >= LONG_PAYLOAD_BYTES {
+                return Ok(true);
+            }
             match self.socket.write(&self.outgoing.slices()) {
                 Ok(0) => return Err(Ended::Closed),
                 Ok(count) => {
                     self.sent = now;
                     self.outgoing.advance(count);
+                    written += count;
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error.into()),
             }
         }
         match self.socket.flush() {
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error.into()),
-            _ => Ok(()),
+            _ => Ok(false),
         }
+    }
+
+    /// True if another thread works on a message of this connection.
+    pub(super) fn has_work_aside(&self) -> bool {
+        self.decoding.is_some() && self.state.is_open() || !self.sealing.is_empty()
     }
 
     /// Whether something waits to be sent, here or in the socket's TLS session.
@@ -272,6 +302,7 @@ impl Connection {
     /// Closes the sending side once the queue is sent.
     pub(super) fn finish(&mut self) {
         self.finishing = true;
+        self.sealing.finish(&mut self.outgoing);
         if self.outgoing.is_empty() {
             self.socket.finish();
         }
@@ -286,7 +317,9 @@ impl Connection {
         now: Ticks,
     ) -> Result<Heard, Ended> {
         if self.has_unsent() {
-            self.write(now)?;
+            if self.write(now)? {
+                return Ok(Heard::Part);
+            }
             if self.finishing && self.outgoing.is_empty() {
                 self.socket.finish();
             }
@@ -302,4 +335,11 @@ impl Connection {
         }
         Ok(Heard::Part)
     }
+}
+
+/// Checks and decodes the result of [`Incoming::split_long`].
+fn decode_long((mut long, peer, ours): (Incoming, Peer, Stamp)) -> Result<Received, Ended> {
+    let (header, payload) = long.next_frame(PAYLOAD_BYTES_MAX)?.expect("it has arrived whole");
+    header.stamp.check(ours, true)?;
+    Ok(Received::Message(peer.identity, peer.channel, wire::decode(payload)?))
 }

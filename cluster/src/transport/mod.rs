@@ -23,6 +23,7 @@
 //!   see [`secrets`];
 //! * a program that is not a node may send an admin hello instead, and then requests; see
 //!   [`admin`]; a guest's connection is handed to another thread; see [`line`](mod@line);
+//! * other threads work on long messages, which keep their order; see [`aside`];
 //! * any other fault on a connection closes that link only;
 //! * a forked child keeps none of the descriptors, so a killed node disappears at once even if its
 //!   worker processes live on;
@@ -31,6 +32,7 @@
 
 mod admin;
 mod admission;
+mod aside;
 mod connection;
 mod ending;
 mod invariants;
@@ -130,8 +132,10 @@ pub(crate) struct TransportSettings {
     /// A process that sent something within this time cannot be replaced by another with its node
     /// id.
     pub(crate) alive_ms: Ticks,
-    /// A peer is disconnected if more than this is queued on one of its connections.
+    /// A peer is disconnected if more than this is queued on a connection that it no longer reads.
     pub(crate) send_limit_bytes: usize,
+    /// The same limit while it reads.
+    pub(crate) send_burst_bytes: usize,
     /// A connection's budget for one turn: both for bytes read and for decompressed payload
     /// handled.
     pub(crate) turn_bytes: usize,
@@ -199,6 +203,8 @@ pub(crate) struct Transport {
     unread: VecDeque<Token>,
     /// Connections with queued frames whose socket has not reported that it is full.
     unsent: Vec<Token>,
+    /// Connections with more to write than their turn allowed.
+    unwritten: Vec<Token>,
     /// When to accept next: now if a connection waits, later if accepting failed for lack of
     /// resources.
     accept_at: Ticks,
@@ -246,6 +252,7 @@ impl Transport {
             next_token: FIRST_CONNECTION,
             unread: VecDeque::new(),
             unsent: Vec::new(),
+            unwritten: Vec::new(),
             accept_at: NEVER,
             names: Names::default(),
             stranger_log: StrangerLogLimit::default(),
@@ -268,7 +275,7 @@ impl Transport {
     /// True if there is work that no readiness event will announce.
     pub(crate) fn is_busy(&self) -> bool {
         let crowded = self.accept_at <= self.now;
-        crowded || !self.unread.is_empty() || !self.events.is_empty()
+        crowded || !self.unread.is_empty() || !self.unwritten.is_empty() || !self.events.is_empty()
     }
 
     /// True if [`Transport::receive`] has something to do after the last wait for sockets.
@@ -313,14 +320,14 @@ impl Transport {
             }
         };
         self.unread.drain(..).for_each(&mut take_turn);
-        let mut writable = Vec::new();
+        let mut writable = std::mem::take(&mut self.unwritten);
         let mut poller = self.take_poller();
         for Ready { token, is_writable, is_ending } in poller.ready() {
             match token {
                 WAKER => {}
                 LISTENER => self.accept_at = now,
                 token => {
-                    if is_writable {
+                    if is_writable && !writable.contains(&token) {
                         writable.push(token);
                     }
                     let ending = self.connections.get_mut(&token).filter(|_| is_ending);
@@ -354,6 +361,7 @@ impl Transport {
     /// Does the work that is due by the clock: dials, pings, and closes silent connections.
     pub(crate) fn tick(&mut self, now: Ticks) {
         self.now = now;
+        self.collect_aside();
         self.end_overdue();
         self.ping_idle();
         for node in 0..self.links.len() {
@@ -376,6 +384,7 @@ impl Transport {
         let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at);
         for connection in self.connections.values() {
             next = next.min(match connection.state {
+                _ if connection.has_work_aside() => self.now + aside::LOOK_EVERY_MS,
                 State::Open(_) if connection.outgoing.is_empty() => {
                     let silent = connection.heard + settings.silence_ms;
                     silent.min(connection.sent + settings.ping_ms)

@@ -326,7 +326,8 @@ impl Transport {
                 }
                 heard = self.take_apart(token, &mut payload_left);
             }
-            if heard == Heard::Part {
+            let is_decoding = self.connections.get(&token).is_some_and(|it| it.decoding.is_some());
+            if heard == Heard::Part || is_decoding {
                 all = Heard::Part;
             }
         }
@@ -336,6 +337,7 @@ impl Transport {
     /// Continues to close a connection: sends its queue and discards its input.
     pub(super) fn part(&mut self, token: Token) {
         let Some(connection) = self.connections.get_mut(&token) else { return };
+        self.unwritten.retain(|other| *other != token); // `unread` gives it its turns from now on
         match connection.discard(&mut self.scratch, self.settings.turn_bytes, self.now) {
             Ok(Heard::Part) => self.unread.push_back(token),
             Ok(_) => {}

@@ -70,6 +70,7 @@ impl Transport {
             }
             match connection.next(ours, left) {
                 Ok(Some(received)) => self.received(token, received),
+                Ok(None) if connection.decoding.is_some() => return Heard::Blocked,
                 Ok(None) => return Heard::All,
                 Err(ended) => {
                     self.end(token, &ended);
@@ -108,7 +109,7 @@ impl Transport {
         }
     }
 
-    fn stamp_of(&self, connection_epoch: u64) -> Stamp {
+    pub(super) fn stamp_of(&self, connection_epoch: u64) -> Stamp {
         let Card { cluster_id, epoch, .. } = self.settings.card;
         Stamp { cluster_id, epoch, connection_epoch }
     }

@@ -7,14 +7,15 @@ use quorate_consensus::{Identity, NodeId};
 use tracing::warn;
 
 use super::admin::AdminState;
-use super::connection::Ended;
+use super::aside::Unsealed;
+use super::connection::{Connection, Ended};
 use super::link::slot;
 use super::state::State;
 use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
-    Card, Checkup, FrameWriter, Kind, PAYLOAD_BYTES_MAX, READS_AUTOIDS, READS_COMPRESSED,
-    READS_DISKS, READS_HEALTH, Stamp, encode_for,
+    Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_AUTOIDS,
+    READS_COMPRESSED, READS_DISKS, READS_HEALTH, Stamp, encode_for,
 };
 
 impl Transport {
@@ -43,13 +44,15 @@ impl Transport {
             warn!(to = to.node.0, bytes = frame.payload_bytes(), "too long to send, dropped");
             return;
         }
-        if connection.outgoing.backlog_bytes() > self.settings.send_limit_bytes {
+        if self.is_overflowing(connection) {
             return self.end(token, &Ended::Overflow);
         }
         let plain_bytes = frame.payload_bytes();
         let is_long = self.settings.compress_from_bytes.is_some_and(|from| plain_bytes >= from);
         let may_wait = message.channel() != Channel::Control;
-        if is_long && may_wait && connection.reads & READS_COMPRESSED != 0 {
+        let compresses = is_long && may_wait && connection.reads & READS_COMPRESSED != 0;
+        let goes_aside = plain_bytes >= LONG_PAYLOAD_BYTES || !connection.sealing.is_empty();
+        if compresses && !goes_aside {
             frame.compress();
         }
         if self.settings.traces_messages {
@@ -58,7 +61,19 @@ impl Transport {
         if message.channel() == Channel::Bulk {
             self.links[to.node.0 as usize].bulk_sent(frame.payload_bytes(), self.now);
         }
-        self.queue(token, Kind::Message, frame);
+        if !goes_aside {
+            return self.queue(token, Kind::Message, frame);
+        }
+        let stamp = self.stamp_of(self.connections[&token].epoch);
+        self.connection(token).sealing.push(Unsealed { frame, compresses, stamp });
+    }
+
+    fn is_overflowing(&self, connection: &Connection) -> bool {
+        let settings = &self.settings;
+        // An idle connection is pinged more often than this.
+        let is_stalled = self.now >= connection.sent + settings.silence_ms / 3;
+        let limit = if is_stalled { settings.send_limit_bytes } else { settings.send_burst_bytes };
+        connection.outgoing.backlog_bytes() + connection.sealing.waiting_bytes() > limit
     }
 
     /// Records that almost nothing from this node is in flight to `node` on the bulk connection.
@@ -88,8 +103,8 @@ impl Transport {
 
     /// True if nothing waits on this connection but frames queued in this turn.
     pub(super) fn is_taken_by_socket(&self, token: Token) -> bool {
-        let outgoing = &self.connections[&token].outgoing;
-        outgoing.is_empty() || self.unsent.contains(&token)
+        let Connection { outgoing, sealing, .. } = &self.connections[&token];
+        sealing.is_empty() && (outgoing.is_empty() || self.unsent.contains(&token))
     }
 
     /// Queues a frame; it leaves at the next flush. The caller has checked its length.
@@ -137,8 +152,10 @@ impl Transport {
         if matches!(connection.state, State::Parting) {
             return self.part(token);
         }
-        if let Err(ended) = connection.write(self.now) {
-            return self.end(token, &ended);
+        match connection.write(self.now) {
+            Ok(true) if !self.unwritten.contains(&token) => self.unwritten.push(token),
+            Ok(_) => {}
+            Err(ended) => return self.end(token, &ended),
         }
         if connection.has_unsent() {
             return;

@@ -113,6 +113,7 @@ impl Net {
             ping_ms: 40,
             alive_ms: 300,
             send_limit_bytes: 1 << 20,
+            send_burst_bytes: 1 << 20,
             turn_bytes: 1 << 16,
             compress_from_bytes: None,
             traces_messages: false,

@@ -33,6 +33,11 @@ pub(super) fn compress(plain: &[u8], head_bytes: usize) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
+/// The length that a compressed payload claims to expand to.
+pub(super) fn claimed_bytes(payload: &[u8]) -> usize {
+    payload.first_chunk().map_or(0, |prefix| u32::from_le_bytes(*prefix) as usize)
+}
+
 /// Puts the plain payload into `plain`.
 pub(super) fn expand(payload: &[u8], limit: usize, plain: &mut Vec<u8>) -> Result<(), FrameError> {
     let (prefix, block) = payload.split_first_chunk().ok_or(FrameError::Compression)?;

@@ -22,6 +22,7 @@ pub use admin::{
     encode_admin_answer_for, encode_admin_request,
 };
 pub use belongs::Misplaced;
+pub(crate) use frame::LONG_PAYLOAD_BYTES;
 pub use frame::{
     FrameError, FrameWriter, HANDSHAKE_BYTES_MAX, HEADER_BYTES, Header, Incoming, Kind, Outgoing,
     PAYLOAD_BYTES_MAX, Part, Stamp, VERSION, VERSION_MIN,

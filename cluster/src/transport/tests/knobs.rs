@@ -15,6 +15,7 @@ use super::super::socket::Target;
 use super::*;
 use crate::params::ClusterNodeParams;
 use crate::replica::Request;
+use crate::wire::LONG_PAYLOAD_BYTES;
 
 /// The parameters of one of `count` nodes, on unix sockets.
 fn params(net: &Net, node: u32, count: usize) -> ClusterParams {
@@ -309,4 +310,54 @@ fn a_name_is_resolved_again_for_each_new_connection() {
             zero = 0;
         }
     }
+}
+
+/// Sends the messages from node 0 to node 1, and returns them in the order of their arrival. The
+/// test's clock stands still, as other threads take real time.
+fn carried(net: &mut Net, messages: &[PeerMessage]) -> Vec<PeerMessage> {
+    let (to, now, before) = (net.ends[1].identity, net.now, net.ends[1].messages());
+    messages.iter().for_each(|message| net.ends[0].transport.send(to, message));
+    while net.ends[1].messages() < before + messages.len() {
+        assert_eq!(net.ends[0].downs() + net.ends[1].downs(), 0, "the link broke");
+        net.turn();
+        net.now = now;
+        thread::yield_now();
+    }
+    let message = |event: &LinkEvent| match event {
+        LinkEvent::Message(_, message) => Some(message.clone()),
+        _ => None,
+    };
+    net.ends[1].events.iter().filter_map(message).skip(before).collect()
+}
+
+#[test]
+fn long_messages_keep_their_order_and_hold_up_no_other_channel() {
+    let tweaks: [fn(ClusterParams) -> ClusterParams; 2] = [|it| it, |it| it.with_compression(64)];
+    for tweak in tweaks {
+        let mut net = over_tcp(tweak);
+        let long = bulky(LONG_PAYLOAD_BYTES + 1_000);
+        let sent = [long.clone(), bulky(1), long, bulky(100_000), PeerMessage::AskDisk];
+        let mut arrived = carried(&mut net, &sent);
+        arrived.rotate_left(1);
+        assert!(arrived == sent, "the control message comes first, the others in their order");
+    }
+}
+
+#[test]
+fn a_lowered_default_disconnects_only_a_peer_that_has_stopped_reading() {
+    let mut net = Net::new();
+    for node in 0..2 {
+        let (budget, nodes) = (quorate_engine::MemoryBudget::of(0), params(&net, node, 2).nodes);
+        net.open_by(&ClusterParams::within(budget, node, nodes));
+    }
+    net.until_linked(0, 1);
+    let burst = vec![bulky(1 << 20); 12];
+    assert_eq!(carried(&mut net, &burst).len(), burst.len());
+    let to = net.ends[1].identity;
+    burst.iter().for_each(|message| net.ends[0].transport.send(to, message));
+    (0..150).for_each(|_| net.turn_of(&[0]));
+    assert_eq!(net.ends[0].downs(), 0);
+    net.ends[0].transport.send(to, &bulky(1));
+    net.turn_of(&[0]);
+    assert_eq!(net.ends[0].downs(), 1);
 }

@@ -1,6 +1,6 @@
 //! The receiving side: assembles frames from bytes as they arrive, and verifies their checksums.
 
-use super::{CHECKSUM_AT, FrameError, HEADER_BYTES, Header};
+use super::{CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Header, Kind, LONG_PAYLOAD_BYTES};
 use crate::wire::compression;
 
 /// An idle connection keeps at most this much buffer space.
@@ -34,6 +34,29 @@ impl Incoming {
         }
         self.taken = 0;
         self.bytes.extend_from_slice(bytes);
+    }
+
+    /// Takes the next frame out, unchecked and without copying it, if it is a long message and has
+    /// arrived whole. Another thread can then call [`Incoming::next_frame`] on the result.
+    pub(crate) fn split_long(&mut self, limit: usize) -> Option<Incoming> {
+        let (head, payload) = self.bytes[self.taken..].split_first_chunk::<HEADER_BYTES>()?;
+        let [length @ .., _, flags] = *head.first_chunk::<6>()?;
+        if (u32::from_le_bytes(length) as usize) < LONG_PAYLOAD_BYTES && flags != COMPRESSED {
+            return None;
+        }
+        let header = Header::decode(head, limit).ok().filter(|it| it.kind == Kind::Message)?;
+        let Some(payload) = payload.get(..header.length) else {
+            if payload.len() >= KEEP_BYTES {
+                // The sender means it. Growing step by step would copy the payload again.
+                self.bytes.reserve_exact(header.length - payload.len() + KEEP_BYTES / 2);
+            }
+            return None;
+        };
+        if header.is_compressed && compression::claimed_bytes(payload) < LONG_PAYLOAD_BYTES {
+            return None;
+        }
+        let rest = self.bytes[self.taken + HEADER_BYTES + header.length..].to_vec();
+        Some(std::mem::replace(self, Self { bytes: rest, ..Self::default() }))
     }
 
     /// The next whole frame: header and plain payload; `None` until more bytes arrive.

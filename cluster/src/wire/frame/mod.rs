@@ -50,6 +50,9 @@ pub const PAYLOAD_BYTES_MAX: usize = 128 << 20;
 /// The longest payload before the handshake is done, bytes.
 pub const HANDSHAKE_BYTES_MAX: usize = 64 << 10;
 
+/// From this length on, copying, checking or compressing a payload takes milliseconds.
+pub(crate) const LONG_PAYLOAD_BYTES: usize = 4 << 20;
+
 /// The flag of a message whose payload is compressed.
 const COMPRESSED: u8 = 1;
 

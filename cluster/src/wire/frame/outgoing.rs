@@ -8,7 +8,8 @@ use std::sync::Arc;
 use quorate_schema::bytes::Writer;
 
 use super::{
-    CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Kind, PAYLOAD_BYTES_MAX, Stamp, VERSION,
+    CHECKSUM_AT, COMPRESSED, FrameError, HEADER_BYTES, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX,
+    Stamp, VERSION,
 };
 use crate::codec::{Sink, Wire};
 use crate::wire::compression;
@@ -209,10 +210,15 @@ impl Outgoing {
     pub fn slices(&self) -> Vec<IoSlice<'_>> {
         const SLICES_MAX: usize = 64;
         let mut slices = Vec::with_capacity(self.parts.len().min(SLICES_MAX));
-        let mut skip = self.sent;
+        // A fast reader could keep one system call going for a whole long payload.
+        let (mut skip, mut left) = (self.sent, LONG_PAYLOAD_BYTES);
         for part in self.parts.iter().take(SLICES_MAX) {
-            slices.push(IoSlice::new(&part.as_slice()[skip..]));
-            skip = 0;
+            let bytes = &part.as_slice()[skip..];
+            slices.push(IoSlice::new(&bytes[..bytes.len().min(left)]));
+            (skip, left) = (0, left.saturating_sub(bytes.len()));
+            if left == 0 {
+                break;
+            }
         }
         slices
     }
