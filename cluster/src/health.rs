@@ -8,6 +8,7 @@ use quorate_consensus::{NodeId, Role};
 use quorate_engine::{Index, Statistics};
 
 use crate::phase::Phase;
+use crate::procedure::Hindrance;
 
 /// The health of one node, as it reports it. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +50,8 @@ pub struct NodeHealth {
     pub misplaced_at: Option<String>,
     /// The nodes of its list to which it has no connection.
     pub unreachable: Vec<NodeId>,
+    /// The thing that holds up the procedures of its leader, which may be this node.
+    pub hindrance: Option<Hindrance>,
 }
 
 /// The state of a node's disk.
@@ -126,6 +129,7 @@ impl NodeHealth {
             leader_changes: 0,
             misplaced_at: None,
             unreachable: Vec::new(),
+            hindrance: None,
         }
     }
 }

@@ -54,6 +54,8 @@ pub enum ProblemKind {
     Lagging,
     /// A node's records are near their limit.
     Memory,
+    /// The leader's program keeps its procedures from running.
+    Procedures,
 }
 
 impl ProblemKind {
@@ -69,6 +71,7 @@ impl ProblemKind {
             Self::Unreachable => "unreachable",
             Self::Lagging => "lagging",
             Self::Memory => "memory",
+            Self::Procedures => "procedures",
         }
     }
 }
@@ -83,7 +86,8 @@ impl NodeHealth {
     /// The problems of its disk and memory. In a cluster use [`ClusterStatus::problems`].
     pub fn problems(&self) -> Vec<Problem> {
         let found = self.own_problems("the database").into_iter();
-        found.map(|(kind, text)| Problem { kind, node: None, text }).collect()
+        let found = found.map(|(kind, text)| Problem { kind, node: None, text });
+        found.chain(self.hindrance.as_ref().and_then(|it| it.problem())).collect()
     }
 
     fn own_problems(&self, subject: &str) -> Vec<(ProblemKind, String)> {
@@ -166,6 +170,7 @@ impl ClusterStatus {
             let found = self.problems_of(member).into_iter();
             problems.extend(found.map(|(kind, text)| Problem { kind, node, text }));
         }
+        problems.extend(self.health().and_then(|own| own.hindrance.as_ref()?.problem()));
         problems.sort_by_key(|problem| problem.kind);
         problems
     }

@@ -48,7 +48,10 @@ impl Pace {
     pub fn rests(&self) -> impl FnMut() + use<> {
         let (shared, mut since) = (Arc::clone(&self.0), Instant::now());
         move || {
-            let (start, worked) = (Instant::now(), since.elapsed());
+            // Old versions pile up for as long as the checkpoint takes.
+            let is_urgent = quorate_engine::MemoryBudget::of_machine().is_short();
+            let worked = if is_urgent { Duration::ZERO } else { since.elapsed() };
+            let start = Instant::now();
             let mut rest = shared.rest.lock();
             loop {
                 let until = start + worked.saturating_mul(*rest).min(REST_MAX);

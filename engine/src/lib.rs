@@ -21,6 +21,7 @@ mod accessor;
 mod alone;
 mod applier;
 mod blocks;
+mod budget;
 mod certify;
 mod clock;
 mod commit_path;
@@ -52,6 +53,7 @@ mod writer;
 
 pub use accessor::{Accessor, Viewer};
 pub use applier::{Applier, Certified, DecodedWriteSet, Unwritten};
+pub use budget::MemoryBudget;
 pub use certify::{Footprint, ReadSet, Refusal, Reservations, Tail};
 pub use commit_path::{Acknowledge, Acknowledged, CommitOptions, CommitPath, CommitTicket};
 pub use connection::Connection;

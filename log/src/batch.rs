@@ -142,9 +142,10 @@ pub(crate) fn seal(key: u64, place: Place, header: Header, bytes: &mut Vec<u8>) 
 }
 
 /// Appends an entry to a body.
-pub(crate) fn put_entry(to: &mut Vec<u8>, term: u64, bytes: &[u8]) {
+pub(crate) fn put_entry(to: &mut Vec<u8>, term: u64, head: &[u8], bytes: &[u8]) {
     to.extend_from_slice(&term.to_le_bytes());
-    to.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
+    to.extend_from_slice(&((head.len() + bytes.len()) as u32).to_le_bytes());
+    to.extend_from_slice(head);
     to.extend_from_slice(bytes);
 }
 

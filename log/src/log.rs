@@ -334,11 +334,7 @@ impl Log {
     /// [`Log::sync`] writes them again. After any other error the entries are not stored and never
     /// will be; [`LogError::Disk`] ends the log.
     pub fn append(&mut self, first: u64, entries: &[Entry<'_>]) -> Result<(), LogError> {
-        let (_, end) = self.range();
-        if first > end && !self.spans.is_empty() {
-            return Err(LogError::Gap { first, last: end - 1 });
-        }
-        self.write(first, entries, self.spans.is_empty())
+        self.write_behind(first, &[], entries, false)
     }
 
     /// Like [`Log::append`], and forgets all entries before `first`: the caller got the state up to
@@ -348,7 +344,7 @@ impl Log {
     ///
     /// As [`Log::append`], without [`LogError::Gap`].
     pub fn begin_anew(&mut self, first: u64, entries: &[Entry<'_>]) -> Result<(), LogError> {
-        self.write(first, entries, true)
+        self.write_behind(first, &[], entries, true)
     }
 
     /// Records the newest synced batch, so that damage to it is not mistaken for a torn write, and
@@ -435,16 +431,39 @@ impl Log {
         end::write(&mut *used.file, self.state.key, place, self.next - 1)
     }
 
-    fn write(&mut self, first: u64, entries: &[Entry<'_>], anew: bool) -> Result<(), LogError> {
+    /// [`Log::append`], or with `anew` [`Log::begin_anew`]. Each entry is stored behind its head,
+    /// if it has one, so that the caller need not copy a long entry to put something before it.
+    ///
+    /// # Errors
+    ///
+    /// As those.
+    pub fn write_behind(
+        &mut self,
+        first: u64,
+        heads: &[Vec<u8>],
+        entries: &[Entry<'_>],
+        anew: bool,
+    ) -> Result<(), LogError> {
+        let (anew, (_, end)) = (anew || self.spans.is_empty(), self.range());
+        if first > end && !anew {
+            return Err(LogError::Gap { first, last: end - 1 });
+        }
         assert!(first > 0 && !entries.is_empty(), "entries count from 1, and there is one");
         let body = entries.iter().map(|entry| ENTRY_HEADER_BYTES + entry.bytes.len());
-        let body: usize = body.sum();
+        let body: usize = body.chain(heads.iter().map(Vec::len)).sum();
         if u32::try_from(body).is_err() {
             return Err(LogError::TooLarge { bytes: body as u64 });
         }
         let mut bytes = Vec::with_capacity(HEADER_BYTES + body + 4096);
         bytes.resize(HEADER_BYTES, 0);
-        entries.iter().for_each(|entry| put_entry(&mut bytes, entry.term, entry.bytes));
+        for (at, entry) in entries.iter().enumerate() {
+            put_entry(
+                &mut bytes,
+                entry.term,
+                heads.get(at).map_or(&[], Vec::as_slice),
+                entry.bytes,
+            );
+        }
         let length = bytes.len().next_multiple_of(4096);
         // A restart discards the earlier batches, which may be torn: this one must not name them.
         let is_void = anew && self.unsynced.is_torn();

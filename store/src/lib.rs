@@ -32,7 +32,7 @@ mod trie;
 mod version;
 
 pub use entries::Entries;
-pub use machine::memory_bytes;
+pub use machine::{memory_bytes, resident_bytes};
 pub use pages::{address_limit_bytes, has_addresses};
 pub use pins::{Head, Held, Paused, Pinned, Publisher, Session};
 #[cfg(feature = "planted-bugs")]

@@ -77,6 +77,11 @@ enum Step {
         old: Option<usize>,
         is_removed: bool,
     },
+    /// A whole page of new records.
+    Page {
+        table: usize,
+        first: u64,
+    },
     PlaceFreed {
         table: usize,
     },
@@ -84,8 +89,9 @@ enum Step {
         table: usize,
         id: u64,
     },
-    PlaceAdded {
+    PlacesAdded {
         table: usize,
+        count: u64,
     },
     AutoidsGiven {
         table: usize,
@@ -95,6 +101,12 @@ enum Step {
         index: usize,
         key: usize,
         id: u64,
+    },
+    /// Each entry was kept as its key, followed by its id in four bytes.
+    EntriesAdded {
+        index: usize,
+        start: usize,
+        end: usize,
     },
     EntryRemoved {
         index: usize,
@@ -250,7 +262,11 @@ impl Region {
         let (mut steps, mut kept) = (take(&mut self.undo.steps), take(&mut self.undo.kept));
         let mut untidy: Option<(usize, u64, bool)> = None;
         for step in steps.drain(..) {
-            let Step::Record { table, id, old, is_removed } = step else { continue };
+            let (table, id, old, is_removed) = match step {
+                Step::Record { table, id, old, is_removed } => (table, id, old, is_removed),
+                Step::Page { table, first } => (table, first, None, false),
+                _ => continue,
+            };
             if let Some((outer, units)) = old.and_then(|old| outer_of(kept_at(&kept, old))) {
                 self.space.retire(outer, units);
             }
@@ -267,6 +283,9 @@ impl Region {
             self.tables[table].records.tidy(&mut self.space, id, is_removed);
         }
         kept.clear();
+        // The steps of one very large change must not keep their memory for good.
+        steps.shrink_to(1 << 16);
+        kept.shrink_to(2 << 20);
         (self.undo.steps, self.undo.kept) = (steps, kept);
     }
 
@@ -279,7 +298,7 @@ impl Region {
         // Pages are tidied only now: an earlier step may refill a page that undoing a later step
         // emptied.
         for step in &steps {
-            if let Step::Record { table, id, .. } = step {
+            if let Step::Record { table, id, .. } | Step::Page { table, first: id } = step {
                 self.tables[*table].records.tidy(&mut self.space, *id, true);
             }
         }
@@ -302,16 +321,29 @@ impl Region {
                     space.retire(outer, units);
                 }
             }
+            Step::Page { table, first } => {
+                for id in (first..first + Rows::PAGE as u64).rev() {
+                    self.take_back(&Step::Record { table, id, old: None, is_removed: false }, kept);
+                }
+            }
             Step::PlaceFreed { table } => {
                 let table = &mut self.tables[table];
                 table.free_count -= 1;
                 table.free.set(&mut self.space, table.free_count, 0);
             }
             Step::PlaceTaken { table, id } => self.push_free(table, id),
-            Step::PlaceAdded { table } => self.tables[table].next_id -= 1,
+            Step::PlacesAdded { table, count } => self.tables[table].next_id -= count,
             Step::AutoidsGiven { table, old_next } => self.tables[table].next_autoid = old_next,
             Step::EntryAdded { index, key, id } => {
                 self.change_entry(index, kept_at(kept, key), id, false);
+            }
+            Step::EntriesAdded { index, mut start, end } => {
+                while start < end {
+                    let key = kept_at(kept, start);
+                    start += size_of::<usize>() + key.len() + size_of::<u32>();
+                    let id = kept[..start].last_chunk().expect("it stands behind the key");
+                    self.change_entry(index, key, u32::from_ne_bytes(*id).into(), false);
+                }
             }
             Step::EntryRemoved { index, key, id } => {
                 self.change_entry(index, kept_at(kept, key), id, true);
@@ -374,7 +406,10 @@ impl Region {
         let Some(top) = head.free_count.checked_sub(1) else {
             let id = head.next_id;
             head.next_id += 1;
-            self.note(Step::PlaceAdded { table });
+            match self.undo.steps.last_mut() {
+                Some(Step::PlacesAdded { table: last, count }) if *last == table => *count += 1,
+                _ => self.note(Step::PlacesAdded { table, count: 1 }),
+            }
             return id;
         };
         head.free_count = top;

@@ -13,6 +13,7 @@ use quorate::{Lookup, Value};
 use crate::cursor::{Cursor, Range, Rows};
 use crate::errors::{OrRaise, error};
 use crate::frames::{self, Frame};
+use crate::packed::Packed;
 use crate::row::{Found, Row, RowClass};
 use crate::transaction::{Transaction, in_use, named, pairs};
 use crate::values;
@@ -420,7 +421,7 @@ impl Table {
         loop {
             values.clear();
             places.clear();
-            let mut end = None;
+            let (mut end, mut packed, mut packed_to) = (None, Packed::default(), 0);
             while places.len() < at_once && end.is_none() {
                 let start = values.len();
                 match rows.next().map(|row| read(row, &mut values)) {
@@ -429,14 +430,21 @@ impl Table {
                     None => end = Some(Ok(())),
                 }
                 if places.len() % AT_ONCE == 0 {
+                    if !is_fixed && end.is_none() {
+                        packed.pack(&mut values[packed_to..]);
+                        packed_to = values.len();
+                    }
                     give_turn(py)?;
                 }
             }
             for places in places.chunks(AT_ONCE) {
+                let all = places[0].start..places[places.len() - 1].end;
+                packed.unpack(&mut values[all.clone()]);
                 let rows = places.iter().map(|place| &values[place.clone()]);
                 let insert =
                     |tx: &quorate::Transaction<'_>| tx.insert_many(&class.name, &names, rows);
                 count += self.transaction.get().inside(py, insert)?.or_raise(py)?.len();
+                values[all].fill_with(|| Value::Null);
                 give_turn(py)?;
             }
             if let Some(end) = end {

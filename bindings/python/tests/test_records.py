@@ -256,6 +256,17 @@ def test_many_rows_come_in_any_shape(db: quorate.Database, shape: Any) -> None:
                 tx.Item.insert_many(["name", "amount"], [shape(wrong)])
 
 
+@pytest.mark.parametrize("count", [511, 512, 1024, 1300])
+def test_texts_and_bytes_of_a_generator_stay_with_their_rows(
+    db: quorate.Database, count: int
+) -> None:
+    rows = [(f"n{i:04}ë", i, bytes([i % 256]) * (i % 7)) for i in range(count)]
+    with db.transaction() as tx:
+        with pytest.raises(quorate.Error):
+            tx.Item.insert_many(["name", "amount", "data"], iter([*rows, ("x", "no number", b"")]))
+        assert sorted((row.name, row.amount, row.data) for row in tx.Item) == rows
+
+
 @pytest.mark.parametrize("wrong", [("x", "no number"), ("n0000", 1), ("x",)])
 def test_rows_before_one_that_is_wrong_are_inserted(db: quorate.Database, wrong: Any) -> None:
     rows = [(f"n{i:04}", i) for i in range(2000)]

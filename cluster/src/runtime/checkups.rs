@@ -159,6 +159,13 @@ impl Runtime {
             leader_changes: self.status_log.leader_changes,
             misplaced_at: self.checkups.misplaced_at.lock().clone(),
             unreachable: members.filter(|one| !one.connected).map(|one| one.node).collect(),
+            hindrance: status.leader.and_then(|leader| {
+                if leader == self.own {
+                    return self.runner.hindrance(leader);
+                }
+                let health = self.checkups.nodes.get(&leader)?.health.as_ref()?;
+                health.hindrance.clone().filter(|it| it.node == leader)
+            }),
             ..NodeHealth::alone(database.name(), &self.statistics(), storage)
         }
     }

@@ -145,7 +145,8 @@ impl Label {
     }
 }
 
-pub(super) fn encode_entry(generation: u32, body: &Body) -> Vec<u8> {
+/// The bytes of an entry in two parts, so that the payload of a window is not copied.
+pub(super) fn encode_entry(generation: u32, body: &Body) -> (Vec<u8>, &[u8]) {
     let mut writer = Writer::new();
     writer.u32(generation);
     match body {
@@ -154,14 +155,14 @@ pub(super) fn encode_entry(generation: u32, body: &Body) -> Vec<u8> {
             writer.u8(WINDOW);
             writer.u64(*first_index);
             writer.u32(*count);
-            writer.raw(payload);
+            return (writer.finish(), payload);
         }
         Body::Config(config) => {
             writer.u8(CONFIG);
             wire::encode_config(config, &mut writer);
         }
     }
-    writer.finish()
+    (writer.finish(), &[])
 }
 
 /// An entry, or None if it belongs to another disk generation.
@@ -219,7 +220,8 @@ mod tests {
         let window = Body::Window { first_index: 3, count: 2, payload: Payload::from(&b"ab"[..]) };
         let config = Body::Config(Config { current: vec![member], next: None });
         for body in [Body::Noop, window, config] {
-            let bytes = encode_entry(5, &body);
+            let (head, rest) = encode_entry(5, &body);
+            let bytes = [&head[..], rest].concat();
             let entry = Entry { index: EntryIndex(3), term: Term(2), body };
             let decode = |generation| decode_entry(generation, EntryIndex(3), Term(2), &bytes);
             assert_eq!(decode(5), Ok(Some(entry)));

@@ -251,16 +251,11 @@ impl Storage {
         if let Some(first) = entries.first().map(|entry| entry.index.0) {
             let generation = self.life.generation;
             let encoded = entries.iter().map(|entry| encode_entry(generation, &entry.body));
-            let encoded: Vec<Vec<u8>> = encoded.collect();
-            let written = entries.iter().zip(&encoded);
+            let (heads, rests): (Vec<_>, Vec<_>) = encoded.unzip();
+            let written = entries.iter().zip(rests);
             let written = written.map(|(entry, bytes)| Entry { term: entry.term.0, bytes });
             let written: Vec<Entry<'_>> = written.collect();
-            let appended = if self.begins_anew {
-                self.log.begin_anew(first, &written)
-            } else {
-                self.log.append(first, &written)
-            };
-            match appended {
+            match self.log.write_behind(first, &heads, &written, self.begins_anew) {
                 // The log has them, and writes them again with the next sync.
                 Err(LogError::Unsure { .. }) => self.is_unsure = true,
                 appended => appended?,

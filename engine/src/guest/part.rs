@@ -67,7 +67,10 @@ pub(crate) fn byte_delta(dictionary: &Dictionary, tables: Reader<'_>, part: &Wri
         let kept = old.map_or(0, |old| kept::bytes(dictionary, class, &change.kept, old.image));
         change.image.map_or(0, record_bytes) + kept as i64 + keys(&change.added) - before
     };
-    let insert = |insert: &Insert<'_>| record_bytes(&insert.image) + keys(&insert.added);
+    let insert = |insert: &Insert<'_>| {
+        let entries = insert.keys(dictionary).map(|key| entry_bytes(&key.bytes));
+        record_bytes(&insert.image) + entries.sum::<i64>()
+    };
     part.changes.iter().map(change).sum::<i64>() + part.inserts.iter().map(insert).sum::<i64>()
 }
 

@@ -161,7 +161,8 @@ impl<'r, 'd> Step<'r, 'd> {
             self.update(change, &given)?;
         }
         let mut rest = &given[..];
-        for run in runs() {
+        for run in runs().flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
+            let run = &*Insert::keyed(self.dictionary, run);
             let own = rest.split_off(..run.len()).expect("each insert got its numbers");
             if run.len() < WORTH_IT || self.region.is_clustered(run[0].class.0 as usize) {
                 self.insert_each(run, own, &given)?;

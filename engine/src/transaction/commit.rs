@@ -13,7 +13,7 @@ use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
 use crate::write_set::{
     Addition, Counter, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES,
-    RemovedKey, effort_us, kept, stamp,
+    RemovedKey, kept, stamp,
 };
 use crate::writer::LocalSubmission;
 use crate::{
@@ -26,9 +26,11 @@ use std::sync::atomic::Ordering;
 /// The node number of a standalone database.
 const ALONE: u32 = 0;
 
-/// A transaction with more work than this, us, is not certified before it is sent: that would keep
-/// the writer's lock for long, and its node's listener waiting.
-const EARLY_US_MAX: u64 = 10_000;
+/// A transaction with more changes and reads than this is not certified before it is sent: that
+/// would keep the writer's lock for long, and its node's listener waiting.
+const EARLY_USES_MAX: usize = 1 << 15;
+
+const NOT_ALONE: &str = "a standalone database uses `commit_alone`";
 
 /// A transaction that committed.
 #[derive(Clone, Debug)]
@@ -151,7 +153,10 @@ impl Transaction<'_> {
             Kind::Replicated if self.shared.commit_path.is_none() => {
                 self.commit_alone(&state, &draft, options).map(CommitHandle::done)
             }
-            Kind::Replicated => self.commit_replicated(&state, &draft, options),
+            Kind::Replicated => {
+                let write_set = self.encode_unless_lost(&state, draft)?;
+                self.submit(state, write_set, options)
+            }
             Kind::Local => self.commit_local(&state, &draft).map(CommitHandle::done),
         }
     }
@@ -190,26 +195,34 @@ impl Transaction<'_> {
         Ok(committed(state, acknowledged, Some(id), Some(given)))
     }
 
-    fn commit_replicated(
-        &self,
-        state: &State,
-        draft: &Draft<'_>,
-        options: CommitOptions,
-    ) -> Result<CommitHandle, CommitError> {
+    /// The write set for the commit path, unless this node knows that it would be refused.
+    fn encode_unless_lost(&self, state: &State, draft: Draft<'_>) -> Result<Vec<u8>, CommitError> {
         debug_assert_eq!(draft.kind, Kind::Replicated, "local classes would leave this node");
-        let shared = self.shared;
-        let path = shared.commit_path.as_ref().expect("a standalone database uses `commit_alone`");
+        let path = self.shared.commit_path.as_ref().expect(NOT_ALONE);
         if !draft.counters.is_empty() && !path.may_send_autoids() {
             return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
         }
-        let mut write_set = draft.encode();
-        let reads = state.reads.clone();
         self.check_local_reads(state)?;
         // A frequent loser must reach the leader, which makes the reservations.
-        let is_short = effort_us(&write_set) + reads.encoded_bytes() as u64 / 8 <= EARLY_US_MAX;
+        let changes = draft.changes.len() + draft.inserts.len() + draft.additions.len();
+        let is_short = changes + state.reads.encoded_bytes() / 8 <= EARLY_USES_MAX;
         if self.retries.attempts < RESERVE_ATTEMPTS && is_short {
-            self.abort_early(draft, &reads)?;
+            self.abort_early(&draft, &state.reads)?;
         }
+        Ok(draft.encode())
+    }
+
+    fn submit(
+        &self,
+        state: State,
+        mut write_set: Vec<u8>,
+        options: CommitOptions,
+    ) -> Result<CommitHandle, CommitError> {
+        let shared = self.shared;
+        let path = shared.commit_path.as_ref().expect(NOT_ALONE);
+        let (reads, numbers) = (state.reads.clone(), numbers(&state.overlay));
+        // A large overlay goes before the write set is copied; a small one not before it is sent.
+        let _state = (write_set.len() <= super::load::KEPT_BYTES).then_some(state);
         let (id, low_water) = path.next_id();
         stamp(&mut write_set, id, low_water);
         let submission = Submission {
@@ -231,7 +244,6 @@ impl Transaction<'_> {
         };
         match submitted {
             Ok(ticket) => {
-                let numbers = numbers(&state.overlay);
                 let shared = Arc::clone(shared);
                 Ok(CommitHandle::underway(Underway { shared, ticket, id, numbers }))
             }

@@ -14,8 +14,9 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Patch, PatchWhat, R
 
 use super::draft::OPERATION_BYTES;
 use super::{
-    Addition, Change, Counter, Insert, Inserts, Kind, MAX_WRITE_SET_BYTES, Operation, Operator,
-    RESERVED_MAX, Removed, VERSION, VERSION_WITH_COUNTERS, WriteSet, kept, refusal, version,
+    Addition, Change, Counter, Insert, Inserts, KEYED_INSERTS_MAX, Kind, MAX_WRITE_SET_BYTES,
+    Operation, Operator, RESERVED_MAX, Removed, VERSION, VERSION_WITH_COUNTERS, WriteSet, kept,
+    refusal, version,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
@@ -46,8 +47,14 @@ pub(super) fn decode<'a>(
         }
         write_set.changes.push(change);
     }
-    let inserts = (0..from.count(8)?).map(|_| insert(&mut from, dictionary, kind));
+    let count = from.count(8)?;
+    let is_keyed = count <= KEYED_INSERTS_MAX;
+    let inserts = (0..count).map(|_| insert(&mut from, dictionary, kind, is_keyed));
     write_set.inserts = Inserts::Own(inserts.collect::<Result<_, _>>()?);
+    if !is_keyed {
+        let keys = write_set.inserts.iter().flat_map(|insert| insert.keys(dictionary));
+        write_set.unmade_key_bytes = keys.map(|key| key.bytes.len() as u64).sum();
+    }
     for _ in 0..from.count(24 + OPERATION_BYTES)? {
         let addition = addition(&mut from, dictionary, kind)?;
         let place = (addition.class, addition.id);
@@ -117,6 +124,7 @@ fn header<'a>(from: &mut Reader<'_>, kind: Kind) -> Result<WriteSet<'a>, Malform
         additions: Vec::new(),
         counters: Vec::new(),
         encoded_bytes: 0,
+        unmade_key_bytes: 0,
         is_own: false,
     })
 }
@@ -209,10 +217,14 @@ fn insert<'a>(
     from: &mut Reader<'a>,
     dictionary: &Dictionary,
     kind: Kind,
+    is_keyed: bool,
 ) -> Result<Insert<'a>, Malformed> {
     let class = class(from, dictionary, kind)?;
     let image = image(from, dictionary, class)?;
-    let insert = Insert::new(dictionary, class.id, image.into(), None);
+    let insert = match is_keyed {
+        true => Insert::new(dictionary, class.id, image.into(), None),
+        false => Insert::without_keys(dictionary, class.id, image),
+    };
     if insert.autoid(dictionary) == Some(0) {
         return Err(from.malformed("a new record with the autoid 0"));
     }

@@ -6,8 +6,8 @@ use quorate_schema::bytes::Writer;
 use quorate_schema::{ClassId, Dictionary, FieldId, Key, KeyBuffer};
 
 use super::{
-    Addition, Change, Counter, Insert, Inserts, Kind, Operator, Removed, VERSION,
-    VERSION_WITH_COUNTERS, WriteSet, version,
+    Addition, Change, Counter, Insert, Inserts, KEYED_INSERTS_MAX, Kind, Operator, Removed,
+    VERSION, VERSION_WITH_COUNTERS, WriteSet, version,
 };
 use crate::keys::key_of;
 use crate::{Index, Isolation, TransactionId};
@@ -160,9 +160,10 @@ impl Draft<'_> {
             additions: self.additions.clone(),
             counters: self.counters.clone(),
             encoded_bytes: self.encoded_bytes() as u64,
+            unmade_key_bytes: 0,
             is_own: true,
         };
-        if cfg!(debug_assertions) {
+        if cfg!(debug_assertions) && self.changes.len() + self.inserts.len() <= KEYED_INSERTS_MAX {
             let bytes = self.encode();
             let decoded = super::decode::decode(&bytes, dictionary, self.kind);
             let decoded = decoded.map(|decoded| WriteSet { is_own: true, ..decoded });
@@ -272,6 +273,40 @@ impl<'a> Insert<'a> {
         debug_assert_eq!(added.len(), indexes.len(), "a new record of {class:?} lacks a key");
         let patches = dictionary.layout(class).patches(dictionary, &image);
         Insert { class, image, patches, added }
+    }
+
+    pub(super) fn without_keys(dictionary: &Dictionary, class: ClassId, image: &'a [u8]) -> Self {
+        let patches = dictionary.layout(class).patches(dictionary, image);
+        Insert { class, image: image.into(), patches, added: Cow::Borrowed(&[]) }
+    }
+
+    /// Its key for the index at `position` of its class.
+    #[inline]
+    pub(crate) fn key(&self, dictionary: &Dictionary, position: usize) -> Cow<'_, Key> {
+        let made = || {
+            let index = &dictionary.classes()[self.class.0 as usize].indexes[position];
+            Cow::Owned(key_of(dictionary, index, &self.image))
+        };
+        self.added.get(position).map_or_else(made, Cow::Borrowed)
+    }
+
+    /// Its key for each index of its class.
+    pub(crate) fn keys(&self, dictionary: &Dictionary) -> impl Iterator<Item = Cow<'_, Key>> {
+        let indexes = dictionary.classes()[self.class.0 as usize].indexes.len();
+        (0..indexes).map(|position| self.key(dictionary, position))
+    }
+
+    /// Inserts into one class, with all their keys in `added`.
+    #[inline]
+    pub(crate) fn keyed(dictionary: &Dictionary, run: &'a [Insert<'a>]) -> Inserts<'a> {
+        let class = run[0].class;
+        if run[0].added.len() == dictionary.classes()[class.0 as usize].indexes.len() {
+            return Inserts::Lent(run);
+        }
+        let keyed = |insert: &'a Insert<'a>| {
+            Insert::new(dictionary, class, Cow::Borrowed(&insert.image), None)
+        };
+        Inserts::Own(run.iter().map(keyed).collect())
     }
 }
 

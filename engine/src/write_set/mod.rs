@@ -33,6 +33,8 @@ mod effort;
 pub(crate) mod kept;
 mod operation;
 mod submission;
+#[cfg(test)]
+mod tests;
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -53,6 +55,11 @@ pub use submission::Submission;
 
 /// The largest write set, in bytes: 128 MiB, twice the largest record.
 pub const MAX_WRITE_SET_BYTES: usize = 128 << 20;
+
+/// The decoder makes the keys of this many inserts at most. The keys of a short record take several
+/// times its bytes, so those of a larger write set are made when they are needed, this many at a
+/// time: see [`Insert::keyed`].
+pub(crate) const KEYED_INSERTS_MAX: usize = 4096;
 
 /// The version of the encoding.
 const VERSION: u8 = 2;
@@ -94,6 +101,8 @@ pub struct WriteSet<'a> {
     pub(crate) counters: Vec<Counter>,
     /// How long its encoding is.
     pub(crate) encoded_bytes: u64,
+    /// The length of all keys that its inserts lack.
+    pub(crate) unmade_key_bytes: u64,
     /// This process made it from the current state, so it needs no second check.
     pub(crate) is_own: bool,
 }
@@ -129,7 +138,7 @@ pub(crate) struct Insert<'a> {
     pub(crate) class: ClassId,
     pub(crate) image: Cow<'a, [u8]>,
     pub(crate) patches: Vec<Patch>,
-    /// One for each index of the class.
+    /// One for each index of the class, or none: see [`KEYED_INSERTS_MAX`].
     pub(crate) added: Cow<'a, [Key]>,
 }
 
@@ -258,11 +267,13 @@ impl<'a> WriteSet<'a> {
                 add_new_key(&mut footprint, points, &indexes[removed.position], key);
             }
         }
-        for insert in &*self.inserts {
-            footprint.memberships.push(membership_point(insert.class));
-            let indexes = &dictionary.classes()[insert.class.0 as usize].indexes;
-            for (index, key) in indexes.iter().zip(insert.added.iter()) {
-                add_new_key(&mut footprint, points, index, key);
+        for run in self.inserts.chunk_by(|a, b| a.class == b.class) {
+            footprint.memberships.push(membership_point(run[0].class));
+            let indexes = &dictionary.classes()[run[0].class.0 as usize].indexes;
+            for insert in run {
+                for (position, index) in indexes.iter().enumerate() {
+                    add_new_key(&mut footprint, points, index, &insert.key(dictionary, position));
+                }
             }
         }
         for addition in &self.additions {

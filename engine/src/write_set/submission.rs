@@ -1,5 +1,6 @@
 //! A submission: the write set, with the data that certification needs and the log does not.
 
+use std::iter::repeat_n;
 use std::sync::Arc;
 
 use quorate_schema::Dictionary;
@@ -39,6 +40,24 @@ impl Submission {
     /// Appends its wire form.
     pub fn encode(&self, to: &mut Writer) {
         to.bytes(&self.write_set);
+        self.encode_behind(to);
+    }
+
+    /// Its wire form, for which the write set is copied only once.
+    pub fn encoded(&self) -> Arc<[u8]> {
+        let length = u32::try_from(self.write_set.len()).expect("limited by MAX_WRITE_SET_BYTES");
+        let mut behind = Writer::with_capacity(self.reads.encoded_bytes() + 2 + 8);
+        self.encode_behind(&mut behind);
+        let parts = [&length.to_le_bytes(), &*self.write_set, behind.as_slice()];
+        let mut all: Arc<[u8]> = repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
+        let mut rest = Arc::get_mut(&mut all).expect("it was just made");
+        for part in parts {
+            rest.split_off_mut(..part.len()).expect("they were counted").copy_from_slice(part);
+        }
+        all
+    }
+
+    fn encode_behind(&self, to: &mut Writer) {
         self.reads.encode(to);
         to.u16(self.attempts);
         to.u64(self.series);

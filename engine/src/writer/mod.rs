@@ -75,7 +75,7 @@ impl Writer {
         let local = store::empty_region(dictionary, room.reserved_local_bytes())?;
         let root = Root::default();
         let store = quorate_store::Writer::new([replicated, local], root);
-        let base = Base::new(params.history_bytes);
+        let base = Base::new(params.history_bytes).within(crate::MemoryBudget::of_machine());
         let exactly_once = ExactlyOnce::default();
         let (local_base, feed) = (base.clone(), Feed::new(Arc::clone(dictionary)));
         Ok(Writer {
@@ -430,6 +430,7 @@ impl Writer {
         let rewritten = write_set.additions.iter().map(|addition| (addition.class, addition.id));
         let rewritten = rewritten.chain(patches.map(|change| (change.class, change.id)));
         let mut bytes = write_set.encoded_bytes + rewritten.map(old_bytes).sum::<u64>();
+        bytes += 2 * write_set.unmade_key_bytes;
         // Long keys are stored outside the tree nodes, and may be stored again as separators.
         let key_bytes =
             |keys: &[Key]| keys.iter().map(|key| 2 * key.bytes.len() as u64).sum::<u64>();

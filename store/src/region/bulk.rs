@@ -79,11 +79,7 @@ impl Region {
             return false;
         }
         head.live += Rows::PAGE as u64;
-        if self.undo.is_on {
-            let step =
-                |(_, id): &(I, u64)| Step::Record { table, id: *id, old: None, is_removed: false };
-            self.undo.steps.extend(page.iter().map(step));
-        }
+        self.note(Step::Page { table, first });
         true
     }
 
@@ -129,10 +125,12 @@ impl Region {
         let added = index.tree.insert_many(space, workshop, &keys);
         index.entries += added as u64;
         if undo.is_on {
+            let start = undo.kept.len();
             for (key, id) in &entries[..added] {
-                let key = keep(&mut undo.kept, key.as_ref());
-                undo.steps.push(Step::EntryAdded { index: number, key, id: *id });
+                keep(&mut undo.kept, key.as_ref());
+                undo.kept.extend_from_slice(&value(id).to_ne_bytes());
             }
+            undo.steps.push(Step::EntriesAdded { index: number, start, end: undo.kept.len() });
         }
         added == entries.len()
     }
