@@ -166,8 +166,9 @@ pub use quorate_cluster::{
     CallOptions, CallResult, Canceller, Cluster, ClusterError, ClusterEvent, ClusterMember,
     ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters, Credentials, Database,
     Durability, DurabilityMode, DurableError, Epoch, FreshError, Freshness, GuestError,
-    GuestOptions, GuestStatus, Latency, ListenerHandle, MpiError, NetworkType, NewFile, NodeHealth,
-    NodeId, NodeInfo, OpenError, Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind,
-    QueueOptions, QuorumReason, Recovery, RejectReason, RestoreError, Role, StoppedNode,
-    StorageState, TlsParams, VerifyMode, WaitingFor, printable, user_secret,
+    GuestOptions, GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, MpiError,
+    NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, OpenError, Options, OutcomeError,
+    ParamsError, Phase, Problem, ProblemKind, QueueOptions, QuorumReason, Recovery, RejectReason,
+    RestoreError, Role, StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, printable,
+    user_secret,
 };

@@ -72,8 +72,8 @@ pub use phase::Phase;
 pub use problems::{Problem, ProblemKind};
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
-    CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Procedure, Procedures,
-    QueueOptions, RUN_LIMIT, RanBatch,
+    CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrance, Hindrances,
+    Procedure, Procedures, QueueOptions, RUN_LIMIT, RanBatch,
 };
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;

@@ -15,6 +15,7 @@ use quorate_coordination::{Coordination, with_tree};
 
 use crate::errors::{OrRaise, error};
 use crate::events::{Events, Kinds};
+use crate::hindrances::{HeldUp, Probe};
 use crate::row::View;
 use crate::schema::Dictionary;
 use crate::transaction::Transaction;
@@ -278,7 +279,9 @@ impl Database {
         if slf.get().procedures.set(run).is_err() {
             return Err(error(slf.py(), "UsageError", "it has its procedures already"));
         }
-        names.into_iter().try_for_each(|name| procedures::register((slf, &inner), name))
+        let probe = Arc::<Probe>::default();
+        let register = |name| procedures::register((slf, &inner), name, Arc::clone(&probe));
+        names.into_iter().try_for_each(register)
     }
 
     /// Lets the garbage collector see the procedures, which may refer to this database.
@@ -287,8 +290,10 @@ impl Database {
     }
 
     /// Runs a procedure on the leader, and waits until its writes are committed and visible on this
-    /// node. The limits are in seconds: `limit` for the outcome, `run_limit` for the procedure.
-    #[pyo3(signature = (name, arguments, *, limit=None, run_limit=None, max_bytes=None))]
+    /// node. The limits are in seconds: `limit` for the outcome, `run_limit` for the procedure. With
+    /// `withdraws`, a call that the leader is kept from running ends early, and has no effect.
+    #[pyo3(signature = (name, arguments, *, limit=None, run_limit=None, max_bytes=None, withdraws=false))]
+    #[allow(clippy::too_many_arguments, reason = "they are Python's named arguments")]
     fn call(
         &self,
         py: Python<'_>,
@@ -297,6 +302,7 @@ impl Database {
         limit: Option<f64>,
         run_limit: Option<f64>,
         max_bytes: Option<usize>,
+        withdraws: bool,
     ) -> PyResult<Vec<u8>> {
         if procedures::is_one_running() {
             let message = "a procedure cannot call another one, as all calls wait for it; use its \
@@ -311,12 +317,13 @@ impl Database {
         let mut connection = self.take(py)?;
         if self.turn.is_none() {
             let database = self.get(py)?;
-            let (name, arguments) = (&name, &arguments);
-            match procedures::wait(py, move || database.call_async(name, arguments, options)) {
+            let mut held_up = HeldUp::new(&database, withdraws);
+            let start = || database.call_async(&name, &arguments, options);
+            match procedures::wait(py, start, |id| held_up.look(py, id)) {
                 Ok(Err(CallError::Busy { .. })) => {} // the blocking call below waits for room
                 called => {
                     self.give_back(connection);
-                    return Ok(called?.or_raise(py)?.bytes);
+                    return Ok(called?.map_err(|error| held_up.raise(py, error))?.bytes);
                 }
             }
         }
@@ -329,6 +336,12 @@ impl Database {
         let (connection, called) = patiently(py, call)?;
         self.give_back(connection);
         Ok(called.or_raise(py)?.bytes)
+    }
+
+    /// True while the leader's program keeps its procedures from running.
+    fn is_leader_hindered(&self, py: Python<'_>) -> PyResult<bool> {
+        let database = self.get(py)?;
+        Ok(py.detach(move || database.health().hindrance.is_some()))
     }
 
     /// Subscribes to future changes of these classes, or of all. `kinds` selects kinds of changes,

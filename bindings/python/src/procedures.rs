@@ -16,10 +16,11 @@ use std::time::Duration;
 use pyo3::ffi::{PyGILState_Ensure, PyGILState_Release, PyGILState_STATE};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyWeakrefMethods, PyWeakrefReference};
-use quorate::{CallContext, CallError, CallHandle, CallResult, Error};
+use quorate::{CallContext, CallError, CallHandle, CallResult, Error, TransactionId};
 use scoped_tls_hkt::scoped_thread_local;
 
 use crate::database::Database;
+use crate::hindrances::Probe;
 use crate::transaction::Transaction;
 use crate::waiting::{GOES_ON, PATIENCE, attached, sleep_for_good};
 
@@ -47,11 +48,14 @@ pub(crate) fn is_one_running() -> bool {
 pub(crate) fn register(
     (database, inner): (&Bound<'_, Database>, &quorate::Database),
     name: String,
+    probe: Arc<Probe>,
 ) -> PyResult<()> {
     // The engine's database owns the procedure, which must not keep Python's database alive.
     let database = PyWeakrefReference::new(database)?.unbind();
     inner.register(&name.clone(), move |tx, arguments, context| {
+        let _watched = probe.watch(context);
         let run = |py: Python<'_>| {
+            context.restart_limit();
             KeptState::keep(py);
             let database = database.bind(py).upgrade_as::<Database>().ok()??;
             let answer = call(&database, &name, tx, arguments, context);
@@ -97,10 +101,11 @@ impl Drop for KeptState {
 }
 
 /// Starts a call in a cluster and waits for it in this thread, checking for Ctrl-C. Starting a
-/// thread for each call would take as long as the call.
+/// thread for each call would take as long as the call. `meanwhile` gets the call's id now and then.
 pub(crate) fn wait(
     py: Python<'_>,
     start: impl FnOnce() -> CallHandle + Send,
+    mut meanwhile: impl FnMut(TransactionId) -> PyResult<()>,
 ) -> PyResult<Result<CallResult, CallError>> {
     struct Unpark(Thread);
     impl Wake for Unpark {
@@ -131,6 +136,7 @@ pub(crate) fn wait(
             interrupted.add_note(py, GOES_ON)?;
             return Err(interrupted);
         }
+        handle.id().map_or(Ok(()), &mut meanwhile)?;
         polled = py.detach(|| look(&mut handle));
     }
 }

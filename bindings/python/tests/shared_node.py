@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import json
 import sys
 import threading
@@ -69,13 +70,23 @@ def count(ledger: Any, writer: str, stop: threading.Event) -> None:
             say("wrong", repr(error))
 
 
+def note(tx: Any, text: str) -> None:
+    tx.Note.insert(text=text)
+
+
+def keep_interpreter() -> None:
+    """A call in C that keeps Python's lock until a byte of input comes."""
+    say("result", "busy")
+    ctypes.PyDLL(None).read(0, ctypes.create_string_buffer(1), 1)
+
+
 def main(node: str, has_class: str, *addresses: str) -> None:
     names: dict[str, Any] = {"__name__": "ledgers", "quorate": quorate}
     if has_class == "yes":
         exec(compile(CLASSES, "ledgers.py", "exec", dont_inherit=True), names)
     cluster = quorate.Cluster(int(node), addresses, secret=True)
     schema = "declare database bank; class Note { string text; list; };"
-    names["db"] = db = quorate.open("bank", schema, cluster=cluster, coordination=True)
+    db = quorate.open("bank", schema, cluster=cluster, coordination=True, procedures=[note])
     stop, threads = threading.Event(), list[threading.Thread]()
 
     def begin(writer: str) -> None:
@@ -88,7 +99,7 @@ def main(node: str, has_class: str, *addresses: str) -> None:
         for thread in threads:
             thread.join()
 
-    names.update(begin=begin, end=end)
+    names.update(db=db, begin=begin, end=end, keep_interpreter=keep_interpreter)
     for line in sys.stdin:
         try:
             say("result", eval(line, names))

@@ -150,3 +150,41 @@ def test_counters_add_up_under_kills_and_pauses() -> None:
     assert total == sum(count for _, count in last.values())
     for writer, (_, count) in last.items():
         assert acknowledged[writer] <= count <= acknowledged[writer] + unknown[writer]
+
+
+def test_a_busy_interpreter_at_the_leader_stops_no_object_and_is_named() -> None:
+    with three(True, True, True) as (nodes, _):
+        for node in nodes:
+            node("db.share('ledger', Ledger).total")
+        lead(nodes, 0)
+        leader, *followers = nodes
+        for number, node in enumerate(followers):
+            node(f"begin('w{number}')")
+        until(lambda: all(node.told["added"] for node in followers))
+        assert leader("keep_interpreter()") == "busy"
+
+        def named() -> list[Any]:
+            problems = followers[0]("db.health()['problems']")
+            return [one for one in problems if one["kind"] == "procedures"]
+
+        while not named():  # the lead can move by itself on an overloaded machine
+            followers[0]("db.status()['leader'] == 0 or db.transfer_leadership(0)")
+            until(lambda: named() or followers[0]("db.status()['leader']") != 0)
+        before = [len(node.told["added"]) for node in followers]
+        for node, count in zip(followers, before, strict=True):
+            until(lambda: len(node.told["added"]) > count + 20)  # noqa: B023
+        assert named()[0]["node_id"] == 0 and "interpreter lock" in named()[0]["text"]
+        kinds, text = followers[0]("db.call('note', 'late', limit=2)")
+        assert kinds[0] == "InDoubtError" and "node 0" in text and "interpreter lock" in text
+
+        assert leader("") is None
+        until(lambda: not named())
+        # The wait for the interpreter does not count against the procedure's limit of one second.
+        until(lambda: followers[0]("db.run(lambda tx: [row.text for row in tx.Note])") == ["late"])
+        for node in followers:
+            node("end()")
+        assert [node.told["wrong"] for node in followers] == [[], []]
+        totals = [total for node in followers for _, total in node.told["added"]]
+        in_doubt = sum(len(node.told["open"]) for node in followers)
+        stored = leader("db.shared('ledger', freshness='linearizable').total")
+        assert len(set(totals)) == len(totals) <= stored <= len(totals) + in_doubt

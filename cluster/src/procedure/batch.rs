@@ -1,5 +1,6 @@
 //! Running a batch: its calls one after another in one transaction, each of which may fail alone.
 
+use std::cell::Cell;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -120,7 +121,8 @@ impl Procedures {
         let (mut answers, mut bytes) = (Vec::new(), 0);
         for (id, request) in calls {
             let limit = Duration::from_millis(request.run_limit_ms.into());
-            let context = CallContext { time_ms, id: *id, batch, began: elapsed(), limit, elapsed };
+            let (id, began, hindrances) = (*id, Cell::new(elapsed()), &self.hindrances);
+            let context = CallContext { time_ms, id, batch, began, limit, elapsed, hindrances };
             let run = || tx.attempt(|| self.run_one(tx, request, &context));
             let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
                 Err(CallError::Panicked { message: short(&panic_message(panic.as_ref())) })

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::{Condvar, Mutex};
+use quorate_engine::TransactionId;
 use tracing::warn;
 
 use super::limits::Permit;
@@ -24,6 +25,7 @@ pub(crate) type Called = Result<CallResult, CallError>;
 pub struct CallHandle {
     /// None once a poll has returned the outcome.
     meeting: Option<Arc<Meeting>>,
+    pub(crate) id: Option<TransactionId>,
 }
 
 /// The end that completes a call. If it is dropped unsent, the call ends with `Stopped`.
@@ -74,9 +76,17 @@ impl CallHandle {
         self.meeting.as_ref().is_none_or(|meeting| meeting.state.lock().outcome.is_some())
     }
 
+    /// The call's id; none without a cluster, and if the call was refused at once. Asking for its
+    /// [outcome](crate::Database::outcome) withdraws a call that is not done yet: the handle then
+    /// gives [`CallError::NotDone`].
+    pub fn id(&self) -> Option<TransactionId> {
+        self.id
+    }
+
     pub(crate) fn pending(permit: Option<Permit>) -> (Self, Reply) {
         let meeting = Arc::<Meeting>::default();
-        (Self { meeting: Some(Arc::clone(&meeting)) }, Reply { meeting, permit, outcome: None })
+        let handle = Self { meeting: Some(Arc::clone(&meeting)), id: None };
+        (handle, Reply { meeting, permit, outcome: None })
     }
 
     pub(crate) fn done(outcome: Called) -> Self {

@@ -15,9 +15,11 @@
 mod alone;
 mod batch;
 mod handle;
+mod hindrance;
 mod limits;
 mod queues;
 
+use std::cell::Cell;
 use std::fmt;
 use std::time::Duration;
 
@@ -25,6 +27,7 @@ use quorate_engine::{CommitError, Error, Index, Transaction, TransactionId};
 
 pub use batch::{BatchContext, CallBatch, Clock, RanBatch};
 pub use handle::CallHandle;
+pub use hindrance::{Hindrance, Hindrances};
 pub use queues::{Procedures, QueueOptions};
 
 pub(crate) use alone::Alone;
@@ -52,9 +55,10 @@ pub struct CallContext<'a> {
     time_ms: u64,
     id: TransactionId,
     batch: BatchContext,
-    began: Duration,
+    began: Cell<Duration>,
     limit: Duration,
     elapsed: &'a dyn Fn() -> Duration,
+    hindrances: &'a Hindrances,
 }
 
 impl CallContext<'_> {
@@ -84,7 +88,18 @@ impl CallContext<'_> {
 
     /// True once the time limit is over. The call's work will be discarded, so it should return.
     pub fn expired(&self) -> bool {
-        (self.elapsed)().saturating_sub(self.began) > self.limit
+        (self.elapsed)().saturating_sub(self.began.get()) > self.limit
+    }
+
+    /// Counts the time limit from now. A binding calls this once it has its interpreter, so that
+    /// the wait for it does not count against the procedure.
+    pub fn restart_limit(&self) {
+        self.began.set((self.elapsed)());
+    }
+
+    /// The place to report that something outside of the procedures holds them up.
+    pub fn hindrances(&self) -> &Hindrances {
+        self.hindrances
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
-use super::{CallRequest, Procedure};
+use super::{CallRequest, Hindrances, Procedure};
 
 /// The most calls of any batch, so that the messages of their failures fit an entry of the log.
 const BATCH_CALLS_MAX: usize = 4_096;
@@ -58,6 +58,7 @@ pub struct Procedures {
     table: RwLock<Table>,
     /// The newest time that a call on this node was given.
     newest_ms: AtomicU64,
+    pub(crate) hindrances: Hindrances,
 }
 
 #[derive(Default)]

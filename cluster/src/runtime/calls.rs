@@ -11,13 +11,15 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_consensus::NodeId;
 use quorate_engine::{Applier, CommitPath};
 use tracing::warn;
 
 use super::command::Command;
 use super::shared::{Absent, LIMIT_MAX, Shared};
 use crate::procedure::{
-    BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Permit, Procedures, QueueId,
+    BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Hindrance, Permit,
+    Procedures, QueueId,
 };
 use crate::wall_clock::unix_ms;
 
@@ -32,7 +34,7 @@ impl Shared {
     ) -> Result<CallHandle, CallError> {
         let start = Instant::now();
         let wait = if permit.is_some() { Duration::ZERO } else { self.limits.wait };
-        let (handle, reply) = CallHandle::pending(permit);
+        let (mut handle, reply) = CallHandle::pending(permit);
         let deadline = start + limit.map_or(wait, |limit| limit.min(wait));
         let absent = |why: Absent| why.choose(CallError::NotListening, CallError::Stopped);
         let mut inbox = self.listening(deadline).map_err(absent)?;
@@ -42,7 +44,7 @@ impl Shared {
         let left = limit.map(|limit| limit.min(LIMIT_MAX).saturating_sub(start.elapsed()));
         let limit_ms = left.map(|left| (left.as_millis() as u64).max(1));
         let (id, low_water) = self.next_id();
-        request.low_water = low_water;
+        (handle.id, request.low_water) = (Some(id), low_water);
         inbox.calls += 1;
         let is_alone = inbox.is_quiet();
         let command = Command::Call { id, request: Arc::new(request), limit_ms, reply };
@@ -62,6 +64,11 @@ pub(super) struct Runner {
 impl Runner {
     pub(super) fn new(procedures: Arc<Procedures>, applier: Applier, shared: Arc<Shared>) -> Self {
         Self { procedures, applier, shared, batches: BTreeMap::new() }
+    }
+
+    /// The thing that holds up the procedures of this node, which has the id `own`.
+    pub(super) fn hindrance(&self, own: NodeId) -> Option<Hindrance> {
+        self.procedures.hindrances.current(own)
     }
 
     /// Runs a batch after the earlier batches of its queue; the result comes back as a command.

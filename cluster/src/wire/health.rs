@@ -2,6 +2,8 @@
 //!
 //! A node's health is encoded behind a length, so that a later version can append figures.
 
+use std::time::Duration;
+
 use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
@@ -9,12 +11,16 @@ use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum};
 use crate::health::{Latency, NodeHealth, StorageState};
 use crate::limits::NODE_IDS_MAX;
+use crate::procedure::Hindrance;
 
 /// The longest health report, bytes. The reports of all nodes fit into one admin answer.
 const HEALTH_BYTES_MAX: usize = 16 << 10;
 
 /// The encoder truncates longer texts, bytes.
 const TEXT_BYTES_MAX: usize = 512;
+
+/// The byte before a hindrance, which follows the figures of older versions.
+const HINDRANCE: u8 = 1;
 
 /// The payload of a frame of kind `Health`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +64,12 @@ impl Wire for NodeHealth {
             encode_text(address, writer);
         }
         self.unreachable.encode(writer);
+        if let Some(Hindrance { node, waited, cause }) = &self.hindrance {
+            writer.u8(HINDRANCE);
+            node.encode(writer);
+            writer.u64(u64::try_from(waited.as_millis()).unwrap_or(u64::MAX));
+            encode_text(cause, writer);
+        }
         to.writer().bytes(writer.as_slice());
     }
 
@@ -86,6 +98,7 @@ impl Wire for NodeHealth {
             commits_per_second: Wire::decode(reader)?,
             misplaced_at: decode_option(reader, text)?,
             unreachable: decode_nodes(reader)?,
+            hindrance: decode_hindrance(reader),
         })
     }
 }
@@ -108,6 +121,13 @@ fn decode_latency(reader: &mut Reader<'_>) -> Result<Latency, Malformed> {
     }
     latency.sum_us = reader.u64()?;
     Ok(latency)
+}
+
+/// None also if the report ends here, or goes on with figures of a later version.
+fn decode_hindrance(reader: &mut Reader<'_>) -> Option<Hindrance> {
+    reader.u8().ok().filter(|tag| *tag == HINDRANCE)?;
+    let (node, waited_ms) = (NodeId::decode(reader).ok()?, reader.u64().ok()?);
+    Some(Hindrance { node, waited: Duration::from_millis(waited_ms), cause: text(reader).ok()? })
 }
 
 fn decode_nodes(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, Malformed> {

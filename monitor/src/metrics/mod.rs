@@ -10,7 +10,7 @@ use crate::document::{STATES, state};
 use crate::facts::Facts;
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 9] = [
+const KINDS: [ProblemKind; 10] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -20,6 +20,7 @@ const KINDS: [ProblemKind; 9] = [
     ProblemKind::Unreachable,
     ProblemKind::Lagging,
     ProblemKind::Memory,
+    ProblemKind::Procedures,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.

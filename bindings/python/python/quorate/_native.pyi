@@ -134,7 +134,9 @@ class Database:
         limit: float | None = None,
         run_limit: float | None = None,
         max_bytes: int | None = None,
+        withdraws: bool = False,
     ) -> bytes: ...
+    def is_leader_hindered(self) -> bool: ...
     def subscribe(
         self, *classes: str, kinds: list[str] | None = None, fields: list[str] | None = None
     ) -> Events: ...

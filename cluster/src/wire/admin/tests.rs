@@ -77,7 +77,9 @@ fn health() -> impl Strategy<Value = NodeHealth> {
     let numbers = any::<([u64; 9], [u64; 16], Option<u64>, bool, [u32; 2])>();
     (shown(9), shown(9), prop::option::of(shown(9)), storage, numbers).prop_map(
         |(name, version, misplaced_at, storage, (n, counts, commits_per_second, ready, nodes))| {
+            let (node, waited) = (NodeId(nodes[0]), Duration::from_millis(n[0]));
             NodeHealth {
+                hindrance: ready.then(|| crate::Hindrance { node, waited, cause: name.clone() }),
                 name,
                 version,
                 phase: Phase::Joining,

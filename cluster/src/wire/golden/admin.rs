@@ -106,6 +106,7 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         leader_changes: 10,
         misplaced_at: Some("a:1".into()),
         unreachable: vec![NODE],
+        hindrance: None,
     }
 }
 

@@ -1,7 +1,13 @@
-"""The way from a node to the leader's procedure."""
+"""The way from a node to the leader's procedure.
+
+While the leader's interpreter is busy, a node runs the procedure itself, in an ordinary transaction
+that needs no Python on the leader. It withdraws its call through the log first, so only one of the
+two runs can take effect.
+"""
 
 from __future__ import annotations
 
+import math
 import random
 import threading
 import time
@@ -54,6 +60,7 @@ class Link:
         self._commit_limit = (commit_limit_ms or _COMMIT_LIMIT_MS) / 1000
         #: Seconds to wait for an outcome. None is the cluster's limit for a commit.
         self._limit: float | None = None
+        self._is_leader_busy = False
 
     def allow_for(self, run_limit: float) -> None:
         """Makes time for such a method. All requests get it, since they wait behind the method."""
@@ -85,6 +92,10 @@ class Link:
             _ = self.native.index  # refuses a forked child, where the lock may be held for ever
             with self._turn:
                 return self._here(request)
+        if self._is_leader_busy:
+            if self.native.is_leader_hindered():
+                return self._here(request, "linearizable", run_limit)
+            self._is_leader_busy = False
         try:
             return self.native.call(
                 runner.PROCEDURE,
@@ -92,17 +103,32 @@ class Link:
                 limit=self._limit,
                 run_limit=run_limit,
                 max_bytes=_REQUEST_BYTES,
+                withdraws=True,
             )
         except ProcedureError as error:
             if error._cause == "run limit":
-                raise ProcedureError(
-                    f"the method ran for more than {run_limit} s, and nothing was changed; let it"
-                    " do less, or declare its class with @quorate.shared(run_limit=seconds)"
-                ) from None
-            if error._cause != "unknown":
+                raise _too_long(run_limit) from None
+            if error._cause == "withdrawn":
+                self._is_leader_busy = True
+            elif error._cause == "unknown":  # the leader is not written in Python
+                run_limit = math.inf
+            else:
                 raise
-        return self._here(request, "linearizable")  # the leader is not written in Python
+        return self._here(request, "linearizable", run_limit)
 
-    def _here(self, request: bytes, freshness: str | None = None) -> bytes:
+    def _here(
+        self, request: bytes, freshness: str | None = None, run_limit: float = math.inf
+    ) -> bytes:
         with self.native.begin(serializable=True, freshness=freshness) as tx:
-            return self.runner.serve(tx, request)
+            began = time.monotonic()
+            answer = self.runner.serve(tx, request)
+            if time.monotonic() - began > run_limit:
+                raise _too_long(run_limit)
+            return answer
+
+
+def _too_long(run_limit: float) -> ProcedureError:
+    return ProcedureError(
+        f"the method ran for more than {run_limit} s, and nothing was changed; let it do less, or"
+        " declare its class with @quorate.shared(run_limit=seconds)"
+    )
