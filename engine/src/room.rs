@@ -105,8 +105,8 @@ impl Room {
         left.map_or(segment_bytes, |left| left.min(segment_bytes)).saturating_add(TABLES_BYTES)
     }
 
-    /// How far old versions may take a database beyond `memory_bytes`: to twice as much, unless that
-    /// would leave nothing of the machine.
+    /// How far old versions may take a database beyond `memory_bytes`: to twice as much, unless
+    /// that would leave nothing of the machine.
     pub(crate) fn ceiling_bytes(&self, memory_bytes: u64) -> u64 {
         let Some(shared_bytes) = self.shared_bytes else {
             let twice = memory_bytes.saturating_mul(2);

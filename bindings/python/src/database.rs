@@ -290,9 +290,11 @@ impl Database {
     }
 
     /// Runs a procedure on the leader, and waits until its writes are committed and visible on this
-    /// node. The limits are in seconds: `limit` for the outcome, `run_limit` for the procedure. With
-    /// `withdraws`, a call that the leader is kept from running ends early, and has no effect.
-    #[pyo3(signature = (name, arguments, *, limit=None, run_limit=None, max_bytes=None, withdraws=false))]
+    /// node. The limits are in seconds: `limit` for the outcome, `run_limit` for the procedure.
+    /// With `withdraws`, a call that the leader is kept from running ends early, and has no effect.
+    #[pyo3(signature = (
+        name, arguments, *, limit=None, run_limit=None, max_bytes=None, withdraws=false
+    ))]
     #[allow(clippy::too_many_arguments, reason = "they are Python's named arguments")]
     fn call(
         &self,

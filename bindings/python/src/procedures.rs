@@ -101,7 +101,7 @@ impl Drop for KeptState {
 }
 
 /// Starts a call in a cluster and waits for it in this thread, checking for Ctrl-C. Starting a
-/// thread for each call would take as long as the call. `meanwhile` gets the call's id now and then.
+/// thread for each call would take as long as the call. `meanwhile` gets its id now and then.
 pub(crate) fn wait(
     py: Python<'_>,
     start: impl FnOnce() -> CallHandle + Send,
