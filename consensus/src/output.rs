@@ -90,8 +90,8 @@ pub enum Input {
         /// The configuration as of `last`.
         config: Config,
     },
-    /// Hand leadership to this member, as soon as its log is complete; given up after an election
-    /// timeout. Ignored unless leader.
+    /// Hand leadership to this member, as soon as its log is complete; given up after
+    /// [`crate::Core::election_time`]. Ignored unless leader.
     TransferLeadership {
         /// The next leader.
         to: Identity,
@@ -282,7 +282,7 @@ pub enum StepDown {
     Vetoed,
     /// It is not a ranked member of the configuration it has committed.
     NoRank,
-    /// Its disk has not stored anything for a long time, and other nodes could lead.
+    /// Its disk has stored nothing for a long time, while other nodes have committed without it.
     NotStored,
 }
 

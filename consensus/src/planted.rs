@@ -22,6 +22,8 @@ pub enum Bug {
     CommitOldTermByCounting,
     /// Answers are sent before the state that they promise is durable.
     AnswerBeforeDurable,
+    /// A follower with a late disk acknowledges entries that it holds only in memory.
+    ReceiptCountsAsStored,
     /// A vote is granted regardless of the candidate's log.
     VoteForAnyLog,
     /// A second vote is granted in the same term.

@@ -31,12 +31,15 @@ pub(crate) enum Pace {
 pub(crate) struct Progress {
     /// The newest entry known to match and to be durable there. Counts in quorums.
     pub(crate) matched: EntryIndex,
+    /// The newest entry that its receipts report, if that is beyond `matched`. Counts only for
+    /// flow control.
+    pub(crate) received: Option<EntryIndex>,
     /// The next entry to send.
     pub(crate) next: EntryIndex,
     pub(crate) pace: Pace,
     /// The last entry of each append that awaits its answer.
     pub(crate) in_flight: VecDeque<EntryIndex>,
-    /// When `matched` last grew or the pipeline was last empty.
+    /// When it last reported more entries, or the pipeline was last empty.
     pub(crate) moved_at: Ticks,
     /// When it last answered in this term.
     pub(crate) last_heard: Ticks,
@@ -53,6 +56,7 @@ impl Progress {
         assert!(next.0 > 0, "probing begins at an entry");
         Self {
             matched: EntryIndex(0),
+            received: None,
             next,
             pace: Pace::Probe { asked: false },
             in_flight: VecDeque::new(),
@@ -67,29 +71,44 @@ impl Progress {
     /// Falls back to one append at a time, from `next` (never at or before `matched`).
     pub(crate) fn probe_from(&mut self, next: EntryIndex) {
         self.next = next.max(self.matched.next());
+        self.received = self.received.filter(|received| *received < self.next);
         self.pace = Pace::Probe { asked: false };
         self.in_flight.clear();
     }
 
-    /// Notes that the follower holds everything up to `matched`.
-    pub(crate) fn accept(&mut self, matched: EntryIndex, base: EntryIndex, now: Ticks) {
-        if matched > self.matched {
-            self.matched = matched;
+    /// The newest entry known to have arrived, stored or not.
+    pub(crate) fn held(&self) -> EntryIndex {
+        self.received.unwrap_or(self.matched)
+    }
+
+    /// Notes that the follower has stored everything up to `matched`, and holds everything up to
+    /// `received`.
+    pub(crate) fn accept(
+        &mut self,
+        (matched, received): (EntryIndex, EntryIndex),
+        base: EntryIndex,
+        now: Ticks,
+    ) {
+        if matched > self.matched || received > self.held() {
             self.moved_at = now;
         }
-        while self.in_flight.front().is_some_and(|&last| last <= self.matched) {
+        let held = self.held().max(received);
+        self.matched = self.matched.max(matched);
+        self.received = (held > self.matched).then_some(held);
+        while self.in_flight.front().is_some_and(|&last| last <= held) {
             self.in_flight.pop_front();
         }
         let found = match self.pace {
-            Pace::Probe { .. } => self.matched.next() >= self.next,
+            // This very answer must show it: a follower that wants no more entries reports none.
+            Pace::Probe { .. } => received.next() >= self.next,
             Pace::Replicate => false,
-            Pace::Image => self.matched >= base,
+            Pace::Image => held >= base,
         };
         if found {
             self.pace = Pace::Replicate;
-            self.next = self.matched.next();
+            self.next = held.next();
         }
-        self.next = self.next.max(self.matched.next());
+        self.next = self.next.max(held.next());
     }
 
     /// Whether appends are in flight and have made no progress for `limit`.

@@ -157,6 +157,9 @@ pub enum MessageBody {
         /// Rejected: where the leader should try next (the sender's best guess of the last match).
         matched: EntryIndex,
         /// Rejected: the term at `matched` in the sender's log, to skip whole terms.
+        /// Accepted: the same, except in a *receipt*. There it exceeds the message's term by the
+        /// number of entries after `matched` that the sender holds in memory only. Leaders of
+        /// earlier releases do not read this field of an accepted answer.
         matched_term: Term,
         /// Whether `previous` matched.
         accepted: bool,

@@ -19,7 +19,7 @@ impl Core {
     ///   ignore candidates (ignoring one is the same as losing its vote request);
     /// - a leader has just heard from all its followers (the tick after an election timeout finds
     ///   that none has answered since);
-    /// - the disk is not late;
+    /// - the disk has never been slow, and no election has failed;
     /// - `Persist` sequences are renumbered so that the newest answered one is 0: the driver must
     ///   shift the sequences that it holds by the same amount.
     ///
@@ -31,7 +31,9 @@ impl Core {
         self.jitter = 0;
         self.election_at = now.saturating_add(2 * timeout);
         self.following.heard_at = 0;
-        self.storing_since = now;
+        (self.following.has_yielded, self.following.starved_at) = (false, None);
+        (self.store_time, self.leaderless_terms) = (0, 0);
+        self.pending.iter_mut().for_each(|write| write.asked_at = now);
         match &mut self.state {
             State::Follower => {}
             State::PreCandidate(campaign) | State::Candidate(campaign) => {
@@ -39,6 +41,7 @@ impl Core {
             }
             State::Leader(leading) => {
                 leading.heartbeat_at = now.saturating_add(self.settings.heartbeat_interval);
+                leading.overtaken_at = None;
                 if let Some(transfer) = &mut leading.transfer {
                     transfer.give_up_at = now.saturating_add(1);
                 }
@@ -56,8 +59,8 @@ impl Core {
         let base = self.persisted;
         self.sequence -= base;
         self.hard_sequence = self.hard_sequence.saturating_sub(base);
-        for (sequence, _) in &mut self.pending {
-            *sequence -= base;
+        for write in &mut self.pending {
+            write.sequence -= base;
         }
         self.persisted = 0;
     }

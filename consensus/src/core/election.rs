@@ -6,7 +6,7 @@
 //! connected member that is preferred to it (higher rank, else lower identity), and jitter spreads
 //! the rest. After a broken connection to the leader a slot is a fiftieth of the election timeout,
 //! so that losing a leader costs milliseconds. If the leader is merely silent, the follower first
-//! waits the whole timeout.
+//! waits the whole timeout. Slow disks and failed elections lengthen the waits: see `patience`.
 //!
 //! Must never touch the log beyond reading its end.
 
@@ -17,9 +17,6 @@ use crate::output::{Output, Refusal, StepDown};
 use crate::planted::Bug;
 use crate::plausible::NUMBER_MAX;
 use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
-
-/// A disk is late after this many election timeouts without an answer.
-const STORING_TIMEOUTS: Ticks = 3;
 
 impl Core {
     pub(super) fn tick_election(&mut self, out: &mut Vec<Output>) {
@@ -39,6 +36,9 @@ impl Core {
                 } else {
                     self.wait_as_follower(self.patient_at());
                 }
+            }
+            State::Candidate(_) if self.now >= self.election_at && !self.is_term_durable() => {
+                self.election_at = self.give_up_at(); // no request has left yet
             }
             State::Candidate(_) if self.now >= self.election_at => {
                 self.wait_as_follower(self.now);
@@ -75,6 +75,9 @@ impl Core {
         } else if self.following.leader == Some(peer) {
             self.following.leader = None;
             self.election_at = self.election_at.min(self.quick_at());
+        } else if self.awaits_winner() && self.hard.vote == Some(peer) {
+            // The candidate is gone, so slow disks are no reason to wait for it.
+            self.election_at = self.election_at.min(self.patient_at());
         }
     }
 
@@ -91,6 +94,12 @@ impl Core {
         let granted = term > self.term() && willing && self.is_up_to_date(last);
         if willing && !self.is_up_to_date(last) && !self.is_entitled() {
             self.following.is_asked_in_vain = true;
+        }
+        let is_idle = matches!(self.state, State::Follower);
+        if granted && is_idle && !std::mem::replace(&mut self.following.has_yielded, true) {
+            // The request for the vote comes only after the candidate's disk has answered. A
+            // campaign of this node until then would split the votes.
+            self.election_at = self.election_at.max(self.now.saturating_add(self.yield_time()));
         }
         let term = if granted { term } else { self.term() };
         self.send(from, term, MessageBody::PreVoteAnswer { granted }, self.hard_sequence, out);
@@ -157,7 +166,10 @@ impl Core {
         } else {
             campaign.refused.insert(from);
             let refused = campaign.refused.clone();
-            if !self.is_quorum(|identity| !refused.contains(&identity)) {
+            let granted = campaign.granted.clone();
+            let is_there = |who| who == self.identity || self.connected.contains(&who);
+            let may_grant = |who| is_there(who) && !refused.contains(&who);
+            if !self.is_quorum(|who| granted.contains(&who) || may_grant(who)) {
                 self.wait_as_follower(self.retry_at());
             }
         }
@@ -170,10 +182,27 @@ impl Core {
         }
     }
 
+    /// The term and the vote are stored, so messages leave only now: the wait for the outcome of
+    /// the election begins.
+    pub(super) fn vote_stored(&mut self) {
+        if matches!(self.state, State::Candidate(_)) {
+            self.election_at = self.give_up_at();
+        } else if self.awaits_winner() {
+            self.election_at = self.patient_at().saturating_add(self.extra_patience());
+        }
+    }
+
+    /// Whether this follower has voted for another node, and has heard of no leader since.
+    fn awaits_winner(&self) -> bool {
+        matches!(self.state, State::Follower)
+            && self.following.source.is_none()
+            && self.hard.vote.is_some_and(|candidate| candidate != self.identity)
+    }
+
     /// Becomes leader once a quorum has voted. This node's own vote counts once it is durable.
     pub(super) fn count_votes(&mut self, out: &mut Vec<Output>) {
         let State::Candidate(campaign) = &self.state else { return };
-        let own_counts = self.persisted >= self.hard_sequence;
+        let own_counts = self.is_term_durable();
         let won = self.is_quorum(|identity| {
             campaign.granted.contains(&identity) || identity == self.identity && own_counts
         });
@@ -273,6 +302,12 @@ impl Core {
         self.now.saturating_add(slot + self.spread(8 * slot))
     }
 
+    /// When a candidate gives up, if its requests leave just now.
+    fn give_up_at(&self) -> Ticks {
+        let wait = self.settings.election_timeout.saturating_add(self.extra_patience());
+        self.now.saturating_add(wait).saturating_add(self.spread(wait / 2))
+    }
+
     fn quick_slot(&self) -> Ticks {
         (self.settings.election_timeout / 50).max(1)
     }
@@ -311,22 +346,20 @@ impl Core {
     /// its log is newer than the candidate's. The candidate has a configuration in which this
     /// node's vote may be needed, and no node can win until a newer log replaces that
     /// configuration.
-    fn may_campaign(&self) -> bool {
+    pub fn may_campaign(&self) -> bool {
         !self.vetoed
             && (self.is_entitled() || self.following.is_asked_in_vain)
             && self.term().0 < NUMBER_MAX
             && self.connected_quorum()
             && !self.is_late_storing()
+            && (self.is_term_durable() || !self.awaits_winner())
             && !self.lacks_entries()
     }
 
     /// Whether this node's disk has not answered for so long that another node should lead, and the
-    /// connected peers are a quorum without this one. A leader commits nothing that it cannot
-    /// store.
+    /// connected peers are a quorum without this one.
     pub(super) fn is_late_storing(&self) -> bool {
-        let patience = STORING_TIMEOUTS * self.settings.election_timeout;
-        !self.pending.is_empty()
-            && self.now >= self.storing_since.saturating_add(patience)
+        self.is_disk_overdue()
             && self.is_quorum(|who| who != self.identity && self.connected.contains(&who))
     }
 
@@ -362,8 +395,7 @@ impl Core {
     fn campaign(&mut self, transfer: bool, out: &mut Vec<Output>) {
         let term = Term(self.term().0 + 1);
         self.enter_term(HardState { term, vote: Some(self.identity) });
-        let timeout = self.settings.election_timeout;
-        self.election_at = self.now.saturating_add(timeout + self.spread(timeout / 2));
+        self.election_at = self.give_up_at();
         self.state = State::Candidate(self.new_campaign(transfer));
         self.ask(out);
     }
@@ -376,6 +408,7 @@ impl Core {
         assert!(hard.term > self.hard.term, "term {:?} again", hard.term);
         self.hard = hard;
         self.following = Following::default();
+        self.leaderless_terms = self.leaderless_terms.saturating_add(1);
         self.stage_hard();
     }
 

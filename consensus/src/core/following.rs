@@ -16,6 +16,14 @@
 //!   quorum of that one shares a member with these two nodes, as for any two consecutive
 //!   configurations.
 //!
+//! # Receipts
+//!
+//! An answer usually waits for the disk. If the disk is late, the leader would take this node for
+//! dead and stop sending. So the node answers at once with a *receipt*, and again whenever more is
+//! stored. A receipt promises only facts that are durable already: the stored part of the verified
+//! prefix, and nothing at all before the term is stored. It also reports the entries that are in
+//! memory, which keeps the appends coming and never counts in a quorum.
+//!
 //! Must never send anything but answers.
 
 use super::{Core, State};
@@ -61,21 +69,87 @@ impl Core {
             Fit::Impossible => {}
             Fit::Mismatch => {
                 let guess = self.log.agreement(EntryIndex(previous.0 - 1), previous_term);
-                self.answer(from, guess, false, round, out);
+                if self.is_disk_late() {
+                    self.answer_at_once(from, guess, false, round, out);
+                } else {
+                    self.answer(from, guess, false, round, out);
+                }
             }
             Fit::Behind(same) => {
                 let end = EntryIndex(previous.0 + entries.len() as u64);
                 self.store(same, entries, out);
                 let following = &mut self.following;
+                let has_grown = end > following.verified;
                 following.verified = following.verified.max(end);
                 following.leader_commit = following.leader_commit.max(commit);
                 following.leader_durable = following.leader_durable.max(durable);
                 let verified = following.verified;
-                let verified_term = self.log.term_at(verified).unwrap_or_default();
-                self.answer(from, (verified, verified_term), true, round, out);
+                let is_starved = !has_grown && following.leader_commit > verified;
+                following.starved_at = is_starved.then(|| following.starved_at.unwrap_or(self.now));
+                self.acknowledge(from, round, out);
                 self.commit_as_follower(out);
             }
         }
+    }
+
+    /// More is stored: tells the leader, if it got only receipts for it.
+    pub(super) fn answer_as_owed(&mut self, out: &mut Vec<Output>) {
+        let (Some(round), Some(leader)) = (self.following.owed_round, self.following.source) else {
+            return;
+        };
+        if self.persisted == self.sequence {
+            self.following.owed_round = None;
+        }
+        self.send_receipt(leader, round, out);
+    }
+
+    /// Answers an accepted append.
+    fn acknowledge(&mut self, to: Identity, round: u64, out: &mut Vec<Output>) {
+        if !self.is_disk_late() {
+            let verified = self.following.verified;
+            let verified_term = self.log.term_at(verified).unwrap_or_default();
+            return self.answer(to, (verified, verified_term), true, round, out);
+        }
+        self.following.owed_round = self.following.owed_round.max(Some(round));
+        if self.is_far_ahead_of_disk() {
+            // Only a sign of life. Any position would make a probing leader send entries again.
+            self.answer_at_once(to, (EntryIndex(0), Term(0)), true, round, out);
+        } else {
+            self.send_receipt(to, round, out);
+        }
+    }
+
+    fn send_receipt(&self, to: Identity, round: u64, out: &mut Vec<Output>) {
+        let verified = self.following.verified;
+        let stored = if self.planted(Bug::ReceiptCountsAsStored) {
+            verified
+        } else if self.is_term_durable() {
+            verified.min(self.durable)
+        } else {
+            EntryIndex(0)
+        };
+        let in_memory = verified.0 - stored.0;
+        let matched_term = if in_memory == 0 || self.is_far_ahead_of_disk() {
+            self.log.term_at(stored).unwrap_or_default()
+        } else {
+            Term(self.term().0 + in_memory)
+        };
+        self.answer_at_once(to, (stored, matched_term), true, round, out);
+    }
+
+    /// Sends an answer that promises no unstored entry. It confirms a round of reads only in a
+    /// term that this node cannot forget.
+    fn answer_at_once(
+        &self,
+        to: Identity,
+        (matched, matched_term): (EntryIndex, Term),
+        accepted: bool,
+        round: u64,
+        out: &mut Vec<Output>,
+    ) {
+        let round = if self.is_term_durable() { round } else { 0 };
+        let body = MessageBody::AppendAnswer { matched, matched_term, accepted, round };
+        self.send(to, self.term(), body, 0, out);
     }
 
     /// Commits up to the leader's commit, and further if this node can prove it.
@@ -99,7 +173,7 @@ impl Core {
         }
         // This node's copy counts as an acknowledgement in this term, so the term must be durable
         // too.
-        let term_is_durable = self.persisted >= self.hard_sequence;
+        let term_is_durable = self.is_term_durable();
         let term_is_current = self.log.term_at(proven) == Some(self.term());
         let (_, config) = self.log.config_as_of(verified);
         let is_held = self.is_quorum_by(config, |who| who == leader || who == self.identity);
@@ -119,6 +193,7 @@ impl Core {
         }
         self.following.source = Some(from);
         self.following.is_asked_in_vain = false;
+        self.leaderless_terms = 0;
         if !matches!(self.state, State::Follower) {
             self.wait_as_follower(self.patient_at());
         }

@@ -51,17 +51,22 @@ impl Core {
                 self.send_appended(out);
             }
         } else if config.rank_of(self.identity) == 0 {
-            self.heartbeat_all(out);
-            if let Some(heir) = self.heir() {
-                self.send_timeout_now(heir, out);
-            }
-            self.step_down(StepDown::NoRank, out);
+            self.abdicate(StepDown::NoRank, out);
         }
+    }
+
+    /// Steps down, and asks the best successor to campaign at once.
+    pub(super) fn abdicate(&mut self, reason: StepDown, out: &mut Vec<Output>) {
+        self.heartbeat_all(out);
+        if let Some(heir) = self.heir() {
+            self.send_timeout_now(heir, out);
+        }
+        self.step_down(reason, out);
     }
 
     pub(super) fn transfer_leadership(&mut self, to: Identity, out: &mut Vec<Output>) {
         let able = self.connected.contains(&to) && self.config().rank_of(to) > 0;
-        let give_up_at = self.now.saturating_add(self.settings.election_timeout);
+        let give_up_at = self.now.saturating_add(self.election_time());
         let State::Leader(leading) = &mut self.state else { return };
         if able && to != self.identity {
             leading.transfer = Some(Transfer { to, give_up_at, told: false });
@@ -105,7 +110,10 @@ impl Core {
         if self.log.term_at(last) == Some(last_term) {
             // The image covers a prefix of this log. Later entries were acknowledged and must stay.
             self.commit = last;
-            self.durable = self.durable.max(last);
+            if last > self.durable {
+                // No receipt may claim these entries before their writes are answered.
+                (self.durable, self.hard_sequence) = (last, self.sequence);
+            }
             self.log.compact(last);
             return;
         }
@@ -120,10 +128,10 @@ impl Core {
         self.commit = last;
         self.durable = last;
         self.following.verified = EntryIndex(0);
-        for (_, durable) in &mut self.pending {
-            *durable = (*durable).min(last);
+        for write in &mut self.pending {
+            write.last = write.last.min(last);
         }
-        self.stage().truncate_from = Some(old_base.next());
+        self.stage_image(old_base.next());
     }
 
     fn refusal(&self, body: &Body) -> Option<Refusal> {

@@ -2,20 +2,21 @@
 //!
 //! The rules are split by the state they own: `election` (terms, votes, deadlines), `replication`
 //! (the leader's side of the log), `following` (the follower's side), `membership` (proposals and
-//! configurations) and `durability` (staged changes and `Persist`). This file owns time, the
-//! dispatch of inputs and the accessors.
+//! configurations), `durability` (staged changes and `Persist`) and `patience` (waits that follow
+//! the machine). This file owns the dispatch of inputs and the accessors.
 
 mod canonical;
 mod durability;
 mod election;
 mod following;
 mod membership;
+mod patience;
 mod replication;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use self::durability::Staged;
+use self::durability::{Staged, Write};
 pub use self::settings::{Settings, SettingsError, Start, StartError};
 use crate::log::Log;
 use crate::output::{Input, Output, PeerProgress, Role};
@@ -47,14 +48,18 @@ pub struct Core {
     log: Log,
     commit: EntryIndex,
     durable: EntryIndex,
-    /// The newest `Persist`, the newest answered one, and the newest that carried a hard state.
+    /// The newest `Persist`, the newest answered one, and the newest that carried a hard state or
+    /// that an image rests on.
     sequence: u64,
     persisted: u64,
     hard_sequence: u64,
-    /// Per unanswered `Persist`, the last entry that is durable with it.
-    pending: VecDeque<(u64, EntryIndex)>,
-    /// Since when the disk has owed an answer; meaningful only while it does.
-    storing_since: Ticks,
+    /// The unanswered `Persist`s, and the sum of their bytes.
+    pending: VecDeque<Write>,
+    unstored_bytes: u64,
+    /// How long the disk has taken lately: the longest wait, halved with each later answer.
+    store_time: Ticks,
+    /// How many terms this node has entered since it last knew a leader.
+    leaderless_terms: u32,
     staged: Option<Staged>,
     state: State,
     following: Following,
@@ -94,6 +99,8 @@ struct Leading {
     round: u64,
     reads: VecDeque<Read>,
     transfer: Option<Transfer>,
+    /// Since when entries are committed without this node's disk, and that disk is silent.
+    overtaken_at: Option<Ticks>,
 }
 
 /// A read that waits for a quorum to answer `round`.
@@ -128,6 +135,12 @@ struct Following {
     /// A candidate with an older log asked this unranked node for a pre-vote, and no leader has
     /// sent an append since.
     is_asked_in_vain: bool,
+    /// This node has put off its own campaign for a node that asked first.
+    has_yielded: bool,
+    /// The newest round of the appends that got only a receipt, while their answer is owed.
+    owed_round: Option<u64>,
+    /// Since when the leader has committed entries that this node lacks, and has sent none.
+    starved_at: Option<Ticks>,
 }
 
 impl Core {
@@ -164,7 +177,9 @@ impl Core {
             persisted: 0,
             hard_sequence: 0,
             pending: VecDeque::new(),
-            storing_since: now,
+            unstored_bytes: 0,
+            store_time: 0,
+            leaderless_terms: 0,
             staged: None,
             state: State::Follower,
             following: Following::default(),
@@ -182,7 +197,7 @@ impl Core {
     /// panic. If `now` goes back, time stands still.
     pub fn step(&mut self, now: Ticks, input: Input, out: &mut Vec<Output>) {
         assert!(self.staged.is_none(), "staged changes left behind by the last step");
-        self.now = self.now.max(now);
+        self.advance_clock(now);
         let before = (self.role(), self.term(), self.leader());
         let commit = self.commit;
         let start = out.len();
@@ -327,7 +342,7 @@ impl Core {
     /// When the next [`Input::Tick`] is wanted.
     pub fn next_wakeup(&self) -> Ticks {
         match &self.state {
-            State::Follower => self.election_at,
+            State::Follower => self.election_at.min(self.pulse_at()),
             State::PreCandidate(campaign) => campaign.ask_at,
             State::Candidate(campaign) => campaign.ask_at.min(self.election_at),
             State::Leader(leading) => {
@@ -468,7 +483,7 @@ impl Core {
         assert!(self.hard.term >= last_term, "term {:?} < {last_term:?}", self.hard.term);
         assert!(self.persisted <= self.sequence, "persisted {} > sequence", self.persisted);
         assert!(self.following.verified <= last, "verified {:?}", self.following.verified);
-        if let Some((sequence, _)) = self.pending.front() {
+        if let Some(Write { sequence, .. }) = self.pending.front() {
             assert!(*sequence > self.persisted, "pending {sequence} is persisted");
         }
         match &self.state {

@@ -1,9 +1,11 @@
 //! The leader's side of the log: sending, counting, heartbeats, fresh reads. Must never decide
 //! leadership or membership.
 //!
-//! Entries are sent once they are durable here (or at once, with `Settings::send_before_durable`),
-//! so an append tells followers that the leader's copy counts. That allows early commit in one
-//! round trip. In memory mode an entry is durable as soon as it is appended.
+//! Entries are sent once they are durable here, so an append tells followers that the leader's copy
+//! counts. That allows early commit in one round trip. In memory mode an entry is durable as soon
+//! as it is appended. While the disk is late (or with `Settings::send_before_durable`) entries are
+//! sent at once, and the followers can commit them without this node. A leader whose disk stays
+//! silent while they do so steps down. If all disks are silent, it stays.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -28,7 +30,9 @@ impl Core {
             round: 0,
             reads: VecDeque::new(),
             transfer: None,
+            overtaken_at: None,
         });
+        self.leaderless_terms = 0;
         self.follow_config();
         self.append(Entry { index: opening, term: self.term(), body: Body::Noop }, out);
         self.send_appended(out);
@@ -47,13 +51,31 @@ impl Core {
 
     /// Sends the entries appended in this step, if they need not be durable first.
     pub(super) fn send_appended(&mut self, out: &mut Vec<Output>) {
-        if self.settings.send_before_durable {
+        if self.sendable() > self.durable {
             self.replicate_all(out);
+        }
+    }
+
+    /// The newest entry that followers may be sent.
+    fn sendable(&self) -> EntryIndex {
+        let (last, _) = self.log.last();
+        if self.settings.send_before_durable {
+            last
+        } else if !self.is_disk_late() {
+            self.durable.max(self.commit)
+        } else if self.is_far_ahead_of_disk() {
+            // One entry ahead of the disk is enough to find out whether the others can store.
+            self.durable.next().max(self.commit).min(last)
+        } else {
+            last
         }
     }
 
     /// More of the leader's log is durable: these entries may now count and be sent.
     pub(super) fn durable_moved(&mut self, out: &mut Vec<Output>) {
+        if let State::Leader(leading) = &mut self.state {
+            leading.overtaken_at = None;
+        }
         self.replicate_all(out);
         self.advance_commit(out);
     }
@@ -74,12 +96,17 @@ impl Core {
             .collect();
         for progress in leading.progress.values_mut() {
             if progress.is_stuck(self.now, 2 * patience) {
-                progress.probe_from(progress.matched.next());
+                progress.probe_from(progress.held().next());
             }
         }
-        if self.is_late_storing() {
-            self.step_down(StepDown::NotStored, out);
+        if self.commit > self.durable {
+            leading.overtaken_at.get_or_insert(self.now);
+        }
+        let overtaken_for = leading.overtaken_at.map(|at| self.now.saturating_sub(at));
+        if overtaken_for >= Some(self.storing_patience()) && self.is_late_storing() {
+            self.abdicate(StepDown::NotStored, out);
         } else if self.is_quorum(|who| who == self.identity || heard.contains(&who)) {
+            self.send_appended(out); // the disk may have become late
             self.heartbeat_all(out);
         } else {
             self.step_down(StepDown::LostQuorum, out);
@@ -97,6 +124,7 @@ impl Core {
             return;
         };
         let (last, _) = self.log.last();
+        let received = EntryIndex(matched.0 + matched_term.0.saturating_sub(term.0));
         if term != self.term() || accepted && matched > last {
             return;
         }
@@ -105,12 +133,16 @@ impl Core {
         progress.last_heard = self.now;
         progress.round = progress.round.max(round.min(leading.round));
         if accepted {
-            progress.accept(matched, self.log.base(), self.now);
+            let received = if received <= last { received } else { matched };
+            progress.accept((matched, received), self.log.base(), self.now);
             self.advance_commit(out);
         } else {
             self.back_up(from, (matched, matched_term));
         }
         self.replicate_to(from, out);
+        if accepted && received > matched {
+            self.tell_commit(out); // this follower was expected to prove it
+        }
         self.hand_over_if_ready(out);
         self.answer_reads(out);
     }
@@ -133,7 +165,7 @@ impl Core {
         leading.transfer = leading.transfer.take().filter(|transfer| transfer.to != peer);
         if let Some(progress) = leading.progress.get_mut(&peer) {
             match progress.pace {
-                Pace::Replicate => progress.probe_from(progress.matched.next()),
+                Pace::Replicate => progress.probe_from(progress.held().next()),
                 Pace::Probe { .. } | Pace::Image => progress.probe_from(progress.next),
             }
         }
@@ -280,8 +312,7 @@ impl Core {
     /// Sends one append with entries, or a probe, if the follower's pace allows one. Returns
     /// whether another may follow.
     fn replicate_once(&mut self, to: Identity, out: &mut Vec<Output>) -> bool {
-        let limit =
-            if self.settings.send_before_durable { self.log.last().0 } else { self.durable };
+        let limit = self.sendable();
         let State::Leader(leading) = &mut self.state else { return false };
         let Some(progress) = leading.progress.get_mut(&to) else { return false };
         let may_send = match progress.pace {
@@ -367,6 +398,7 @@ impl Core {
             let Some(progress) = leading.progress.get(&follower) else { continue };
             let more_follows = progress.next <= self.durable;
             let proves_it = progress.durable_sent >= self.commit
+                && progress.received.is_none()
                 && self.is_quorum(|who| who == self.identity || who == follower);
             let knows = progress.commit_sent >= self.commit || proves_it;
             if progress.pace == Pace::Replicate && !more_follows && !knows {
@@ -401,7 +433,7 @@ impl Core {
 }
 
 /// About how many bytes an entry takes in an append. Never 0.
-fn entry_bytes(entry: &Entry) -> usize {
+pub(super) fn entry_bytes(entry: &Entry) -> usize {
     const HEAD_BYTES: usize = 32;
     const MEMBER_BYTES: usize = 24;
     let content = match &entry.body {

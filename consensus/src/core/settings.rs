@@ -26,6 +26,20 @@ pub struct Settings {
     /// disk write with the network, but followers can then commit early only with a later append.
     /// It makes no difference without a disk.
     pub send_before_durable: bool,
+    /// A disk that takes this long for a write is *late*, in ticks. Its node then sends entries
+    /// and answers appends without waiting for it. At most the heartbeat interval counts.
+    pub late_after: Ticks,
+    /// A disk that leaves a write unanswered for this long is *overdue*, in ticks. Its node then
+    /// leaves the lead to others.
+    pub overdue_after: Ticks,
+    /// How far a node may run ahead of its own disk, in bytes of entries. Beyond that a follower
+    /// gets only the appends that are in flight, and a leader sends no further entries.
+    pub max_unstored_bytes: usize,
+    /// Whether the time by which a step comes after [`Core::next_wakeup`] counts as a stall of
+    /// this process, and not as silence of its peers. Off for drivers that skip time on purpose.
+    ///
+    /// [`Core::next_wakeup`]: crate::Core::next_wakeup
+    pub excuses_stalls: bool,
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<Bug>,
@@ -70,6 +84,10 @@ impl Default for Settings {
             max_in_flight: 64,
             max_entry_bytes: 64 << 20,
             send_before_durable: false,
+            late_after: 20,
+            overdue_after: 2_000,
+            max_unstored_bytes: 0,
+            excuses_stalls: true,
             #[cfg(feature = "planted-bugs")]
             bug: None,
         }

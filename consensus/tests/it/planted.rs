@@ -3,7 +3,7 @@
 
 use quorate_consensus::Bug;
 
-use crate::random::{Plan, churn, plan, run, settings};
+use crate::random::{Plan, churn, late, plan, run, settings};
 
 /// The number of seeds until the bug shows, at most `budget`.
 fn seeds_until_found(bug: Bug, plan: &Plan, budget: u64) -> Option<u64> {
@@ -21,6 +21,7 @@ fn each_planted_bug_is_found_within_its_seed_budget() {
     let five = plan(&[1, 1, 1, 1, 1], false, false);
     let stormy = churn(&[1, 1, 1]);
     let ranked = plan(&[2, 1, 1, 1], false, false);
+    let late_disk = late(plan(&[1, 1, 1], false, false));
     let table = [
         (Bug::EarlyCommitWithoutTerm, &stormy, 1000),
         (Bug::EarlyCommitWithoutQuorum, &five, 200),
@@ -29,6 +30,7 @@ fn each_planted_bug_is_found_within_its_seed_budget() {
         (Bug::VoteCountedTwice, &five, 500),
         (Bug::CommitOldTermByCounting, &stormy, 500),
         (Bug::AnswerBeforeDurable, &equal_disk, 200),
+        (Bug::ReceiptCountsAsStored, &late_disk, 200),
         (Bug::VoteForAnyLog, &five, 500),
         (Bug::VoteTwiceInTerm, &equal_disk, 500),
         (Bug::ChangeInOneStep, &ranked, 1500),

@@ -13,6 +13,8 @@ pub(crate) struct Plan {
     pub(crate) steps: usize,
     /// Leaders die early and entries travel one by one, as in figure 8 of the Raft paper.
     pub(crate) churn: bool,
+    /// Every write counts as late, so that nodes always work ahead of their disks.
+    pub(crate) late: bool,
 }
 
 const PLANS: &[Plan] = &[
@@ -32,6 +34,9 @@ const PLANS: &[Plan] = &[
     churn(&[1, 1, 1]),
     churn(&[2, 1, 1, 1]),
     churn(&[1, 1, 1, 1, 1]),
+    late(plan(&[1, 1, 1], false, false)),
+    late(plan(&[2, 1, 1, 1], false, false)),
+    late(churn(&[1, 1, 1])),
 ];
 
 pub(crate) const fn plan(
@@ -39,11 +44,22 @@ pub(crate) const fn plan(
     in_memory: bool,
     send_before_durable: bool,
 ) -> Plan {
-    Plan { ranks, in_memory, send_before_durable, steps: 1500, churn: false }
+    Plan { ranks, in_memory, send_before_durable, steps: 1500, churn: false, late: false }
 }
 
 pub(crate) const fn churn(ranks: &'static [u32]) -> Plan {
-    Plan { ranks, in_memory: false, send_before_durable: false, steps: 1500, churn: true }
+    Plan {
+        ranks,
+        in_memory: false,
+        send_before_durable: false,
+        steps: 1500,
+        churn: true,
+        late: false,
+    }
+}
+
+pub(crate) const fn late(plan: Plan) -> Plan {
+    Plan { late: true, ..plan }
 }
 
 pub(crate) fn settings(plan: &Plan) -> Settings {
@@ -53,6 +69,12 @@ pub(crate) fn settings(plan: &Plan) -> Settings {
         settings.max_in_flight = 1;
     }
     settings.send_before_durable = plan.send_before_durable;
+    // Time moves in leaps here, and the schedules rely on the timeouts that these cause.
+    settings.excuses_stalls = false;
+    if plan.late {
+        (settings.late_after, settings.overdue_after) = (0, 40);
+        settings.max_unstored_bytes = 2_000;
+    }
     settings
 }
 

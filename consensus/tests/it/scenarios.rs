@@ -5,6 +5,7 @@ mod catching_up;
 mod committing;
 mod leading;
 mod members;
+mod patience;
 mod reads;
 mod restarts;
 

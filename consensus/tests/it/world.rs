@@ -196,6 +196,10 @@ impl World {
         self.nodes[node].core.is_some()
     }
 
+    pub(crate) fn has_writes(&self, node: usize) -> bool {
+        !self.nodes[node].writes.is_empty()
+    }
+
     pub(crate) fn number_of(&self, identity: Identity) -> Option<usize> {
         self.nodes.iter().position(|node| node.identity == identity)
     }

@@ -72,6 +72,8 @@ pub struct Setup {
     pub one_by_one: bool,
     /// Whether a leader sends entries that are not durable yet.
     pub send_before_durable: bool,
+    /// Whether every write counts as late, so that leaders send ahead and followers give receipts.
+    pub late_disks: bool,
     /// Elections before the search begins, each as candidate and voter. No entry of these leaders
     /// reaches another node.
     pub storm: &'static [(usize, usize)],
@@ -103,6 +105,7 @@ impl Setup {
         gossip: false,
         one_by_one: false,
         send_before_durable: false,
+        late_disks: false,
         storm: &[],
         compare_configs: true,
         demands: &[],
@@ -112,6 +115,10 @@ impl Setup {
     pub(crate) fn settings(&self) -> Settings {
         let mut settings =
             Settings { send_before_durable: self.send_before_durable, ..Settings::default() };
+        settings.excuses_stalls = false; // timeouts are reached by skipping time
+        if self.late_disks {
+            (settings.late_after, settings.max_unstored_bytes) = (0, usize::MAX);
+        }
         if self.one_by_one {
             settings.max_append_bytes = 1;
             settings.max_in_flight = 1;
@@ -244,6 +251,15 @@ pub const SETUPS: &[Setup] = &[
         crashes: 1,
         send_before_durable: true,
         demands: &[LaterLeader, EarlyAhead, Truncated, LostWrites],
+        ..Setup::CALM
+    },
+    Setup {
+        name: "late disk",
+        writes: 1,
+        windows: 0,
+        crashes: 1,
+        late_disks: true,
+        demands: &[LaterLeader, Truncated, LostWrites],
         ..Setup::CALM
     },
     Setup {

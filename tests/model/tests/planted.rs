@@ -29,6 +29,7 @@ fn table() -> Vec<Planted> {
     };
     let calm = Setup { windows: 0, ..Setup::CALM };
     let disk = Setup { writes: 1, crashes: 1, ..calm.clone() };
+    let late = Setup { late_disks: true, ..disk.clone() };
     let heavier = Setup {
         targets: &[Target::Ranks(&[Some(3), Some(1), Some(1)])],
         changes: 1,
@@ -43,6 +44,7 @@ fn table() -> Vec<Planted> {
         row(Bug::EarlyCommitBeyondDurable, &disk, Wrong::NotOnQuorum),
         row(Bug::CommitOldTermByCounting, &figure_8, Wrong::LeaderIncomplete),
         row(Bug::AnswerBeforeDurable, &disk, Wrong::VotedTwice),
+        row(Bug::ReceiptCountsAsStored, &late, Wrong::NotOnQuorum),
         row(Bug::VoteForAnyLog, &calm, Wrong::LeaderIncomplete),
         row(Bug::VoteTwiceInTerm, &calm, Wrong::VotedTwice),
         row(Bug::ChangeInOneStep, &heavier, Wrong::LeaderIncomplete),
