@@ -62,12 +62,14 @@ pub enum StorageState {
     Memory,
     /// The last write succeeded.
     Ok,
-    /// The disk accepts no writes for now. The node retries by itself.
+    /// The disk accepts no writes for now, or a node's disk has not answered for three seconds.
+    /// The node goes on by itself when the disk does.
     #[non_exhaustive]
     Stuck {
         /// Since when, in milliseconds since the Unix epoch; none for a database alone.
         since_unix_ms: Option<u64>,
-        /// The system's error text, such as "No space left on device (os error 28)".
+        /// The system's error text, such as "No space left on device (os error 28)", or "a write
+        /// or sync is overdue".
         reason: String,
     },
 }

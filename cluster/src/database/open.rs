@@ -18,7 +18,7 @@ use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::{Alone, Procedures};
 use crate::replica::Stored;
-use crate::runtime::{self, Birth, Kept, Runtime};
+use crate::runtime::{self, Birth, DiskWatch, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::{Past, Storage};
 
@@ -212,7 +212,8 @@ impl Database {
             doing: "drawing random bits",
             source: io::Error::other(error.to_string()),
         })?;
-        let storage = durability.map(disk::open).transpose()?;
+        let watch = DiskWatch::default();
+        let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
         let past = storage.as_ref().map_or(Past::None, Storage::past);
         let (backup, repeated) = match (past, backup) {
             (Past::Same { .. }, Some(backup)) => (None, Some(state_of(backup, name, &params)?)),
@@ -241,7 +242,7 @@ impl Database {
                     None => storage.load(birth.incarnation, &applier)?,
                     Some(state) => Some(load_if_at(state, &mut storage, birth, &applier)?),
                 };
-                Some(Kept { storage, mode: durability.mode, stored })
+                Some(Kept { storage, mode: durability.mode, stored, watch })
             }
         };
         let procedures = Arc::<Procedures>::default();

@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_consensus::{NodeId, Ticks};
 use quorate_engine::Index;
+use tracing::{info, warn};
 
 use super::Runtime;
 use crate::health::{Latency, NodeHealth, StorageState};
@@ -27,8 +28,14 @@ const ROUND_MS: Ticks = 500;
 const NEW_LINK_MS: Ticks = 3_000;
 const QUICK_MS: Ticks = 20;
 
+/// A round that begins this much later than it was due shows that this process stood still, ms.
+const STALL_MS: Ticks = 500;
+
 /// The time over which commits per second are counted, ms.
 const RATE_MS: Ticks = 1_000;
+
+/// The reason given for a disk that reports no error.
+const OVERDUE: &str = "a write or sync is overdue";
 
 /// This node's own figures, and the last answers of the others.
 #[derive(Debug, Default)]
@@ -38,8 +45,12 @@ pub(super) struct Checkups {
     pub(super) misplaced_at: Arc<Mutex<Option<String>>>,
     /// When the next round begins.
     pub(super) due_at: Ticks,
+    /// When the last round began.
+    began_at: Option<Ticks>,
     linked_at: Ticks,
     stuck: Option<(u64, String)>,
+    /// Since when the disk has not answered, ms since the Unix epoch, once that is overdue.
+    overdue_since: Option<u64>,
     /// When the applied transactions were counted last, how many there were, and their rate before.
     counted: (Ticks, u64, u64),
     /// The greatest log index of the last round.
@@ -63,6 +74,35 @@ impl Checkups {
     pub(super) fn note_disk(&mut self, trouble: Option<&str>) {
         let since = self.stuck.take().map_or_else(unix_ms, |(since, _)| since);
         self.stuck = trouble.map(|reason| (since, reason.to_owned()));
+    }
+
+    /// `waited`: for how long the disk has not answered, if that is overdue.
+    fn note_overdue(&mut self, waited: Option<Duration>) {
+        match (self.overdue_since, waited) {
+            (None, Some(waited)) => {
+                warn!(?waited, "the disk does not answer; this node acknowledges nothing for now");
+                self.overdue_since = Some(unix_ms().saturating_sub(waited.as_millis() as u64));
+            }
+            (Some(_), None) => {
+                info!("the disk answers again");
+                self.overdue_since = None;
+            }
+            _ => {}
+        }
+    }
+
+    /// Begins a round, and returns for how long this process has stood still before it, if it has.
+    /// That time is not the silence of other nodes.
+    fn begin(&mut self, now: Ticks) -> Option<Ticks> {
+        self.due_at = now + ROUND_MS;
+        let stall = now.saturating_sub(self.began_at.replace(now)? + ROUND_MS);
+        if stall < STALL_MS {
+            return None;
+        }
+        for since in self.nodes.values_mut().filter_map(|patient| patient.silent_since.as_mut()) {
+            *since = (*since + stall).min(now);
+        }
+        Some(stall)
     }
 
     /// The link is new, so the node may be another process, or another release.
@@ -109,7 +149,8 @@ impl Runtime {
         }
         let question = Checkup { asked_us: self.now_us(), answer: None };
         let checkups = &mut self.checkups;
-        checkups.due_at = now + ROUND_MS;
+        let stall = checkups.begin(now);
+        checkups.note_overdue(self.keeper.as_ref().and_then(|keeper| keeper.watch.overdue()));
         checkups.nodes.retain(|node, _| matches!(self.nodes.get(node.0 as usize), Some(Some(_))));
         checkups.settle(now);
         checkups.nodes.entry(self.own).or_default().index = Some(self.replica.applied());
@@ -119,6 +160,9 @@ impl Runtime {
             checkups.counted = (now, applied, rate);
         }
         let Some(transport) = &mut self.transport else { return };
+        if let Some(stall) = stall {
+            transport.excuse_silence(stall, now);
+        }
         for node in &self.connected {
             if transport.send_checkup(*node, &question) {
                 checkups.nodes.entry(*node).or_default().silent_since.get_or_insert(now);
@@ -144,7 +188,8 @@ impl Runtime {
 
     /// This node's health.
     pub(super) fn health(&self, status: &Status) -> NodeHealth {
-        let storage = match self.checkups.stuck.clone() {
+        let overdue = self.checkups.overdue_since.map(|since| (since, OVERDUE.to_owned()));
+        let storage = match self.checkups.stuck.clone().or(overdue) {
             Some((since, reason)) => StorageState::Stuck { since_unix_ms: Some(since), reason },
             None if self.keeper.is_some() => StorageState::Ok,
             None => StorageState::Memory,
@@ -191,6 +236,15 @@ mod tests {
             (patient.lag.unwrap(), patient.behind_since.is_some())
         };
         (0..).zip(rounds).map(judge).collect()
+    }
+
+    #[test]
+    fn a_stall_of_this_process_is_not_the_silence_of_another() {
+        let mut checkups = Checkups::default();
+        assert_eq!((checkups.begin(7_000), checkups.begin(7_600)), (None, None));
+        checkups.link_went(NodeId(1), 7_600);
+        assert_eq!(checkups.begin(12_100), Some(4_000));
+        assert_eq!(checkups.nodes[&NodeId(1)].silent_since, Some(11_600));
     }
 
     #[test]

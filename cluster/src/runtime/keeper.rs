@@ -5,7 +5,8 @@
 //!
 //! While the disk has temporary trouble (it is full, or away), the data waits and the write is
 //! retried. The node sends no message that depends on that data, and the replica reports the reason
-//! to the other nodes.
+//! to the other nodes. A disk that does not answer at all blocks this thread, so the listener finds
+//! that out by itself: see [`DiskWatch`].
 
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
@@ -18,12 +19,17 @@ use quorate_log::LogError;
 use tracing::{error, info, warn};
 
 use super::command::Command;
+use super::disk_watch::DiskWatch;
 use super::shared::Shared;
 use crate::replica::{Checkpoint, Memory, Persist};
 use crate::storage::{CheckpointWriter, Ending, Storage};
 
 /// How often the committed and synced positions are recorded.
 const MARK_EVERY: Duration = Duration::from_secs(1);
+
+/// Entries wait while a mark is synced. So on a slow disk marks take at most about a tenth of the
+/// time, as long as they are no further apart than this.
+const MARK_EVERY_MAX: Duration = Duration::from_secs(10);
 
 /// Trouble with the disk that lasts longer than this is reported to the replica.
 const TELL_AFTER: Duration = Duration::from_millis(300);
@@ -46,12 +52,14 @@ enum Job {
 pub(super) struct Keeper {
     jobs: Sender<Job>,
     thread: Option<JoinHandle<()>>,
+    pub(super) watch: DiskWatch,
 }
 
 impl Keeper {
     pub(super) fn start(
         storage: Storage,
         mode: Mode,
+        watch: DiskWatch,
         shared: Arc<Shared>,
     ) -> std::io::Result<Self> {
         let (jobs, inbox) = unbounded();
@@ -66,7 +74,7 @@ impl Keeper {
             pace: Pace::default(),
             sync_every: if let Mode::Async { every } = mode { Some(every) } else { None },
             unsynced_since: None,
-            marked_at: now,
+            mark_at: now + MARK_EVERY,
             asks: Pauses::new(MARK_EVERY, Duration::from_secs(60)),
             ask_after: now,
             trouble: None,
@@ -74,7 +82,7 @@ impl Keeper {
         };
         let thread = thread::Builder::new().name("quorate-keeper".into());
         let thread = thread.spawn(move || keeping.run(&inbox))?;
-        Ok(Self { jobs, thread: Some(thread) })
+        Ok(Self { jobs, thread: Some(thread), watch })
     }
 
     pub(super) fn persist(&self, persist: Persist) {
@@ -138,7 +146,8 @@ struct Keeping {
     /// None if every batch is synced.
     sync_every: Option<Duration>,
     unsynced_since: Option<Instant>,
-    marked_at: Instant,
+    /// When the next mark is due.
+    mark_at: Instant,
     /// No checkpoint is asked for before this time; the pauses grow while none can be written.
     ask_after: Instant,
     asks: Pauses,
@@ -289,9 +298,10 @@ impl Keeping {
             self.storage.sync()?;
             self.unsynced_since = None;
         }
-        if self.marked_at.elapsed() >= MARK_EVERY {
+        let now = Instant::now();
+        if now >= self.mark_at {
             self.storage.mark()?;
-            self.marked_at = Instant::now();
+            self.mark_at = Instant::now() + (10 * now.elapsed()).clamp(MARK_EVERY, MARK_EVERY_MAX);
         }
         Ok(())
     }

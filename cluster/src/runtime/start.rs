@@ -16,6 +16,7 @@ use super::arrivals::ArrivalBatcher;
 use super::callbacks::{Question, start_delivery};
 use super::calls::Runner;
 use super::checkups::Checkups;
+use super::disk_watch::DiskWatch;
 use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
@@ -90,6 +91,7 @@ pub(crate) struct Kept {
     pub(crate) storage: Storage,
     pub(crate) mode: Mode,
     pub(crate) stored: Option<Stored>,
+    pub(crate) watch: DiskWatch,
 }
 
 /// The replica: it goes on with the state on the disk, or begins anew, maybe with a backup.
@@ -132,7 +134,7 @@ impl Runtime {
         if let Some(disk) = disk {
             stored = disk.stored;
             shared.checkpoints.get_or_init(|| disk.storage.checkpoint_signs());
-            keeper = Some(Keeper::start(disk.storage, disk.mode, Arc::clone(&shared))?);
+            keeper = Some(Keeper::start(disk.storage, disk.mode, disk.watch, Arc::clone(&shared))?);
         }
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));

@@ -14,6 +14,14 @@ use super::users::why_closed;
 use super::{HANDSHAKE_MS, LinkEvent, Transport};
 
 impl Transport {
+    /// This process has stood still for `stall_ms`. Its peers may have as well, as on one virtual
+    /// machine, so that time does not count as their silence.
+    pub(crate) fn excuse_silence(&mut self, stall_ms: Ticks, now: Ticks) {
+        for connection in self.connections.values_mut() {
+            connection.heard = (connection.heard + stall_ms).min(now);
+        }
+    }
+
     /// Ends connections that were silent or in their handshake for too long, and links that did not
     /// come up in time.
     pub(super) fn end_overdue(&mut self) {
