@@ -8,6 +8,7 @@ use quorate_durable::{Disks, Durability, DurableError, LOG, Mode};
 use quorate_log::{Disk, Home, LogError};
 use tracing::warn;
 
+use crate::runtime::DiskWatch;
 use crate::storage::{Storage, StorageParams};
 
 /// The file in which Linux identifies the current boot.
@@ -18,18 +19,18 @@ const NEW: &str = "log.new";
 
 /// Opens the folder of a node. A damaged log is put aside: the other nodes have its entries, and
 /// this node rejoins as a new incarnation.
-pub(crate) fn open(durability: &Durability) -> Result<Storage, DurableError> {
+pub(crate) fn open(durability: &Durability, watch: &DiskWatch) -> Result<Storage, DurableError> {
     let params = storage_params(durability);
     let folder = &durability.folder;
     let home = Home::open(folder).map_err(DurableError::of_folder(folder, ""))?;
     let Disks { log, checkpoints } = Disks::open(durability)?;
-    let disks = Disks { log: Arc::clone(&log), checkpoints: checkpoints.clone() };
+    let disks = watch.over(Disks { log: Arc::clone(&log), checkpoints: checkpoints.clone() });
     let opened = match Storage::open(disks, params) {
         Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
             let aside = begin_anew(&home, checkpoints, params)?;
             drop(log); // its lock kept other processes from doing the same
             warn!(%damage, aside = %aside.display(), "the log was put aside");
-            Storage::open(Disks::open(durability)?, params)
+            Storage::open(watch.over(Disks::open(durability)?), params)
         }
         opened => opened,
     };

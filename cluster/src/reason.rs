@@ -30,6 +30,12 @@ pub enum QuorumReason {
         /// The term of this node.
         term: u64,
     },
+    /// Enough rank is linked, but this node has known no leader for a while, and the leader may be
+    /// one of the members that it is not linked to.
+    NoLeaderInReach {
+        /// The members with a rank that it is not linked to.
+        missing: Vec<NodeId>,
+    },
     /// A leader is known, but it is not linked to this node.
     LeaderAway {
         /// The leader.
@@ -91,6 +97,13 @@ impl fmt::Display for QuorumReason {
             Self::NoLeader { term } => {
                 write!(f, "no leader is known in term {term}, an election is under way; try again")
             }
+            Self::NoLeaderInReach { missing } => write!(
+                f,
+                "this node reaches no leader; not connected: {}. If the leader is among them, \
+                 this node asks a node that reaches both to take the lead; try again, and start \
+                 them or mend the network",
+                Nodes(missing)
+            ),
             Self::LeaderAway { leader } => {
                 write!(f, "node {leader} leads and is not connected to this node; try again")
             }
@@ -154,6 +167,7 @@ mod tests {
             (not_connected.clone(), "start them or mend the network"),
             (not_connected, "`recover`"),
             (QuorumReason::NoLeader { term: 4 }, "try again"),
+            (QuorumReason::NoLeaderInReach { missing: vec![node] }, "mend the network"),
             (QuorumReason::LeaderAway { leader: node }, "try again"),
             (QuorumReason::LeaderSilent { leader: node }, "try again"),
             (QuorumReason::Disks { troubles: vec![(node, "full".into())] }, "make room"),

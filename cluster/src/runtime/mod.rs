@@ -27,6 +27,7 @@ mod checkups;
 mod cohort;
 mod command;
 mod delivery;
+mod disk_watch;
 mod ending;
 mod guests;
 mod headway;
@@ -81,6 +82,7 @@ use status_log::StatusLog;
 use waiting::Waiting;
 use worker::Worker;
 
+pub(crate) use disk_watch::DiskWatch;
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
 pub(crate) use slot::Slot;

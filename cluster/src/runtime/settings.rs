@@ -111,6 +111,7 @@ pub(super) fn replica_settings(
         max_append_bytes: append_bytes,
         max_in_flight: (send_buf / 2 / append_bytes).clamp(1, APPENDS_IN_FLIGHT),
         max_entry_bytes: ENTRY_BYTES_MAX,
+        max_unstored_bytes: size(params.log_keep_bytes),
         ..quorate_consensus::Settings::default()
     };
     ReplicaSettings {

@@ -1,8 +1,10 @@
 //! Replicas on disks that forget and fail, and clusters that end in every way and begin again.
 
+mod broken_links;
 mod ends;
 mod forming;
 mod full_disks;
+mod hung_disks;
 mod reopening;
 mod seeded;
 

@@ -436,7 +436,7 @@ impl Member {
             return;
         }
         // An election under way is no reason to give up.
-        let patience = 3 * node.settings.core.election_timeout;
+        let patience = 3 * self.core.election_time();
         let unable = self.unable_since.is_some_and(|since| node.now >= since + patience);
         if node.now >= deadline && unable {
             self.end = Some(Err(ClusterError::NoQuorum));

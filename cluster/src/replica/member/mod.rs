@@ -20,6 +20,7 @@
 
 mod admission;
 mod arrival;
+mod bridge;
 mod calls;
 mod changes;
 mod deferred;
@@ -62,6 +63,7 @@ use crate::event::ClusterEvent;
 
 use admission::Joiner;
 use arrival::Arrival;
+use bridge::Bridge;
 pub(crate) use changes::{ChangeRequest, Progress};
 pub use digests::DIGEST_INTERVAL;
 use digests::Digests;
@@ -101,6 +103,7 @@ pub(super) struct Member {
     transfers: Transfers,
     farewell: Farewell,
     arrival: Arrival,
+    bridge: Bridge,
     reads: Reads,
     everywhere: Everywhere,
     losers: Losers,
@@ -182,6 +185,7 @@ impl Member {
             transfers: Transfers::default(),
             farewell: Farewell::new(stopped),
             arrival: Arrival::new(has_arrived),
+            bridge: Bridge::default(),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -365,6 +369,9 @@ impl Member {
             PeerMessage::Ranks { last, term, config } => {
                 Self::ranks_told(node, from, (term, last), config);
             }
+            PeerMessage::Transfer { to } if to == node.identity().node => {
+                self.asked_to_lead(node, from);
+            }
             PeerMessage::Transfer { to } => self.hand_over(node, to),
             PeerMessage::Working => self.told_working(node, from),
             PeerMessage::Goodbye => self.farewell.goodbye_from(from),
@@ -423,6 +430,7 @@ impl Member {
         if is_turn_over {
             // Batch all requests of this turn. A single-node quorum commits them at once, so the
             // checks below must come afterwards.
+            self.look_for_bridge(node);
             self.settle_reads(node);
             self.close_window_if_due(node);
             self.take_deferred(node);

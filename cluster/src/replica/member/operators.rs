@@ -200,7 +200,7 @@ impl Member {
         if let Some(error) = error {
             return node.admin_refused(token, error);
         }
-        let patience = 4 * node.settings.core.election_timeout;
+        let patience = 4 * self.core.election_time();
         let give_up_at = node.now + patience;
         self.operators.handover = Some(Handover { token, to, asked_at: node.now, give_up_at });
         self.ask_for_handover(node);

@@ -8,6 +8,9 @@ use super::super::node::Node;
 use super::Member;
 use crate::reason::{Nodes, QuorumReason};
 
+/// The trouble of a disk that reports no error.
+const LEFT_BEHIND: &str = "a write is overdue, and the node has fallen behind the others";
+
 impl Member {
     /// Why nothing can be committed from here.
     pub(in super::super) fn quorum_reason(&self, node: &Node) -> QuorumReason {
@@ -17,7 +20,11 @@ impl Member {
         let reach = self.reach(node);
         if !self.can_store(node) && !matches!(reach, QuorumReason::NotConnected { .. }) {
             let troubles = node.disk_troubles().map(|(node, why)| (node, why.clone()));
-            return QuorumReason::Disks { troubles: troubles.collect() };
+            let mut troubles: Vec<_> = troubles.collect();
+            if node.disk_trouble.is_none() && self.core.is_left_behind() {
+                troubles.push((node.identity().node, LEFT_BEHIND.to_owned()));
+            }
+            return QuorumReason::Disks { troubles };
         }
         match (&reach, self.digests.dispute()) {
             (QuorumReason::NotConnected { .. }, _) | (_, None) => reach,
@@ -25,17 +32,23 @@ impl Member {
         }
     }
 
-    /// False if the nodes with working disks are no quorum, or if this node has a write that its
-    /// own disk refuses. The node then makes no progress: a request would rest on old data, and its
-    /// caller would never learn the outcome.
+    /// False if too many disks refuse writes for a quorum, or if this node has got as far ahead of
+    /// its own disk as it may. The node then makes no progress: a request would rest on old data,
+    /// and its caller would never learn the outcome.
+    ///
+    /// Silent disks of other nodes do not count: they may answer at any moment, so commits wait.
     pub(in super::super) fn can_store(&self, node: &Node) -> bool {
+        if self.core.is_left_behind() {
+            return false;
+        }
         if node.disk_troubles().next().is_none() {
             return true;
         }
         let stores = |identity: Identity| {
             reaches(node, identity) && node.disk_troubles().all(|(ill, _)| ill != identity.node)
         };
-        let is_behind = node.disk_trouble.is_some() && node.persisted < node.persisting;
+        let is_full = node.persisted < self.persisted_before || self.core.is_far_ahead_of_disk();
+        let is_behind = node.disk_trouble.is_some() && is_full;
         !is_behind && self.core.config().is_quorum(stores)
     }
 
@@ -49,13 +62,15 @@ impl Member {
         for half in halves {
             let (connected_rank, total_rank) = ranks(node, half);
             if 2 * connected_rank <= total_rank {
-                let absent =
-                    |voter: &&ConfigMember| voter.rank > 0 && !reaches(node, voter.identity);
-                let missing = half.iter().filter(absent).map(|voter| voter.identity.node).collect();
+                let missing = missing(node, half);
                 return QuorumReason::NotConnected { missing, connected_rank, total_rank };
             }
         }
+        let missing = missing(node, &config.current);
         match self.core.leader() {
+            None if self.is_stranded(node) && !missing.is_empty() => {
+                QuorumReason::NoLeaderInReach { missing }
+            }
             None => QuorumReason::NoLeader { term: self.core.term().0 },
             Some(leader) if !reaches(node, leader) => {
                 QuorumReason::LeaderAway { leader: leader.node }
@@ -100,6 +115,12 @@ impl Member {
 
 fn reaches(node: &Node, identity: Identity) -> bool {
     identity == node.identity() || node.is_linked(identity)
+}
+
+/// The voters of one half of a configuration that this node does not reach.
+fn missing(node: &Node, half: &[ConfigMember]) -> Vec<NodeId> {
+    let absent = |voter: &&ConfigMember| voter.rank > 0 && !reaches(node, voter.identity);
+    half.iter().filter(absent).map(|voter| voter.identity.node).collect()
 }
 
 /// The reachable rank and the total rank of one half of a configuration.

@@ -1,0 +1,129 @@
+//! A broken link between a member and the leader: a third node that reaches both takes the lead.
+//!
+//! ```text
+//!   stranded member --Transfer to you--> bridge --Transfer to me--> leader --TimeoutNow--> bridge
+//! ```
+//!
+//! A member is *stranded* if it has reached a quorum and no leader for a while. It asks its peers
+//! in turn. A peer that follows a leader then asks for the lead, as an operator would. Nodes of
+//! earlier releases ignore the first message and obey the second.
+//!
+//! Each change of leader stops commits for a moment, and in some networks no node reaches all
+//! others. So these rules keep the lead from going round:
+//!
+//! * A bridge that reaches all members acts at once. No member is stranded when it leads.
+//! * Any other bridge lets such a node go first, and tries only once with the same set of links.
+//! * The pause between two tries of a node doubles, until no member has asked it for a minute.
+
+use std::collections::BTreeSet;
+
+use quorate_consensus::{Identity, Term, Ticks};
+
+use super::super::message::PeerMessage;
+use super::super::node::{Ending, Node};
+use super::Member;
+
+/// A member is stranded after this long, ms. Elections and new connections usually take less.
+const STRANDED_MS: Ticks = 1_500;
+
+/// The time between two requests of a stranded member, ms.
+const ASK_EVERY_MS: Ticks = 500;
+
+/// A bridge must have followed its leader for this long, ms. The stranded member may not have heard
+/// of a newer leader yet.
+const SETTLED_MS: Ticks = 1_000;
+
+/// The first and the longest pause between two tries, ms.
+const PAUSE_MS: Ticks = 5_000;
+const PAUSE_MAX_MS: Ticks = 600_000;
+
+/// A bridge forgets its tries when no member has asked it for this long, ms.
+const QUIET_MS: Ticks = 60_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Bridge {
+    /// Since when this node has reached a quorum and no leader.
+    leaderless_since: Option<Ticks>,
+    /// The peer that it asked last, and when.
+    asked: Option<(Identity, Ticks)>,
+    /// The term in which it knows a leader, and since when.
+    led_since: Option<(Term, Ticks)>,
+    requests: Option<Requests>,
+}
+
+/// The requests of stranded members since the last quiet minute.
+#[derive(Debug, Default)]
+struct Requests {
+    first_at: Ticks,
+    last_at: Ticks,
+    /// No try is made before this time.
+    next_try_at: Ticks,
+    pause_ms: Ticks,
+    /// The members that this node reached at its last try.
+    tried_with: BTreeSet<Identity>,
+}
+
+impl Member {
+    /// Whether this node has reached a quorum and no leader for longer than elections take.
+    pub(super) fn is_stranded(&self, node: &Node) -> bool {
+        self.bridge.leaderless_since.is_some_and(|since| node.now >= since + STRANDED_MS)
+    }
+
+    /// Runs after each turn: a stranded member asks the next of its peers to take the lead.
+    pub(super) fn look_for_bridge(&mut self, node: &mut Node) {
+        let (now, term, has_leader) = (node.now, self.core.term(), self.core.leader().is_some());
+        let bridge = &mut self.bridge;
+        let led_since = bridge.led_since.filter(|(led, _)| *led == term);
+        bridge.led_since = has_leader.then(|| led_since.unwrap_or((term, now)));
+        let is_leaderless = !has_leader && self.core.connected_quorum();
+        bridge.leaderless_since = is_leaderless.then(|| bridge.leaderless_since.unwrap_or(now));
+        let asked = bridge.asked;
+        let is_due = asked.is_none_or(|(_, at)| now >= at + ASK_EVERY_MS);
+        if !is_due || !self.is_stranded(node) || node.ending != Ending::No {
+            return;
+        }
+        let mut voters = self.linked_members(node);
+        voters.retain(|peer| self.core.config().rank_of(*peer) > 0);
+        let next = voters.iter().find(|peer| asked.is_none_or(|(last, _)| **peer > last));
+        if let Some(&peer) = next.or(voters.first()) {
+            self.bridge.asked = Some((peer, now));
+            node.send(peer, PeerMessage::Transfer { to: peer.node });
+        }
+    }
+
+    /// A stranded member asks this node to take the lead.
+    pub(super) fn asked_to_lead(&mut self, node: &mut Node, from: Identity) {
+        let (now, own, config) = (node.now, node.identity(), self.core.config());
+        let leader = self.core.leader().filter(|leader| ![own, from].contains(leader));
+        let Some(leader) = leader.filter(|_| config.contains(from)) else { return };
+        let (members, reached) = (config.identities().len(), self.linked_members(node));
+        let is_fit = self.is_fit_to_lead(node);
+        let recent = self.bridge.requests.take().filter(|it| now < it.last_at + QUIET_MS);
+        let first = || Requests { first_at: now, ..Requests::default() };
+        let requests = self.bridge.requests.insert(recent.unwrap_or_else(first));
+        requests.last_at = now;
+        // By then the stranded member has asked every peer twice.
+        let has_waited = now >= requests.first_at + 2 * ASK_EVERY_MS * members as Ticks;
+        let may_help = reached.len() + 1 == members || has_waited && reached != requests.tried_with;
+        if is_fit && may_help && now >= requests.next_try_at {
+            requests.pause_ms = (2 * requests.pause_ms).clamp(PAUSE_MS, PAUSE_MAX_MS);
+            (requests.next_try_at, requests.tried_with) = (now + requests.pause_ms, reached);
+            node.send(leader, PeerMessage::Transfer { to: own.node });
+        }
+    }
+
+    fn is_fit_to_lead(&self, node: &Node) -> bool {
+        let is_settled = |(term, since)| term == self.core.term() && node.now >= since + SETTLED_MS;
+        self.bridge.led_since.is_some_and(is_settled)
+            && self.core.may_campaign()
+            && self.may_commit(node)
+            && self.is_current()
+            && node.disk_trouble.is_none()
+            && node.ending == Ending::No
+    }
+
+    fn linked_members(&self, node: &Node) -> BTreeSet<Identity> {
+        self.core.config().identities().into_iter().filter(|who| node.is_linked(*who)).collect()
+    }
+}
