@@ -36,6 +36,8 @@ pub(crate) struct Machine {
     boots: u128,
     /// Until then the log has no room for another file, or its disk is in trouble that passes.
     full_until: u64,
+    /// Until then no store is answered.
+    pub(crate) hangs_until: u64,
 }
 
 /// A process's storage and its pending writes.
@@ -239,7 +241,7 @@ impl World {
         let process = self.nodes[slot].as_mut();
         let keeping = process.and_then(|process| process.keeping.as_mut());
         let keeping = keeping.ok_or("a node without a disk wants something stored")?;
-        let must_wait = persist.must_wait;
+        let (must_wait, has_vote) = (persist.must_wait, persist.hard.is_some());
         keeping.queue.push_back(persist);
         if must_wait {
             // The process does nothing else meanwhile.
@@ -248,7 +250,7 @@ impl World {
             keeping.stored = stored.map_err(|error| format!("a disk without a fault: {error}"))?;
         }
         if !std::mem::replace(&mut keeping.is_due, true) {
-            let wait = self.rng.below(self.mix.sync_ms + 1);
+            let wait = self.store_ms(has_vote);
             self.after(wait, Event::Store { slot, life });
         }
         Ok(())
@@ -295,6 +297,10 @@ impl World {
     pub(crate) fn store(&mut self, slot: usize, life: u64) -> Result<(), String> {
         let lives = self.nodes[slot].as_ref().is_some_and(|process| !process.ended);
         if self.lives[slot] != life || !lives {
+            return Ok(());
+        }
+        if self.hangs(slot) {
+            self.after(20, Event::Store { slot, life });
             return Ok(());
         }
         let is_time_to_mark = self.rng.below(10) == 0;

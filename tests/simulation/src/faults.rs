@@ -39,10 +39,14 @@ pub(crate) enum Fault {
     PutBack,
     /// The newest write of a log is damaged.
     DamagedEnd,
+    /// A disk gives no answer.
+    Hang,
+    /// One link stays down.
+    LoneLink,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 13] = [
+    pub(crate) const ALL: [Fault; 15] = [
         Fault::Crash,
         Fault::Partition,
         Fault::Cut,
@@ -56,6 +60,8 @@ impl Fault {
         Fault::Blackout,
         Fault::PutBack,
         Fault::DamagedEnd,
+        Fault::Hang,
+        Fault::LoneLink,
     ];
 }
 
@@ -79,6 +85,8 @@ impl World {
             Fault::Blackout => self.mix.blackout_every_ms,
             Fault::PutBack => self.mix.put_back_every_ms,
             Fault::DamagedEnd => self.mix.damaged_end_every_ms,
+            Fault::Hang => self.mix.hang_every_ms,
+            Fault::LoneLink => self.mix.lone_link_every_ms,
         }
     }
 
@@ -100,7 +108,11 @@ impl World {
             Fault::Blackout => self.cut_power(),
             Fault::PutBack => self.copy_or_put_back(),
             Fault::DamagedEnd => self.damage_end(),
+            Fault::Hang => self.hang(),
+            Fault::LoneLink => self.break_one_link(),
         }
+        let may_move_lead = matches!(fault, Fault::Operator | Fault::Partition | Fault::LoneLink);
+        self.elections.excuses += u64::from(may_move_lead);
         self.plan_fault(fault);
         Ok(())
     }
@@ -453,7 +465,7 @@ impl World {
     }
 
     /// The link breaks at some moment within the limit.
-    fn break_link_within(&mut self, a: usize, b: usize, limit_ms: u64) {
+    pub(crate) fn break_link_within(&mut self, a: usize, b: usize, limit_ms: u64) {
         if let Some(link) = self.network.link(a, b) {
             let wait = self.rng.below(limit_ms);
             self.after(wait, Event::Break { a, b, link });

@@ -30,6 +30,7 @@ mod recovery;
 pub mod report;
 mod rng;
 mod rolling;
+mod slowness;
 mod traffic;
 mod transport;
 mod waits;

@@ -159,6 +159,7 @@ fn settings(
     let core = quorate_consensus::Settings {
         max_append_bytes: mix.append_bytes,
         max_in_flight: 4,
+        max_unstored_bytes: mix.unstored_bytes,
         ..quorate_consensus::Settings::default()
     };
     let settings = ReplicaSettings {

@@ -96,6 +96,14 @@ pub struct Mix {
     pub is_sync: bool,
     /// Storing takes 0 up to this.
     pub sync_ms: u64,
+    /// Between the forming and the calm every sync takes this much longer, also in the core.
+    pub slow_sync_ms: u64,
+    /// Mean time between disks that hang; 0 for none.
+    pub hang_every_ms: u64,
+    /// How far a node may run ahead of its disk.
+    pub unstored_bytes: usize,
+    /// Mean time between single links that stay down; 0 for none.
+    pub lone_link_every_ms: u64,
     /// Mean time between power cuts that strike every node; 0 for none.
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or put back; 0 for never.
@@ -183,6 +191,10 @@ impl Mix {
             disks: false,
             is_sync: false,
             sync_ms: 0,
+            slow_sync_ms: 0,
+            hang_every_ms: 0,
+            unstored_bytes: 0,
+            lone_link_every_ms: 0,
             blackout_every_ms: 0,
             put_back_every_ms: 0,
             damaged_end_every_ms: 0,
@@ -210,6 +222,14 @@ impl Mix {
         }
     }
 
+    /// In some seeds single links stay down, and no other partition ends that early. `rng` is a
+    /// separate generator, so that all other seeds keep their meaning.
+    pub fn break_lone_links_sometimes(&mut self, rng: &mut Rng) {
+        if rng.below(8) == 0 {
+            (self.lone_link_every_ms, self.partition_every_ms) = (rng.between(500, 2_000), 0);
+        }
+    }
+
     /// Gives the nodes disks. `rng` is a separate generator, so that seeds without disks keep their
     /// meaning.
     pub fn give_disks(&mut self, rng: &mut Rng) {
@@ -221,6 +241,9 @@ impl Mix {
         self.disk_trouble = *rng.pick(&[0, 0, 1_000, 20_000]);
         self.put_back_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 800) };
         self.damaged_end_every_ms = if rng.below(3) == 0 { 0 } else { rng.between(100, 1_500) };
+        self.slow_sync_ms = *rng.pick(&[0, 0, 0, 0, 0, 0, 0, 0, 0, 30, 150, 500]);
+        self.hang_every_ms = if rng.below(3) == 0 { rng.between(500, 3_000) } else { 0 };
+        self.unstored_bytes = *rng.pick(&[0, 5_000, 1 << 20, 1 << 20]);
         self.recovers = false;
         // A disk belongs to one process, and must not be inherited by another node.
         self.double_every_ms = 0;

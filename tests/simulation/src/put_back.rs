@@ -77,7 +77,12 @@ impl World {
             }
             let (disk, life) = (self.machines[slot].copy(), self.lives[slot]);
             self.copies.by_slot.insert(slot, Copy { disk, life });
-            return self.note(|| format!("the disk of {slot} is copied"));
+            self.note(|| format!("the disk of {slot} is copied"));
+            // Only a copy from an earlier process can be put back without a trace in its files.
+            if self.formed && self.mix.disk_trouble == 0 && self.rng.below(2) == 0 {
+                self.crash(slot, Loss::Killed);
+            }
+            return;
         };
         let Copy { disk, life } = self.copies.by_slot.remove(&slot).expect("looked for just now");
         let is_seen = !self.knows_everybody(slot, life) || self.rng.below(4) == 0;

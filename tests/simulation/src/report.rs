@@ -21,6 +21,10 @@ pub struct Disks {
     pub failed_disks: u64,
     /// Writes for which there was no room.
     pub full: u64,
+    /// Stores on disks that were slow.
+    pub slow_syncs: u64,
+    /// Disks that hung.
+    pub hangs: u64,
     /// Disks that were damaged.
     pub damaged: u64,
     /// Logs whose newest write was damaged.
@@ -115,6 +119,8 @@ pub struct Report {
     pub leader_crashes: u64,
     /// Partitions.
     pub partitions: u64,
+    /// Single links that stayed down.
+    pub lone_links: u64,
     /// Pauses.
     pub pauses: u64,
     /// Vetoes.
@@ -195,6 +201,8 @@ pub struct Report {
     pub disks: Disks,
     /// Runs in liveness mode.
     pub liveness: u64,
+    /// Changes of the leader that the core saw in liveness mode.
+    pub core_elections: u64,
     /// The longest time without a commit at a client of the core in liveness mode, ms.
     pub longest_gap_ms: u64,
 }
@@ -270,6 +278,7 @@ impl Report {
             "stored" if has_disks => 10_000,
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
+            "slow_syncs" | "hangs" if has_disks => 20,
             "came_back_bare" if has_disks => 1,
             "put_back" | "damaged_ends" | "in_question" if has_disks => 20,
             "put_back_unseen" if has_disks => 2,
@@ -284,7 +293,7 @@ impl Report {
             "truncations" | "early_commits_ahead" | "in_doubt" | "no_quorum" | "pauses" => 20,
             "vetoes" | "detaches" | "in_doubt_settled" | "long_jobs" => 20,
             "images" | "images_broken" | "joint_configs" | "rejoins" | "leader_crashes" => 20,
-            "corrupted" | "doubles_let_in" | "liveness" => 10,
+            "corrupted" | "doubles_let_in" | "lone_links" | "liveness" => 10,
             "resubmissions" | "duplicates" | "repeats" | "images_resumed" => 5,
             "fresh_reads" | "everywhere" => 100,
             "dictionaries" | "restarts_in_turn" | "lost_at_return" => 20,
@@ -339,6 +348,7 @@ impl Report {
             ("crashes", &mut self.crashes),
             ("leader_crashes", &mut self.leader_crashes),
             ("partitions", &mut self.partitions),
+            ("lone_links", &mut self.lone_links),
             ("pauses", &mut self.pauses),
             ("vetoes", &mut self.vetoes),
             ("detaches", &mut self.detaches),
@@ -377,6 +387,7 @@ impl Report {
             ("operators_refused", &mut self.operators_refused),
             ("reborn", &mut self.reborn),
             ("liveness", &mut self.liveness),
+            ("core_elections", &mut self.core_elections),
             ("longest_gap_ms", &mut self.longest_gap_ms),
         ];
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
@@ -407,6 +418,8 @@ impl Disks {
             ("blackouts", &mut self.blackouts),
             ("failed_disks", &mut self.failed_disks),
             ("full", &mut self.full),
+            ("slow_syncs", &mut self.slow_syncs),
+            ("hangs", &mut self.hangs),
             ("damaged", &mut self.damaged),
             ("damaged_ends", &mut self.damaged_ends),
             ("in_question", &mut self.in_question),

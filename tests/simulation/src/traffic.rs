@@ -80,7 +80,7 @@ impl World {
         };
         let gap = self.now - process.progress_at.max(self.formed_at);
         self.report.longest_gap_ms = self.report.longest_gap_ms.max(gap);
-        if gap <= PROGRESS_LIMIT_MS {
+        if gap <= PROGRESS_LIMIT_MS + 8 * self.mix.slow_sync_ms {
             return Ok(());
         }
         let (core, state) = (&self.mix.core, self.describe());

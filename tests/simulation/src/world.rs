@@ -29,6 +29,7 @@ use crate::recovery::Recoveries;
 use crate::report::Report;
 use crate::rng::Rng;
 use crate::rolling::Rolling;
+use crate::slowness::Elections;
 use crate::transport::Frame;
 use crate::waits::Waits;
 use crate::work::{Effort, Working};
@@ -93,6 +94,7 @@ pub(crate) struct World {
     checkers: BTreeMap<(u64, u64), Checker>,
     pub(crate) recoveries: Recoveries,
     pub(crate) rolling: Rolling,
+    pub(crate) elections: Elections,
     pub(crate) report: Report,
     /// All nodes were ready once: faults may begin in liveness mode.
     pub(crate) formed: bool,
@@ -114,6 +116,7 @@ impl World {
         let mut rng = Rng::new(seed);
         let mut mix = Mix::choose(&mut rng);
         mix.lose_majority_sometimes(&mut Rng::new(!seed));
+        mix.break_lone_links_sometimes(&mut Rng::new(seed.rotate_left(8)));
         if options.disks {
             mix.give_disks(&mut Rng::new(seed.rotate_left(32)));
         }
@@ -140,6 +143,7 @@ impl World {
             checkers: BTreeMap::new(),
             recoveries: Recoveries::default(),
             rolling: Rolling::default(),
+            elections: Elections::default(),
             report: Report::default(),
             formed: false,
             formed_at: 0,

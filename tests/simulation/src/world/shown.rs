@@ -64,6 +64,7 @@ impl World {
             self.after(wait, Event::Isolate { slot });
         }
         self.look_at_roster(slot)?;
+        self.count_elections(slot)?;
         let leader_commit = self.leader_commit(slot);
         let Some(process) = &self.nodes[slot] else { return Ok(()) };
         match process.replica.core() {
