@@ -84,8 +84,8 @@ fn a_commit_outlasts_a_stall_of_all_disks() {
         waiting.push(mini.submit(node, &node.to_string()));
         mini.run(1_500);
     }
-    for node in 0..3 {
-        assert!(!mini.nodes[node].completed.contains_key(&waiting[node]));
+    for (node, id) in mini.nodes.iter().zip(&waiting) {
+        assert!(!node.completed.contains_key(id));
     }
     for node in 0..3 {
         mini.nodes[node].stalled = false;
