@@ -161,6 +161,41 @@ impl Applier {
         !matches!(built, Err(EvolveError::Memory))
     }
 
+    /// True if [`Applier::renew`] to `dictionary` would now take no time in proportion to the data:
+    /// nothing has to be converted, the classes are small, or the change is prepared.
+    pub fn is_quick_to_renew(&self, dictionary: &Arc<Dictionary>) -> bool {
+        let digest = dictionary_digest(dictionary);
+        let writer = self.database.shared.writer.lock();
+        writer.root().used_bytes <= 1 << 20 || writer.prepared == Some(digest)
+    }
+
+    /// Does the long work of a schema change beside the commits. Blocks its caller, which may be
+    /// any thread. The result is kept current until [`Applier::renew`], another preparation, an
+    /// installed image or [`Applier::abandon_renewal`].
+    ///
+    /// # Errors
+    ///
+    /// [`EvolveError::Memory`] if the change would not fit.
+    pub fn prepare_renewal(
+        &self,
+        dictionary: &Arc<Dictionary>,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<(), EvolveError> {
+        if is_cancelled() {
+            return Ok(());
+        }
+        if !self.has_room_to_renew(dictionary) {
+            return Err(EvolveError::Memory);
+        }
+        self.database.shared.writer.lock().prepared = Some(dictionary_digest(dictionary));
+        Ok(())
+    }
+
+    /// Drops the result of [`Applier::prepare_renewal`].
+    pub fn abandon_renewal(&self) {
+        self.database.shared.writer.lock().prepared = None;
+    }
+
     /// Refuses a schema change that would take the local classes beyond their limit. Takes time
     /// linear in their size; commits wait meanwhile.
     pub fn expect_local_room(&self, dictionary: &Dictionary) -> Result<(), EvolveError> {

@@ -54,6 +54,7 @@ impl Writer {
         self.root = Root { local_index, used_local_bytes, dictionary, ..root };
         self.exactly_once = exactly_once;
         self.large.clear();
+        self.prepared = None;
         self.base = self.base.restored(history);
         assert_eq!(self.base.last(), root.index, "the image's history ends elsewhere");
         drop(self.store.replace(REPLICATED, region));

@@ -53,6 +53,8 @@ pub(crate) struct Writer {
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
     renewed: Index,
+    /// The digest of the dictionary whose schema change is prepared.
+    pub(crate) prepared: Option<u128>,
     /// An empty tail, for write sets that are applied as soon as they are certified.
     no_tail: Tail,
     /// True while the tables change, and after a panic in there: then they must never be published.
@@ -90,6 +92,7 @@ impl Writer {
             room,
             large: LargeDigests::default(),
             renewed: Index(0),
+            prepared: None,
             no_tail: Tail::new(Index(1)),
             is_applying: false,
             feed,
