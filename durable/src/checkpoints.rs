@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Applier, ImageStream, Index};
+use quorate_engine::{Applier, Index};
 use quorate_log::{Log, LogError};
 use tracing::{error, warn};
 
@@ -135,30 +135,6 @@ impl Checkpoints {
         }
         let oldest = self.idle.iter().map(|checkpoint| checkpoint.index).min().flatten();
         oldest.filter(|_| self.idle.len() == 2)
-    }
-
-    /// Writes an image under a new schema, in this thread. It overwrites the older checkpoint, and
-    /// counts only from [`Checkpoints::forget_before`] on.
-    pub(crate) fn write_aside(&mut self, index: Index, image: ImageStream) -> Result<(), LogError> {
-        assert!(self.writing.is_none(), "a checkpoint is being written");
-        self.idle.sort_by_key(|checkpoint| checkpoint.index);
-        // The log no longer reaches back to the beginning, so two checkpoints are needed again.
-        self.hurry();
-        let written = self.idle[0].write(index, image, || {});
-        self.idle[0].index = None;
-        written
-    }
-
-    /// Makes the image of [`Checkpoints::write_aside`] the only valid checkpoint.
-    pub(crate) fn forget_before(&mut self, index: Index) {
-        self.idle.iter_mut().for_each(|checkpoint| checkpoint.index = None);
-        self.idle[0].index = Some(index);
-    }
-
-    /// False while a checkpoint is being written, and for good once a panic of its thread has lost
-    /// it.
-    pub(crate) fn are_both_idle(&self) -> bool {
-        self.idle.len() == 2
     }
 
     fn put_off(&mut self, error: &dyn std::error::Error) {

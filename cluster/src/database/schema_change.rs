@@ -15,11 +15,15 @@ use crate::fresh::Freshness;
 use crate::replica::{ChangeRequest, Progress};
 use crate::status::ClusterMember;
 
-/// How long a node waits for its change to be applied. All nodes copy all records for it.
+/// How long a node waits for its change to be applied, without the time of its preparation.
 const WAIT: Duration = Duration::from_secs(120);
 
 /// The request has no id, so it is repeated at this interval in case a leader or a link lost it.
 const REPEAT: Duration = Duration::from_secs(1);
+
+/// While a change is prepared, its caller pauses for a twentieth of the time so far, and for no
+/// longer than this: a look after every commit would slow the commits down.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 impl Database {
     /// Changes the schema `from` into `to` for all connections and nodes, and returns the log index
@@ -30,8 +34,9 @@ impl Database {
     /// [`Dictionary::diff`]. The change stays when programs open the database with their own
     /// schemas. On disk and in a cluster it cannot remove the parts of those schemas.
     ///
-    /// It takes time linear in all records, and memory for all of them twice; commits wait
-    /// meanwhile. Transactions that began before it fail with `SnapshotTooOld` if they write.
+    /// The call blocks while indexes are built and records are converted, and commits go on
+    /// meanwhile. Transactions that began before the switch fail with `SnapshotTooOld` if they
+    /// write.
     ///
     /// ```
     /// use quorate_cluster::{Database, Options};
@@ -96,17 +101,14 @@ impl Database {
         }
         // Connections go on, and remember classes and fields by their numbers.
         let numbered = wanted.numbered_like(&from.as_stored()).ok_or_else(too_long)?;
-        let numbered = Arc::new(numbered.seen_by(from));
         if let Ok(node) = self.node() {
-            // A leader without room only logs a warning, and this call would wait in vain.
-            if !self.applier().has_room_to_renew(&numbered) {
-                return Err(EvolveError::Memory.into());
-            }
             return in_cluster(node, &Arc::new(ChangeRequest::new(digest, wanted, condition)));
         }
         match self.keeper() {
-            Some(keeper) => keeper.renew_if(digest, numbered, condition),
-            None => self.applier().renew_alone_if(digest, &numbered, condition),
+            Some(keeper) => keeper.renew_if(digest, Arc::new(wanted), condition),
+            None => {
+                self.applier().renew_alone_if(digest, &Arc::new(numbered.seen_by(from)), condition)
+            }
         }
     }
 }
@@ -153,7 +155,8 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
     }
     let in_doubt = |reason: &str| SchemaChangeError::InDoubt { reason: reason.to_owned() };
     let (start, mut asked_at) = (Instant::now(), None::<Instant>);
-    while start.elapsed() < WAIT {
+    let mut waits_since = start;
+    while waits_since.elapsed() < WAIT {
         let asks = asked_at.is_none_or(|at| at.elapsed() >= REPEAT);
         match node.shared.change(request, asks) {
             Some(Progress::Done(index)) => {
@@ -165,6 +168,11 @@ fn in_cluster(node: &Node, request: &Arc<ChangeRequest>) -> Result<Index, Schema
                 asked_at = if asks { Some(Instant::now()) } else { asked_at };
                 // Only a new log index can change the answer. Without one, the request is repeated.
                 let _ = node.shared.fresh(Freshness::AtLeast(applied.next()), Some(REPEAT));
+            }
+            Some(Progress::Preparing) => {
+                asked_at = if asks { Some(Instant::now()) } else { asked_at };
+                waits_since = Instant::now();
+                std::thread::park_timeout(PAUSE_MAX.min(start.elapsed() / 20));
             }
             None if asked_at.is_none() => return Err(unavailable("the node has stopped".into())),
             None => return Err(in_doubt("the node stopped while the change was under way")),

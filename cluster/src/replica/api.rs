@@ -12,6 +12,7 @@ use quorate_schema::bytes::Writer;
 use super::job::{Job, Worked};
 use super::message::PeerMessage;
 use super::planted::ReplicaBug;
+use super::preparation::{Preparation, Prepared};
 use super::stored::{Checkpoint, Persist};
 use super::witness::{Memory, Provenance};
 use crate::admin::{AdminAnswer, AdminRequest};
@@ -179,6 +180,8 @@ pub enum Input {
     },
     /// The batch of an [`Output::Run`] has run. A batch of a past term is ignored.
     Ran(RanBatch),
+    /// The work of an [`Output::Prepare`] is done. The result of an outdated one is ignored.
+    Prepared(Prepared),
     /// A local client needs the final outcome of a transaction.
     Outcome {
         /// Identifies the query; drawn from the same sequence as this node's transaction ids.
@@ -277,6 +280,11 @@ pub enum Output {
     /// Run this job concurrently with other work, and answer with [`Input::Worked`] in a later
     /// turn. One job runs at a time, and none before [`take_jobs`](super::Replica::take_jobs).
     Work(Job),
+    /// Prepare a schema change concurrently with other work, in place of any earlier preparation,
+    /// and answer with [`Input::Prepared`].
+    Prepare(Preparation),
+    /// Cancel the preparation, and then call `Applier::abandon_renewal`.
+    EndPreparation,
     /// The outcome of an [`Input::Call`], once for each. `Ok` comes after its writes are visible.
     Called {
         /// The call.
@@ -389,6 +397,8 @@ pub struct Headway {
     pub applied: Index,
     /// How many schema changes it applied.
     pub dictionaries: u64,
+    /// When it last knew of the preparation of a schema change.
+    pub preparing_at: Option<Ticks>,
 }
 
 impl Output {

@@ -78,6 +78,11 @@ impl Lineage {
         Some((Self { dictionary, brought: all }, dropping))
     }
 
+    /// The digest of the dictionary that was adopted last. It names this state among the nodes.
+    pub(super) fn newest(&self) -> u128 {
+        self.brought.last().copied().unwrap_or_default()
+    }
+
     /// Compares a program's dictionary with the cluster's.
     pub(super) fn judge(&self, program: &Dictionary) -> Verdict {
         let data = &*self.dictionary;

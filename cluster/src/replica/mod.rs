@@ -34,6 +34,7 @@ mod offline;
 mod operator_request;
 mod pending;
 mod planted;
+mod preparation;
 mod roster;
 mod sample;
 mod status;
@@ -77,6 +78,7 @@ pub use message::{
 };
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplicaBug;
+pub use preparation::{Preparation, Prepared};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 pub use witness::{Memory, Provenance, Seen, Testimony, Trust};
@@ -305,7 +307,8 @@ impl Replica {
         let applied = if has_arrived { Index(0) } else { self.applied() };
         let Counters { pieces_received: pieces, images_begun: images, dictionaries, .. } =
             self.node.counters;
-        is_under_way.then_some(Headway { pieces, images, applied, dictionaries })
+        let preparing_at = self.node.preparations.active_at;
+        is_under_way.then_some(Headway { pieces, images, applied, dictionaries, preparing_at })
     }
 
     /// How many windows this node failed to log although it remained leader. Other transactions may
@@ -354,6 +357,7 @@ impl Replica {
                     member.ran(&mut self.node, ran);
                 }
             }
+            Input::Prepared(done) => self.node.preparations.take_result(self.node.now, done),
             Input::Outcome { id, wanted, limit_ms } => self.outcome(id, wanted, limit_ms),
             Input::Fresh { token, freshness, limit_ms } => self.fresh(token, freshness, limit_ms),
             Input::Flush => {}

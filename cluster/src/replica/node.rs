@@ -13,6 +13,7 @@ use super::lineage::Lineage;
 use super::message::{PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::{Pending, RequestKind};
+use super::preparation::Preparations;
 use super::roster::Roster;
 use super::sample::sample;
 #[cfg(doc)]
@@ -70,6 +71,7 @@ pub(super) struct Node {
     pub(super) schema_settled: bool,
     /// The schema of the applied state, and its history.
     pub(super) lineage: Lineage,
+    pub(super) preparations: Preparations,
     /// At most one link per node.
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) witness: Witness,
@@ -119,6 +121,7 @@ impl Node {
             lineage: Lineage::new(Arc::clone(&dictionary)),
             brought: dictionary,
             schema_settled: false,
+            preparations: Preparations::default(),
             links: BTreeMap::new(),
             witness,
             pending: Pending::default(),

@@ -10,7 +10,7 @@ use crate::admin::AdminRequest;
 use crate::error::ClusterError;
 use crate::fresh::Freshness;
 use crate::procedure::{CallRequest, RanBatch, Reply};
-use crate::replica::{ChangeRequest, Progress, Submitted, Worked};
+use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::status::ClusterStatus;
 use crate::wire::guest::Standing;
 
@@ -29,6 +29,8 @@ pub(super) enum Command {
     Worked(std::thread::Result<Worked>),
     /// A thread wants the engine for work of this estimate, us, and is told whether it was lent.
     Borrow(u64, Arc<Slot<bool>>),
+    /// A schema change is prepared.
+    Prepared(Prepared),
     /// The node is to end: in order with the others, or alone. Answered when the listener has
     /// ended, or at once if the request is refused.
     End { orderly: bool, slot: Arc<Slot<Result<(), ClusterError>>> },

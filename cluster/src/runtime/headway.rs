@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     fn headway(pieces: u64, images: u64) -> Option<Headway> {
-        Some(Headway { pieces, images, applied: Index(0), dictionaries: 0 })
+        Some(Headway { pieces, images, applied: Index(0), dictionaries: 0, preparing_at: None })
     }
 
     #[test]

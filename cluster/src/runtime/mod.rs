@@ -42,6 +42,7 @@ mod outputs;
 mod pair;
 mod parting;
 mod patches;
+mod preparer;
 mod settings;
 mod shared;
 mod slot;
@@ -78,6 +79,7 @@ use guests::Guests;
 use keeper::Keeper;
 use lease::Lone;
 use linger::Linger;
+use preparer::Preparer;
 use status_log::StatusLog;
 use waiting::Waiting;
 use worker::Worker;
@@ -120,6 +122,7 @@ pub(crate) struct Runtime {
     waiting: Waiting,
     runner: Runner,
     worker: Worker,
+    preparer: Preparer,
     /// The node's disk, if it has one.
     keeper: Option<Keeper>,
     run: u32,

@@ -52,6 +52,8 @@ impl Runtime {
                 Output::Called { id, result } => answers.push((key(id), Answer::Call(result))),
                 Output::Run(batch) => self.run_batch(batch),
                 Output::Work(job) => self.start_job(job),
+                Output::Prepare(preparation) => self.prepare(Some(preparation)),
+                Output::EndPreparation => self.prepare(None),
                 Output::Through { id } => self.through(id),
                 Output::Settled { id, committed } => {
                     self.shared.doubt_settled(id.sequence, committed);

@@ -22,6 +22,7 @@ use super::headway::Deadline;
 use super::keeper::Keeper;
 use super::lease::Lone;
 use super::linger::Linger;
+use super::preparer::Preparer;
 use super::settings::replica_settings;
 use super::shared::Shared;
 use super::status_log::StatusLog;
@@ -158,6 +159,7 @@ impl Runtime {
             waiting: Waiting::default(),
             runner,
             worker: Worker::default(),
+            preparer: Preparer::default(),
             keeper,
             run: birth.run,
             newest_reader: 0,

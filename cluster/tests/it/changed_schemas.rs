@@ -3,10 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use crate::schemas::Program;
 use crate::support::disks::Disks;
 use crate::support::{Cluster, DDL, add, amount, dictionary, eventually, stop};
 use quorate_cluster::{Database, Durability, Options};
-use quorate_engine::{EvolveError, Index, Isolation, SchemaChangeError};
+use quorate_engine::{EvolveError, Index, Isolation, SchemaChangeError, Transaction};
 use quorate_schema::{Dictionary, Value};
 
 const CITY: &str = "class City { string name; signed<8> people = 0; unique tree<name> by_name; };";
@@ -189,6 +190,23 @@ fn changes_in_a_cluster_outlive_a_restart_and_the_dropping_of_unused_indexes() {
     let nodes = disks.open_all(&[0, 1, 2]);
     eventually("all have them", || nodes.iter().all(|node| has_all_changes(&node.db)));
     stop(nodes);
+}
+
+#[test]
+fn every_node_hears_that_the_leader_has_no_memory_for_a_change() {
+    let program = Program::with_segment(4 << 20);
+    let opened = program.open_all(&[(0, DDL), (1, DDL), (2, DDL)]);
+    let nodes: Vec<_> = opened.into_iter().map(Result::unwrap).collect();
+    change(&nodes[0].db, |text| text + CITY).unwrap();
+    let names: Vec<[Value; 1]> = (0..1000).map(|n| [format!("city {n}").into()]).collect();
+    let insert = |tx: &Transaction<'_>| tx.insert_many("City", &["name"], &names).map(drop);
+    nodes[0].db.transact(Isolation::Snapshot, |tx| insert(tx)).unwrap();
+    let pad = format!("string pad = \"{}\";", "x".repeat(30_000));
+    for node in &nodes {
+        eventually("it has the cities", || cities(&node.db) == Some(1000));
+        assert_eq!(add_to(&node.db, "City", &pad), Err(EvolveError::Memory.into()));
+    }
+    add_to(&nodes[1].db, "City", "tree<people> by_people;").unwrap();
 }
 
 #[test]

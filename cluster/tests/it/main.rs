@@ -35,6 +35,7 @@ mod opening;
 mod outcomes;
 mod params;
 mod pipelined;
+mod preparing;
 mod procedures;
 mod put_back;
 mod queues;

@@ -36,6 +36,12 @@ impl Program {
         Self { folder, addresses: free_addresses(3), database: DatabaseParams::default() }
     }
 
+    /// A program in memory with a segment of this size.
+    pub(crate) fn with_segment(bytes: u64) -> Self {
+        let database = DatabaseParams::default().with_segment_size_bytes(bytes);
+        Self { database, ..Self::new(false) }
+    }
+
     pub(crate) fn open(&self, id: u32, ddl: &str) -> Result<Node, OpenError> {
         let cluster = params(&self.addresses, &[1, 1, 1], id).with_connect(5_000, 50);
         let mut options = Options::default().cluster(cluster).database(self.database.clone());
@@ -211,8 +217,7 @@ fn a_schema_that_does_not_fit_is_refused_to_nodes_with_disks() {
 /// The nodes that run could not refuse it any more, and would all have to end.
 #[test]
 fn a_schema_under_which_the_data_is_too_large_ends_no_node() {
-    let mut program = Program::new(false);
-    program.database = DatabaseParams::default().with_segment_size_bytes(4 << 20);
+    let program = Program::with_segment(4 << 20);
     let mut nodes = program.start();
     let mut con = nodes[0].as_ref().unwrap().db.connect().unwrap();
     for hundred in 0..30_u32 {

@@ -24,6 +24,7 @@ mod node;
 mod operators;
 pub mod options;
 mod outputs;
+mod preparing;
 mod put_back;
 mod ranks;
 mod recovery;

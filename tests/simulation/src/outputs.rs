@@ -61,6 +61,8 @@ impl World {
                 self.start_job(slot, job);
                 Ok(())
             }
+            Output::Prepare(preparation) => self.prepare(slot, Some(&preparation)),
+            Output::EndPreparation => self.prepare(slot, None),
             Output::Called { id, result } => self.called(slot, id, result),
             Output::Fresh { .. } | Output::Outcome { .. } if !self.is_current_at(slot) => {
                 self.waits.answered_aside(&output);

@@ -10,7 +10,7 @@ mod shown;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_cluster::RanBatch;
-use quorate_cluster::replica::Input;
+use quorate_cluster::replica::{Input, Prepared};
 use quorate_consensus::Role;
 use quorate_engine::TransactionId;
 
@@ -46,6 +46,7 @@ pub(crate) enum Event {
     EndDoubt { slot: usize, life: u64 },
     Ran { slot: usize, life: u64, ran: Box<RanBatch> },
     Worked { slot: usize, life: u64, working: Working },
+    Prepared { slot: usize, life: u64, prepared: Box<Prepared> },
     Connect { a: usize, b: usize },
     Break { a: usize, b: usize, link: LinkId },
     LinkDown { slot: usize, peer: usize, link: LinkId },
@@ -214,6 +215,7 @@ impl World {
             Event::EndDoubt { slot, life } => self.end_doubt(slot, life),
             Event::Ran { slot, life, ran } => self.ran(slot, life, ran)?,
             Event::Worked { slot, life, working } => self.end_job(slot, life, working)?,
+            Event::Prepared { slot, life, prepared } => self.prepared(slot, life, prepared)?,
             Event::Connect { a, b } => self.connect(a, b)?,
             Event::Break { a, b, link } if self.network.link(a, b) == Some(link) => {
                 self.break_link(a, b, 20);

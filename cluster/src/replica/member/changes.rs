@@ -22,6 +22,9 @@ use super::renewal::REFUSALS_KEPT;
 /// release refuses because the text is not canonical.
 pub(super) const CHANGE: &str = "// A change of ";
 
+/// A change counts as being prepared for this long after the last sign of it, ms.
+const ACTIVE_MS: Ticks = 1000;
+
 /// A pending schema change.
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
@@ -38,6 +41,8 @@ pub(crate) struct ChangeRequest {
 pub(crate) enum Progress {
     /// The change is undecided as of this log index.
     Open(Index),
+    /// The nodes prepare this change, or another one that it waits for.
+    Preparing,
     /// The change is applied, at this log index or before.
     Done(Index),
     Refused(SchemaChangeError),
@@ -66,7 +71,8 @@ impl Replica {
     /// Checks the progress of a change and, if `asks`, sends the request to the leader. The next
     /// step returns the outputs.
     pub(crate) fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
-        let open = Progress::Open(self.applied());
+        let is_active = self.node.preparations.active_at.is_some_and(|at| now < at + ACTIVE_MS);
+        let open = if is_active { Progress::Preparing } else { Progress::Open(self.applied()) };
         let Stage::Member(member) = &mut self.stage else { return open };
         if self.node.applier.is_lent() {
             return open;
@@ -80,7 +86,10 @@ impl Replica {
         if let Some(error) = member.refusal_of(request.digest) {
             return Progress::Refused(error.clone().into());
         }
-        if node.applier.dictionary_digest() != request.from {
+        // The engine has a change before the lineage does, and it may be this one.
+        if node.applier.dictionary_digest() != request.from
+            && dictionary_digest(data) != request.from
+        {
             return Progress::Refused(SchemaChangeError::Stale);
         }
         if !asks {
@@ -104,12 +113,13 @@ impl Replica {
 }
 
 impl Member {
-    /// The leader logs a change. `asked` is the text after [`CHANGE`].
+    /// The leader prepares or logs a change. `request` begins with [`CHANGE`].
     pub(super) fn take_schema_change(
         &mut self,
         node: &mut Node,
-        asked: &str,
+        request: &str,
     ) -> Result<(), RefusalReason> {
+        let asked = request.strip_prefix(CHANGE).ok_or(RefusalReason::Malformed)?;
         let (head, text) = asked.split_once('\n').ok_or(RefusalReason::Malformed)?;
         let (from, condition) = read_head(head).ok_or(RefusalReason::Malformed)?;
         let tail = &self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?.tail;
@@ -117,17 +127,31 @@ impl Member {
         // No other schema change is in flight: the barrier defers requests until that is applied.
         let is_stale = from != node.applier.dictionary_digest()
             || condition.is_some_and(|condition| !node.applier.is_unwritten(condition, Some(tail)));
-        if is_stale || self.refusal_of(dictionary_digest(&wanted)).is_some() {
+        let digest = dictionary_digest(&wanted);
+        if let Some(error) = self.refusal_of(digest) {
+            self.tell_refusal(node, digest, error);
+            return Ok(());
+        }
+        if is_stale {
+            self.give_up_plan(node, digest);
             return Ok(()); // the requesting node finds the same once it has applied as much
         }
-        self.log_dictionary(node, &wanted, text)
+        self.log_dictionary(node, (&wanted, text), Some(request))
     }
 
     /// Remembers why the records could not be converted to a logged dictionary, for the node that
     /// requested it.
     pub(super) fn note_refusal(&mut self, wanted: &Dictionary, error: &EvolveError) {
-        self.renewal.refused_dictionaries.truncate(REFUSALS_KEPT - 1);
-        self.renewal.refused_dictionaries.push_front((dictionary_digest(wanted), error.clone()));
+        let digest = dictionary_digest(wanted);
+        self.renewal.just_refused = Some(digest);
+        self.remember_refusal(digest, error);
+    }
+
+    pub(super) fn remember_refusal(&mut self, digest: u128, error: &EvolveError) {
+        let refused = &mut self.renewal.refused_dictionaries;
+        refused.retain(|(known, _)| *known != digest);
+        refused.truncate(REFUSALS_KEPT - 1);
+        refused.push_front((digest, error.clone()));
     }
 
     fn refusal_of(&self, digest: u128) -> Option<&EvolveError> {

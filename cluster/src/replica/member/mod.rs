@@ -32,8 +32,10 @@ mod leading;
 mod log;
 mod losers;
 mod membership;
+mod notice;
 mod operators;
 mod outcomes;
+mod preparing;
 pub(super) mod ranks;
 mod reach;
 mod reads;
@@ -53,7 +55,7 @@ use quorate_consensus::{
 use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
 
 use super::api::NEVER;
-use super::message::{Genesis, PeerMessage, Standing};
+use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::Node;
 use super::planted::ReplicaBug;
 use super::roster::Roster;
@@ -350,6 +352,11 @@ impl Member {
                     self.admit(node);
                 }
             }
+            PeerMessage::Submit { term, request: Request::Renew(text), .. }
+                if notice::is_notice(&text) =>
+            {
+                self.take_notice(node, from, term, &text);
+            }
             PeerMessage::Submit { term, id, copy, request } => {
                 self.note_copy(from, id, copy);
                 self.request_from(node, from, term, id, request);
@@ -410,6 +417,7 @@ impl Member {
         if self.has_diverged() {
             return;
         }
+        self.settle_preparation(node);
         self.look_at_schema(node);
         if let Some(job) = self.make_wanted_images(node) {
             node.start(job);
@@ -460,6 +468,7 @@ impl Member {
             || self.reads.is_asking()
             || self.everywhere.is_waiting()
             || self.has_operator_requests()
+            || node.preparations.current.is_some()
             || !node.schema_settled;
         let round = if busy { self.last_round + ROUND_MS } else { NEVER };
         let deadline = node.pending.next_deadline().unwrap_or(NEVER);

@@ -5,6 +5,8 @@
 //!   every node converts its state at that index  <-- Item::Dictionary, the last of its window
 //! ```
 //!
+//! The nodes do the long work before the leader logs the change (`preparing`).
+//!
 //! The items after a schema change in the log use a dictionary that exists only once the change is
 //! applied: until then no node can read them or certify against them. So a leader logs nothing
 //! after a schema change that it has not applied, and defers all requests. If its log already has
@@ -18,8 +20,9 @@
 //!
 //! The request has no id and is repeated until its node sees the effect. Logging it twice does no
 //! harm, since a dictionary that was adopted before is not newer. The records can make a schema
-//! change impossible (two records share a key that is to be unique). All nodes find that alike when
-//! they apply it, and keep their schema; the node that asked ends and reports the reason.
+//! change impossible (two records share a key that is to be unique). The leader finds that while it
+//! prepares, or all nodes find it alike when they apply it, and keep their schema. The node that
+//! asked ends and reports the reason.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -39,18 +42,18 @@ use super::super::window::Item;
 use super::Member;
 use super::changes::CHANGE;
 use super::leading::Leading;
+use super::preparing::Plan;
 use crate::error::ClusterError;
 
 /// How often a node repeats its request to one leader, ms: a schema may be long.
 const REPEAT_MS: Ticks = 1000;
 
 /// For this long a leader does not check again whether the data fits into memory under a newer
-/// dictionary, ms: the check takes as long as the conversion.
+/// dictionary, ms: the check may take as long as a conversion.
 const LOOK_AGAIN_MS: Ticks = 60_000;
 
-/// A leader does not answer a request under which the data does not fit into memory. So a node that
-/// has asked this often checks that itself, once, and can say why it waits.
-const REQUESTS_BEFORE_CHECK: u32 = 3;
+/// A drop is followed by a checkpoint while the records take no more than this.
+const SMALL_BYTES: u64 = 16 << 20;
 
 /// How often a node reports its program's dictionary while the cluster's has more, ms.
 const TELL_MS: Ticks = 2000;
@@ -73,18 +76,18 @@ pub(super) const REFUSALS_KEPT: usize = 16;
 pub(super) struct Renewal {
     /// The term and the time of this node's last schema request.
     asked_dictionary: Option<(Term, Ticks)>,
-    /// How often this node has asked for the dictionary that its program needs.
-    requests: u32,
     /// The digest of a dictionary under which the data does not fit into memory, and when that was
     /// found.
     too_large: Option<(u128, Ticks)>,
-    /// The digests of the last logged dictionaries to which the records could not be converted,
+    /// The digests of the last dictionaries to which the records could not be converted,
     /// with the reasons.
     pub(super) refused_dictionaries: VecDeque<(u128, EvolveError)>,
     /// The end of the log at this node's first schema request. A later refusal is its answer.
     asked_behind: Option<EntryIndex>,
-    /// A schema change that drops something is applied, and a checkpoint is due.
+    /// A schema change that drops something is applied.
     has_dropped: bool,
+    /// The digest of a change that was just refused. Its preparation is of no more use.
+    pub(super) just_refused: Option<u128>,
 }
 
 /// A logged schema change between the reading of its item and the conversion of the records.
@@ -101,6 +104,8 @@ pub(super) struct Conversion {
 pub(super) struct Barrier {
     /// Nothing is logged until this log index is applied: see `deferred`.
     pub(super) index: Option<Index>,
+    /// The change that is being prepared, and is not logged yet.
+    pub(super) plan: Option<Plan>,
     /// The reported dictionaries of programs that need less than the cluster has, with the time of
     /// each report.
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
@@ -190,7 +195,8 @@ impl Member {
         let others = others.map(|(_, (_, program))| program);
         let programs: Vec<&Dictionary> = std::iter::once(&*node.brought).chain(others).collect();
         match node.lineage.without_unused(&programs) {
-            Some(wanted) => self.log_dictionary(node, &wanted, &wanted.to_ddl()),
+            // A later report logs it: a node may restart with another program meanwhile.
+            Some(wanted) => self.log_dictionary(node, (&wanted, &wanted.to_ddl()), None),
             None => Ok(()),
         }
     }
@@ -205,14 +211,6 @@ impl Member {
         // Entries that this node has not applied yet may already hold the change.
         if is_asked || !self.is_current() {
             return;
-        }
-        self.renewal.requests = self.renewal.requests.saturating_add(1);
-        if self.renewal.requests == REQUESTS_BEFORE_CHECK
-            && self.renewal.too_large.is_none()
-            && let Some((_, dictionary)) = node.lineage.next(wanted)
-            && !node.applier.has_room_to_renew(&Arc::new(dictionary))
-        {
-            self.renewal.too_large = Some((dictionary_digest(wanted), node.now));
         }
         self.renewal.asked_dictionary = Some((term, node.now));
         self.renewal.asked_behind.get_or_insert(self.core.last().0);
@@ -239,18 +237,20 @@ impl Member {
         if let Some(told) = text.strip_prefix(PROGRAM) {
             return self.note_program(node, told);
         }
-        if let Some(asked) = text.strip_prefix(CHANGE) {
-            return self.take_schema_change(node, asked);
+        if text.starts_with(CHANGE) {
+            return self.take_schema_change(node, text);
         }
         let wanted = parse(text).ok_or(RefusalReason::Malformed)?;
-        self.log_dictionary(node, &wanted, text)
+        self.log_dictionary(node, (&wanted, text), Some(text))
     }
 
+    /// Logs a change that is prepared. For any other change it begins the preparation, at the end
+    /// of which the leader takes `request` again.
     pub(super) fn log_dictionary(
         &mut self,
         node: &mut Node,
-        wanted: &Dictionary,
-        text: &str,
+        (wanted, text): (&Dictionary, &str),
+        request: Option<&str>,
     ) -> Result<(), RefusalReason> {
         // The requesting node finds the same once it has applied as much, or asks again.
         let Some((_, dictionary)) = node.lineage.next(wanted) else { return Ok(()) };
@@ -260,12 +260,10 @@ impl Member {
         let digest = dictionary_digest(wanted);
         let is_known = |(large, at)| large == digest && node.now < at + LOOK_AGAIN_MS;
         if self.renewal.too_large.is_some_and(is_known) {
+            self.tell_refusal(node, digest, &EvolveError::Memory);
             return Ok(());
         }
-        if !node.applier.has_room_to_renew(&Arc::new(dictionary)) {
-            // Every node would have to end.
-            warn!("the data does not fit into memory under the newer schema that a node brought");
-            self.renewal.too_large = Some((digest, node.now));
+        if !self.is_prepared(node, (digest, text), &dictionary, request) {
             return Ok(());
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
@@ -274,6 +272,28 @@ impl Member {
         leading.open.push(&Item::Dictionary(text));
         self.close_window(node);
         Ok(())
+    }
+
+    /// The leader, which may be this node, will not log the change to this dictionary.
+    pub(super) fn change_refused(&mut self, node: &mut Node, digest: u128, error: EvolveError) {
+        node.end_preparation(digest);
+        self.remember_refusal(digest, &error);
+        let is_own = || match node.lineage.judge(&node.brought) {
+            Verdict::Wants(wanted) => dictionary_digest(&wanted) == digest,
+            _ => false,
+        };
+        let is_awaited = !node.schema_settled && self.renewal.asked_behind.is_some() && is_own();
+        match error {
+            EvolveError::Memory if self.leading.is_some() => {
+                warn!("the data does not fit into memory under the newer schema that a node wants");
+                self.renewal.too_large = Some((digest, node.now));
+            }
+            EvolveError::Memory if is_awaited => {
+                self.renewal.too_large.get_or_insert((digest, node.now));
+            }
+            error if is_awaited => self.end = Some(Err(ClusterError::Schema(error))),
+            _ => {}
+        }
     }
 
     /// Reads a logged schema change, and returns the job that converts the state, if there are jobs
@@ -330,13 +350,18 @@ impl Member {
 
     /// Runs after every input: looks at the cluster's dictionary, and at the last change.
     pub(super) fn look_at_schema(&mut self, node: &mut Node) {
+        if let Some(digest) = self.renewal.just_refused.take() {
+            node.end_preparation(digest);
+        }
+        self.settle_preparation(node);
         if node.applier.is_lent() {
             return;
         }
         self.look_at_dictionary(node);
-        if std::mem::take(&mut self.renewal.has_dropped) {
+        if std::mem::take(&mut self.renewal.has_dropped) && node.applier.used_bytes() <= SMALL_BYTES
+        {
             // The first release cannot read such an item. With a checkpoint after it, this node's
-            // folder can be downgraded to that release.
+            // folder can be downgraded to that release. Much data waits for its next checkpoint.
             self.want_checkpoint();
         }
     }

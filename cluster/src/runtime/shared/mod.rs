@@ -312,6 +312,7 @@ impl Shared {
                 | Command::Verdict { .. }
                 | Command::Ran(_)
                 | Command::Worked(_)
+                | Command::Prepared(_)
                 | Command::Persisted { .. }
                 | Command::EndOfDoubt
                 | Command::CheckpointDue

@@ -330,6 +330,14 @@ impl Mini {
         }
     }
 
+    /// Does the preparation that waits at `node`, if one does.
+    pub fn finish_preparation(&mut self, node: usize) {
+        let this = &mut self.nodes[node];
+        let Some(preparation) = this.preparation.take() else { return };
+        let prepared = preparation.run(&this.database.applier(), &|| false);
+        self.step(node, Input::Prepared(prepared));
+    }
+
     /// Gives a node an input, and handles its outputs.
     pub fn step(&mut self, node: usize, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
@@ -355,6 +363,8 @@ impl Mini {
                 }
                 Output::Run(batch) => this.batches.push_back(batch),
                 Output::Work(job) => assert!(this.job.replace(job).is_none(), "two jobs"),
+                Output::Prepare(preparation) => this.prepare(Some(preparation)),
+                Output::EndPreparation => this.prepare(None),
                 Output::Through { id } => this.through.push(id),
                 Output::Settled { id, committed } => {
                     let before = this.settled.insert(id, committed);
@@ -385,6 +395,9 @@ impl Mini {
         }
         self.outputs = outputs;
         while !self.hold_batches && self.run_batch(node) {}
+        if !self.nodes[node].holds_preparations {
+            self.finish_preparation(node);
+        }
         let this = &self.nodes[node];
         if !this.stalled && (!this.queue.is_empty() || this.stored_early.is_some()) {
             assert!(self.store(node), "there is room");

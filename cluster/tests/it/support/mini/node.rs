@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_cluster::replica::{
-    Checkpoint, Job, Memory, Persist, Provenance, Replica, ReplicaSettings, origin_of,
+    Checkpoint, Job, Memory, Persist, Preparation, Provenance, Replica, ReplicaSettings, origin_of,
 };
 use quorate_cluster::storage::{Past, Storage, StorageParams};
 use quorate_cluster::{
@@ -93,6 +93,11 @@ pub struct MiniNode {
     /// Batches it wants run, while they are held.
     pub batches: VecDeque<CallBatch>,
     pub job: Option<Job>,
+    /// The schema change that it wants prepared, while `holds_preparations`.
+    pub preparation: Option<Preparation>,
+    pub holds_preparations: bool,
+    /// How many preparations it began, and whether the last one has not ended yet.
+    pub preparations: (u32, bool),
     /// The results of calls.
     pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
     /// How it ended.
@@ -166,6 +171,9 @@ impl MiniNode {
             clock_ms: 1_000,
             batches: VecDeque::new(),
             job: None,
+            preparation: None,
+            holds_preparations: false,
+            preparations: (0, false),
             called: BTreeMap::new(),
             finished: None,
             next_token: 0,
@@ -178,6 +186,15 @@ impl MiniNode {
         if let Some(storage) = self.storage.as_mut().filter(|_| must_wait) {
             self.stored_early = storage.store(&mut self.queue).unwrap();
         }
+    }
+
+    pub(super) fn prepare(&mut self, preparation: Option<Preparation>) {
+        if preparation.is_none() {
+            self.database.applier().abandon_renewal();
+        }
+        let begins = preparation.is_some();
+        self.preparations = (self.preparations.0 + u32::from(begins), begins);
+        self.preparation = preparation;
     }
 
     pub(super) fn remember(&mut self, memory: Memory) {
