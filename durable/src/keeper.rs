@@ -23,7 +23,7 @@ use crate::checkpoint::Checkpoint;
 use crate::checkpoints::Checkpoints;
 use crate::losers::{Loser, Losers};
 use crate::path::{Fate, Path, Waiting, after};
-use crate::renewal::{Renewal, SchemaFile};
+use crate::renewal::{Renewal, SchemaFile, dictionary_after, entry_of, weight_bytes};
 use crate::trouble::{PATIENCE, Trouble};
 use crate::{Durability, Mode};
 
@@ -63,6 +63,8 @@ pub struct Keeper {
     path: Arc<Path>,
     log: Arc<Mutex<Log>>,
     thread: Option<JoinHandle<()>>,
+    /// Locked during a schema change: the engine holds one preparation at a time.
+    renewing: Mutex<Applier>,
 }
 
 impl Keeper {
@@ -75,7 +77,7 @@ impl Keeper {
         let Files { log, checkpoints, grown_bytes } = files;
         let checkpoints = Checkpoints::new(checkpoints, (&log, grown_bytes), durability, &applier);
         let log = Arc::new(Mutex::new(log));
-        let now = Instant::now();
+        let (now, renewing) = (Instant::now(), Mutex::new(applier.clone()));
         let storing = Storing {
             path: Arc::clone(&path),
             applier,
@@ -98,13 +100,13 @@ impl Keeper {
         };
         let thread = thread::Builder::new().name("quorate-keeper".into());
         let thread = thread.spawn(move || storing.run())?;
-        Ok(Keeper { path, log, thread: Some(thread) })
+        Ok(Keeper { path, log, thread: Some(thread), renewing })
     }
 
     /// A keeper that stores nothing, and only reads its log for backups.
-    pub(crate) fn refusing(path: Arc<Path>, log: Log) -> Keeper {
+    pub(crate) fn refusing(path: Arc<Path>, applier: Applier, log: Log) -> Keeper {
         path.fail("the database was opened read-only".to_owned());
-        Keeper { path, log: Arc::new(Mutex::new(log)), thread: None }
+        Keeper { path, log: Arc::new(Mutex::new(log)), thread: None, renewing: Mutex::new(applier) }
     }
 }
 
@@ -121,7 +123,8 @@ impl Keeper {
     }
 
     /// Changes the schema to `to`, between two commits, if the current schema has the digest
-    /// `from`. Blocks until the change is on stable storage and visible.
+    /// `from`. Classes and fields keep their numbers. Blocks until the change is on stable storage
+    /// and visible. The long work is done in the calling thread, while commits go on.
     pub fn renew(&self, from: u128, to: Arc<Dictionary>) -> Result<Index, SchemaChangeError> {
         self.renew_if(from, to, None)
     }
@@ -133,12 +136,30 @@ impl Keeper {
         to: Arc<Dictionary>,
         condition: Option<Unwritten>,
     ) -> Result<Index, SchemaChangeError> {
-        let (answer, answered) = mpsc::sync_channel(1);
-        self.path.ask_renewal(Renewal { from, to, condition, answer });
-        answered.recv().unwrap_or_else(|_| {
+        let unavailable = || {
             let reason = self.trouble().unwrap_or_else(|| "the database is closed".to_owned());
-            Err(SchemaChangeError::Unavailable { reason })
-        })
+            SchemaChangeError::Unavailable { reason }
+        };
+        let applier = self.renewing.lock();
+        if self.thread.is_none() {
+            return Err(unavailable());
+        }
+        if applier.dictionary_digest() != from {
+            return Err(SchemaChangeError::Stale);
+        }
+        let entry = entry_of(&to);
+        let to = Arc::new(dictionary_after(applier.dictionary(), &entry).ok_or_else(|| {
+            let reason = "the schema would exceed its limits of size or of names".to_owned();
+            SchemaChangeError::Unsupported { reason }
+        })?);
+        let weight_bytes = weight_bytes(&applier, &entry, &to);
+        let prepared = applier.prepare_renewal(&to, &|| self.path.is_closed());
+        let renewed = prepared.map_err(SchemaChangeError::from).and_then(|()| {
+            let (answer, answered) = mpsc::sync_channel(1);
+            self.path.ask_renewal(Renewal { from, entry, to, weight_bytes, condition, answer });
+            answered.recv().unwrap_or_else(|_| Err(unavailable()))
+        });
+        renewed.inspect_err(|_| applier.abandon_renewal())
     }
 
     /// Blocks until all commits that are visible now are on stable storage.
@@ -211,6 +232,13 @@ struct Undecided {
     waiting: Vec<Waiting>,
 }
 
+/// A write or its sync failed.
+struct Unstored {
+    error: LogError,
+    /// The log has the entries, and they may be on disk.
+    is_logged: bool,
+}
+
 impl Storing {
     fn run(mut self) {
         while let Some(mut waiting) = self.path.take(self.wake_at()) {
@@ -241,28 +269,43 @@ impl Storing {
         }
     }
 
+    /// Makes a prepared schema change, in the steps of [`crate::renewal`].
     fn renew(&mut self, renewal: &Renewal) -> Result<Index, SchemaChangeError> {
-        let Renewal { from, to, condition, .. } = renewal;
-        self.look_at_checkpoint(true);
+        let Renewal { from, entry, to, condition, .. } = renewal;
+        let unavailable = |reason: String| SchemaChangeError::Unavailable { reason };
         // The sync also decides commits in doubt, which were written under the old schema.
-        if self.has_failed || self.sync().is_err() || !self.checkpoints.are_both_idle() {
-            let reason = self.path.trouble().unwrap_or_else(|| "a checkpoint failed".to_owned());
-            return Err(SchemaChangeError::Unavailable { reason });
+        let is_synced = !self.has_failed && self.sync().is_ok();
+        if !is_synced || self.has_failed {
+            return Err(unavailable(self.path.trouble().unwrap_or_else(|| "a sync failed".into())));
         }
-        if self.has_failed
-            || self.applier.dictionary_digest() != *from
+        if !self.schema.schema.may_change() {
+            return Err(unavailable("checkpoints keep failing; make room on their disk".into()));
+        }
+        if self.applier.dictionary_digest() != *from
             || condition.is_some_and(|condition| !self.applier.is_unwritten(condition, None))
         {
             return Err(SchemaChangeError::Stale);
         }
-        let parts = (&self.applier, &mut *self.log.lock(), &mut self.checkpoints);
-        let renewed = self.schema.renew(parts, to);
-        if let Err(error @ SchemaChangeError::InDoubt { .. }) = &renewed {
+        self.applier.expect_local_room(to)?;
+        let index = self.applier.applied().next();
+        let written = self.append(index, &[Entry { term: 0, bytes: entry }]);
+        if let Err(error) = written.and_then(|()| self.log.lock().sync()) {
+            self.worry(&error);
+            return Err(unavailable(error.to_string()));
+        }
+        self.applier.renew(index, to)?;
+        let kept = self.schema.renew(&mut self.log.lock(), to, index);
+        if let Err(error) = kept {
             error!(%error, "nothing can be stored any more");
             self.has_failed = true;
             self.path.fail("a change of the schema was not completed".to_owned());
+            let reason = format!("{error}; the database stores nothing until it is opened again");
+            return Err(SchemaChangeError::InDoubt { reason });
         }
-        renewed
+        self.applier.publish();
+        self.checkpoints.grown(renewal.weight_bytes);
+        info!(index = index.0, "the schema change is applied to the data");
+        Ok(index)
     }
 
     /// When to wake up even if no commit arrives.
@@ -376,14 +419,14 @@ impl Storing {
             return admitted;
         }
         let written = self.write(first, &admitted);
-        let Err(error) = written else {
+        let Err(Unstored { error, is_logged }) = written else {
             self.relax();
             self.show(first, &admitted);
             self.mark_now_and_then();
             return Vec::new();
         };
         self.worry(&error);
-        if self.log.lock().range().1 <= first.0 {
+        if !is_logged {
             return self.put_off(admitted, &error);
         }
         if self.has_failed {
@@ -502,23 +545,31 @@ impl Storing {
         }
     }
 
-    fn write(&mut self, first: Index, admitted: &[Waiting]) -> Result<(), LogError> {
+    fn write(&mut self, first: Index, admitted: &[Waiting]) -> Result<(), Unstored> {
         let write_sets = admitted.iter().map(|waiting| &*waiting.submission.write_set);
         let entries: Vec<Entry<'_>> = write_sets.map(|bytes| Entry { term: 0, bytes }).collect();
-        let mut log = self.log.lock();
-        if log.range().1 < first.0 {
-            // A power cut lost the end of the log, and a checkpoint covers the gap.
-            log.begin_anew(first.0, &entries)?;
-        } else {
-            log.append(first.0, &entries)?;
-        }
+        // The log's end does not tell: it may have the void entry of a schema change there.
+        self.append(first, &entries).map_err(|error| Unstored {
+            is_logged: matches!(error, LogError::Unsure { .. }),
+            error,
+        })?;
         let bytes = entries.iter().map(|entry| entry.bytes.len() as u64).sum();
         self.checkpoints.grown(bytes);
         if self.mode == Mode::Sync {
-            return log.sync();
+            return self.log.lock().sync().map_err(|error| Unstored { error, is_logged: true });
         }
         self.unsynced_since.get_or_insert_with(Instant::now);
         Ok(())
+    }
+
+    fn append(&self, first: Index, entries: &[Entry<'_>]) -> Result<(), LogError> {
+        let mut log = self.log.lock();
+        if log.range().1 < first.0 {
+            // A power cut lost the end of the log, and a checkpoint covers the gap.
+            log.begin_anew(first.0, entries)
+        } else {
+            log.append(first.0, entries)
+        }
     }
 
     fn mark_now_and_then(&mut self) {
@@ -557,10 +608,12 @@ impl Storing {
     fn look_at_checkpoint(&mut self, is_end: bool) {
         if let Some(needless) = self.checkpoints.take_back(is_end).filter(|_| !self.has_failed) {
             self.log.lock().release(needless.0);
+            self.schema.schema.release(needless);
             let _ = self.sync(); // it counts from the next sync on that succeeds
         }
         // Sync first: a checkpoint must not hold commits that the log may lose.
         if !is_end && !self.has_failed && self.checkpoints.is_due() && self.sync().is_ok() {
+            self.schema.schema.note_checkpoint();
             self.checkpoints.begin(&self.applier);
         }
     }

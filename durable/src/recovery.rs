@@ -8,10 +8,10 @@ use quorate_log::{Disk, Folder, Home, Log, LogError, ReadFolder, Recovered};
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::{Checkpoint, pieces_of};
 use crate::keeper::{Files, Keeper};
 use crate::path::Path;
-use crate::renewal::SchemaFile;
+use crate::renewal::{SchemaFile, dictionary_after, end_of, is_change, weight_bytes};
 use crate::restore::UNFINISHED;
 use crate::schema::{Schema, check_positions};
 use crate::{Durability, DurableError};
@@ -79,7 +79,8 @@ pub fn open_read_only(
     Home::existing(&folder.join(LOG)).map_err(DurableError::of_folder(folder, LOG))?;
     let loaded = load(name, dictionary, params, durability, Disks::read(folder)?);
     let Loaded { path, database, files, .. } = loaded.map_err(|why| in_folder(why, durability))?;
-    Ok((database, Keeper::refusing(path, files.log)))
+    let keeper = Keeper::refusing(path, database.applier(), files.log);
+    Ok((database, keeper))
 }
 
 fn in_folder(error: DurableError, durability: &Durability) -> DurableError {
@@ -137,7 +138,7 @@ pub fn open_on(
     disks: Disks,
 ) -> Result<(Database, Keeper), DurableError> {
     let disk = Arc::clone(&disks.log);
-    let Loaded { path, database, mut files, recovered, schema, now } =
+    let Loaded { path, database, mut files, recovered, schema, mut now } =
         load(name, dictionary, params, durability, disks)?;
     let (applier, since) = (database.applier(), now.since);
     let is_newer = schema.as_ref().is_some_and(|schema| schema.since < since);
@@ -146,8 +147,13 @@ pub fn open_on(
     if is_newer {
         write_checkpoint(&applier, &mut files)?;
     }
+    let beginning = (files.log.range().0 == 1).then_some(Index(0));
+    let starts = files.checkpoints.iter().filter_map(|checkpoint| checkpoint.index);
+    now.keep_starts(&starts.chain(beginning).collect::<Vec<_>>());
     now.keep(schema.as_ref(), &*disk, &mut files.log, &recovered.state)?;
-    if since > Index(0) && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none()) {
+    if now.earliest() > Index(0)
+        && files.checkpoints.iter().any(|checkpoint| checkpoint.index.is_none())
+    {
         // The log is useless before the schema change, so both checkpoints must be newer.
         files.grown_bytes = u64::MAX;
     }
@@ -246,7 +252,7 @@ fn take_in(
     let applier = database.applier();
     let Some(schema) = schema else { return Ok(Index(0)) }; // there is nothing yet
     if dictionary_digest(&schema.dictionary) == dictionary_digest(database.dictionary()) {
-        recover(&applier, files, schema.since)?;
+        recover(&applier, files, schema)?;
         return Ok(schema.since);
     }
     if schema.since == Index(0) && is_empty(files) {
@@ -269,7 +275,7 @@ fn evolve(database: &Database, files: &mut Files, schema: &Schema) -> Result<Ind
     let (params, nobody) = (database.params().clone(), Arc::new(Path::new(0)));
     let dictionary = schema.dictionary.clone();
     let older = Database::open_with(database.name(), dictionary, params, nobody)?.applier();
-    recover(&older, files, schema.since)?;
+    recover(&older, files, schema)?;
     let index = older.applied().next();
     let applier = database.applier();
     let evolved = applier.evolve(&older.image_stream(), index)?;
@@ -289,21 +295,28 @@ fn write_checkpoint(applier: &Applier, files: &mut Files) -> Result<(), LogError
     Ok(())
 }
 
-/// Loads the newest checkpoint, and then the log. Data before `since` has another schema.
-fn recover(applier: &Applier, files: &mut Files, since: Index) -> Result<(), DurableError> {
-    install(applier, &mut files.checkpoints, (files.log.range().0, since))?;
-    files.grown_bytes = apply(applier, &files.log)?;
+/// Loads the newest checkpoint, and then the log, into a database of the folder's schema.
+fn recover(applier: &Applier, files: &mut Files, schema: &Schema) -> Result<(), DurableError> {
+    let digest = applier.dictionary_digest();
+    install(applier, &mut files.checkpoints, files.log.range().0, schema)?;
+    files.grown_bytes = apply(applier, &files.log, schema.since)?;
+    let index = applier.applied();
+    if index < schema.since || applier.dictionary_digest() != digest {
+        let why = format!("the log ends at {index}, without the schema change at {}", schema.since);
+        return Err(DurableError::Unfit { why });
+    }
     Ok(())
 }
 
-/// Loads the newest intact checkpoint from which the log continues.
+/// Loads the newest intact checkpoint from which the log continues, which begins at `first`.
 fn install(
     applier: &Applier,
     checkpoints: &mut [Checkpoint; 2],
-    (first, since): (u64, Index),
+    first: u64,
+    schema: &Schema,
 ) -> Result<(), DurableError> {
     for checkpoint in &mut *checkpoints {
-        checkpoint.index = checkpoint.index.filter(|index| *index >= since);
+        checkpoint.index = checkpoint.index.filter(|index| schema.covers(*index));
     }
     let mut by_age: Vec<&mut Checkpoint> = checkpoints.iter_mut().collect();
     by_age.sort_by_key(|checkpoint| std::cmp::Reverse(checkpoint.index));
@@ -312,7 +325,7 @@ fn install(
         let Some(index) = checkpoint.index.filter(|index| first <= index.next().0) else {
             continue;
         };
-        match checkpoint.install(applier) {
+        match take_schema_at(applier, schema, index).and_then(|()| checkpoint.install(applier)) {
             Ok(_) => return Ok(()),
             Err(error) => {
                 warn!(index = index.0, %error, "a checkpoint cannot be used");
@@ -321,28 +334,68 @@ fn install(
             }
         }
     }
-    if (first, since) == (1, Index(0)) {
-        Ok(())
+    if first == 1 && schema.covers(Index(0)) {
+        take_schema_at(applier, schema, Index(0))
     } else {
         Err(DurableError::NoCheckpoint { first, why })
     }
 }
 
-/// Applies the log's entries after the checkpoint; returns their size in bytes.
-fn apply(applier: &Applier, log: &Log) -> Result<u64, DurableError> {
-    let (mut bytes, mut unread) = (0, Ok(()));
-    let first = applier.applied().next().0;
-    let write_sets = log.entries(first).zip(first..).map_while(|(entry, next)| {
-        let (index, _, write_set) = entry.map_err(|error| unread = Err(error)).ok()?;
-        assert_eq!(index, next, "the log has no gaps");
-        bytes += write_set.len() as u64;
-        Some(write_set)
-    });
-    applier.replay_all(write_sets).map_err(|error| DurableError::Unfit {
-        why: format!("{}: {error}", applier.applied().next().0),
-    })?;
-    unread?;
+/// Gives an empty database the schema that the data had at `index`.
+fn take_schema_at(applier: &Applier, schema: &Schema, index: Index) -> Result<(), DurableError> {
+    let dictionary = schema.dictionary_at(index).ok_or(DurableError::Newer)?;
+    if dictionary_digest(&dictionary) == applier.dictionary_digest() {
+        return Ok(());
+    }
+    let database = applier.database();
+    let empty = Database::open(database.name(), dictionary, database.params().clone())?.applier();
+    let mut builder = applier.image_builder_of(Arc::clone(empty.dictionary()));
+    pieces_of(empty.image_stream()).try_for_each(|piece| builder.push(piece.as_ref()))?;
+    applier.adopt_built(builder)?;
+    Ok(())
+}
+
+/// Applies the log's entries after the checkpoint; returns their size in bytes. The newest schema
+/// change is at `since`.
+fn apply(applier: &Applier, log: &Log, since: Index) -> Result<u64, DurableError> {
+    let (next, end) = (applier.applied().next().0, end_of(log, since));
+    let (mut entries, mut bytes) = ((next..end).zip(log.entries(next)), 0);
+    loop {
+        let mut stop = Ok(None);
+        let write_sets = entries.by_ref().map_while(|(expected, entry)| {
+            let (index, _, entry) = entry.map_err(|error| stop = Err(error)).ok()?;
+            assert_eq!(index, expected, "the log has no gaps");
+            if is_change(&entry) {
+                stop = Ok(Some((Index(index), entry)));
+                return None;
+            }
+            bytes += entry.len() as u64;
+            Some(entry)
+        });
+        applier.replay_all(write_sets).map_err(|error| DurableError::Unfit {
+            why: format!("{}: {error}", applier.applied().next().0),
+        })?;
+        let Some((index, entry)) = stop? else { break };
+        bytes += change(applier, index, &entry, since)?;
+    }
     // Publish only now: published data would be copied before each change.
     applier.publish();
+    Ok(bytes)
+}
+
+/// Makes a logged schema change again; returns its weight in bytes.
+fn change(
+    applier: &Applier,
+    index: Index,
+    entry: &[u8],
+    since: Index,
+) -> Result<u64, DurableError> {
+    if index > since {
+        return Err(DurableError::NoSchema); // commits follow it, so the file is outdated
+    }
+    let to = Arc::new(dictionary_after(applier.dictionary(), entry).ok_or(DurableError::Newer)?);
+    let bytes = weight_bytes(applier, entry, &to);
+    applier.renew(index, &to)?;
+    applier.publish(); // frees the state before it
     Ok(bytes)
 }

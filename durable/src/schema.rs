@@ -10,14 +10,16 @@
 //!
 //! After the schema, a comment may list the newest program's names for renamed classes and fields
 //! ([`Dictionary::to_kept_ddl`]). Another comment lists the programs that have opened the data
-//! (`programs`).
+//! (`programs`), and further ones have the schemas of older checkpoints (`earlier`).
 //!
-//! The file is replaced atomically, and a schema change takes effect at that moment. A checkpoint
-//! under the new schema exists by then, and nothing older than `since` is read any more.
+//! The file is replaced atomically, and a schema change takes effect at that moment. A change
+//! at opening has written a checkpoint under the new schema by then, and nothing older is read any
+//! more. A change while the database is open has its entry in the log (`renewal`).
 //!
 //! The log's state holds a digest of the same schema. If the file is damaged, a program with that
 //! schema can still open the data.
 
+mod earlier;
 mod positions;
 mod programs;
 
@@ -29,6 +31,7 @@ use quorate_schema::{Dictionary, MAX_DDL_BYTES};
 use tracing::warn;
 
 use crate::DurableError;
+use earlier::{EARLIER_MAX, Earlier};
 pub(crate) use positions::check_positions;
 use programs::Programs;
 
@@ -38,8 +41,8 @@ const NAME: &str = "schema";
 const HEAD: &str = "// Kept by the database: do not change. Since ";
 const CHECKSUM: &str = ", checksum ";
 
-/// The longest file: the text, and the line before it.
-const MAX_BYTES: u64 = MAX_DDL_BYTES as u64 + 128;
+/// No file is longer: the text, and the earlier ones, which take less than twice their length.
+const MAX_BYTES: u64 = (MAX_DDL_BYTES as u64 + 128) * (1 + 2 * EARLIER_MAX as u64);
 
 /// The content of the schema file.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +51,10 @@ pub(crate) struct Schema {
     /// Data from this log index on has this schema; 0 if all data has.
     pub(crate) since: Index,
     programs: Programs,
+    /// The oldest first.
+    earlier: Vec<Earlier>,
+    /// A checkpoint, or the beginning of the log, may have this schema.
+    is_a_start: bool,
     /// False if the file is lost and only the log's digest confirms the schema.
     is_in_file: bool,
 }
@@ -60,14 +67,17 @@ impl Schema {
         state: &[u8],
         wanted: &Dictionary,
     ) -> Result<Option<Schema>, DurableError> {
-        Ok(Schema::kept(disk)?.or_else(|| remembered(state, wanted)))
+        // The state is saved after the file, so a file that is behind it is an outdated copy.
+        let since = since_of(state.get(16..).unwrap_or(&[]));
+        let kept = Schema::kept(disk)?.filter(|kept| kept.since >= since);
+        Ok(kept.or_else(|| remembered(state, wanted)))
     }
 
     /// The error for data of an unknown schema.
     pub(crate) fn missing(disk: &dyn Disk) -> DurableError {
         let text = read(disk).ok().flatten();
-        let is_whole = text.as_deref().and_then(parts).is_some();
-        if is_whole { DurableError::Newer } else { DurableError::NoSchema }
+        let is_newer = text.is_some_and(|text| parts(&text).is_some() && parse(&text).is_none());
+        if is_newer { DurableError::Newer } else { DurableError::NoSchema }
     }
 
     /// The schema in the file; `None` if the file is missing or unreadable.
@@ -88,8 +98,55 @@ impl Schema {
 
     /// The schema `dictionary`, which applies from log index `since` on.
     pub(crate) fn new(dictionary: &Dictionary, since: Index) -> Schema {
-        let programs = Programs::only(dictionary);
-        Schema { dictionary: dictionary.clone(), since, programs, is_in_file: true }
+        let (programs, dictionary) = (Programs::only(dictionary), dictionary.clone());
+        Schema { dictionary, since, programs, earlier: vec![], is_a_start: true, is_in_file: true }
+    }
+
+    /// True if opening can start from the state at `index`, because its schema is known.
+    pub(crate) fn covers(&self, index: Index) -> bool {
+        index >= self.since || self.earlier.iter().any(|earlier| earlier.covers(index))
+    }
+
+    /// The oldest log index that [`Schema::covers`].
+    pub(crate) fn earliest(&self) -> Index {
+        self.earlier.first().map_or(self.since, |earlier| earlier.since)
+    }
+
+    /// The schema of the state at `index`, if it is known.
+    pub(crate) fn dictionary_at(&self, index: Index) -> Option<Dictionary> {
+        match self.earlier.iter().find(|earlier| earlier.covers(index)) {
+            Some(earlier) => earlier.dictionary(),
+            None => (index >= self.since).then(|| self.dictionary.clone()),
+        }
+    }
+
+    /// Keeps only the earlier schemas of these log indexes: all that opening can start from.
+    pub(crate) fn keep_starts(&mut self, starts: &[Index]) {
+        self.earlier.retain(|earlier| starts.iter().any(|start| earlier.covers(*start)));
+        self.is_a_start = starts.iter().any(|start| *start >= self.since);
+    }
+
+    /// A checkpoint begins under this schema.
+    pub(crate) fn note_checkpoint(&mut self) {
+        self.is_a_start = true;
+    }
+
+    /// Forgets the schemas before `index`, that of the older checkpoint.
+    pub(crate) fn release(&mut self, index: Index) {
+        self.earlier.retain(|earlier| earlier.until > index);
+    }
+
+    /// False if a change would have to remember too many earlier schemas.
+    pub(crate) fn may_change(&self) -> bool {
+        !self.is_a_start || self.earlier.len() < EARLIER_MAX
+    }
+
+    /// The newest earlier schema from which `index` is reached, as if it were the present one.
+    pub(crate) fn taken_back(&self, index: Index) -> Option<Schema> {
+        let at = self.earlier.iter().rposition(|earlier| earlier.since <= index)?;
+        let (dictionary, since) = (self.earlier[at].dictionary()?, self.earlier[at].since);
+        let (programs, earlier) = (self.programs.clone(), self.earlier[..at].to_vec());
+        Some(Schema { programs, earlier, ..Schema::new(&dictionary, since) })
     }
 
     /// The schema with which a program opens the data: see [`Dictionary::for_program`]. A program
@@ -114,18 +171,24 @@ impl Schema {
     /// Records that `program` opened the data; `before` is the schema that was found on disk.
     pub(crate) fn opened_by(self, program: &Dictionary, before: Option<&Schema>) -> Schema {
         let programs = before.map(|before| before.programs.and(program));
-        Schema { programs: programs.unwrap_or_else(|| Programs::only(program)), ..self }
+        let unchanged = before.filter(|before| before.since == self.since);
+        let earlier = unchanged.map(|before| before.earlier.clone()).unwrap_or_default();
+        Schema { programs: programs.unwrap_or_else(|| Programs::only(program)), earlier, ..self }
     }
 
     /// The schema after a change while the database is open.
     pub(crate) fn changed(&self, dictionary: &Dictionary, since: Index) -> Schema {
         // Without its `drop` words, which would drop a later field of that name.
         let dictionary = dictionary.as_stored().seen_by(dictionary);
-        Schema { dictionary, since, programs: self.programs.clone(), is_in_file: true }
+        let (programs, mut earlier) = (self.programs.clone(), self.earlier.clone());
+        earlier.extend(self.is_a_start.then(|| Earlier::new(&self.dictionary, self.since, since)));
+        Schema { dictionary, since, programs, earlier, is_a_start: false, is_in_file: true }
     }
 
     fn text(&self) -> String {
-        self.programs.named_in(self.dictionary.to_kept_ddl(), &self.dictionary)
+        let mut text = self.programs.named_in(self.dictionary.to_kept_ddl(), &self.dictionary);
+        self.earlier.iter().for_each(|earlier| earlier.append_to(&mut text));
+        text
     }
 
     /// Stores this schema in place of `found`. Blocks until it is on stable storage; a power cut
@@ -166,9 +229,10 @@ fn read(disk: &dyn Disk) -> io::Result<Option<Vec<u8>>> {
 /// Reads the file; none if it is damaged, or this release cannot read it.
 fn parse(file: &[u8]) -> Option<Schema> {
     let (since, text) = parts(file)?;
+    let (text, earlier) = earlier::split(text)?;
     let dictionary = Dictionary::parse(text).ok()?;
     let programs = Programs::read(text, &dictionary);
-    Some(Schema { dictionary, since, programs, is_in_file: true })
+    Some(Schema { dictionary, since, programs, earlier, is_a_start: true, is_in_file: true })
 }
 
 /// The file's `since` and its schema text; `None` if the file is damaged.

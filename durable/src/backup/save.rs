@@ -10,6 +10,7 @@ use tracing::warn;
 use super::frame::{FrameWriter, Kind};
 use super::{BackupError, BackupInfo};
 use crate::Keeper;
+use crate::renewal::is_change;
 
 /// How much of the image is read at once.
 const PIECE_OBJECTS: usize = 1 << 14;
@@ -90,12 +91,13 @@ pub fn backup_since(
         }
         for (found, write_set) in entries.into_iter().take_while(|(found, _)| *found <= index.0) {
             next = Index(found + 1);
-            if !write_set.is_empty() {
+            if !write_set.is_empty() && !is_change(&write_set) {
                 put_write_set(&mut frames, Index(found), &write_set)?;
             } else if Index(found) == since {
                 put_id(&mut frames, database, since)?;
             } else {
-                // An empty entry stands for the backup from which the database was restored.
+                // An empty entry stands for the backup from which the database was restored. An
+                // increment does not reach across that, nor across a schema change.
                 return Err(BackupError::TooOld { since, first: next });
             }
         }

@@ -29,6 +29,7 @@ use thiserror::Error;
 
 use crate::checkpoint::Checkpoint;
 use crate::recovery::{Disks, PARTS, is_of_database};
+use crate::renewal::end_of;
 use crate::restore::UNFINISHED;
 use crate::schema::Schema;
 use crate::{Durability, DurableError};
@@ -146,9 +147,10 @@ struct Survey {
     /// Unbroken parts of the log, the newest first.
     parts: Vec<Log>,
     checkpoints: [CheckpointFound; 2],
-    /// The log index of the last schema change. Older data has another schema and cannot serve as a
-    /// start.
+    /// The log index of the last schema change. Older data can serve as a start only if the schema
+    /// file still has its schema.
     since: Index,
+    schema: Option<Schema>,
 }
 
 /// A path from a checkpoint, or from the beginning, along a part of the log.
@@ -185,12 +187,12 @@ impl Survey {
             return Err(DoctorError::OtherKind);
         }
         let since = Schema::since(&*disks.log, parts.first().map_or(&[], |part| part.state()))?;
-        Ok(Survey { log_damage, parts, checkpoints, since })
+        Ok(Survey { log_damage, parts, checkpoints, since, schema: Schema::kept(&*disks.log)? })
     }
 
     fn examination(self) -> Examination {
         let verdict = self.verdict();
-        let logged = self.parts.iter().rev().filter_map(logged).collect();
+        let logged = self.parts.iter().rev().filter_map(|part| logged(part, self.since)).collect();
         let Survey { log_damage, checkpoints, .. } = self;
         Examination { log_damage, logged, checkpoints, verdict }
     }
@@ -202,7 +204,9 @@ impl Survey {
         let has_damage = self.checkpoints.iter().any(|checkpoint| checkpoint.damage.is_some());
         match self.furthest() {
             None => Verdict::Lost,
-            Some(Way { index, part: Some(_) }) if self.log_damage.is_none() => {
+            Some(Way { index, part: Some(_) })
+                if self.log_damage.is_none() && index >= self.since =>
+            {
                 if has_damage {
                     Verdict::Usable(index)
                 } else {
@@ -218,21 +222,24 @@ impl Survey {
         let whole = self.checkpoints.iter().filter_map(|checkpoint| checkpoint.index);
         let along = |from: Index| {
             let reached = self.parts.iter().enumerate().rev().filter_map(move |(part, log)| {
-                let (first, end) = log.range();
+                let (first, end) = (log.range().0, end_of(log, self.since));
                 let index = Index(from.0.max(end - 1));
                 (first <= from.next().0).then_some(Way { index, part: Some(part) })
             });
             let stays = (from > Index(0)).then_some(Way { index: from, part: None });
             reached.chain(stays)
         };
-        let ways = whole.chain([Index(0)]).filter(|from| *from >= self.since).flat_map(along);
+        let is_known = |from: &Index| {
+            *from >= self.since || self.schema.as_ref().is_some_and(|schema| schema.covers(*from))
+        };
+        let ways = whole.chain([Index(0)]).filter(is_known).flat_map(along);
         ways.max_by_key(|way| (way.index, way.part.is_some(), std::cmp::Reverse(way.part)))
     }
 }
 
 /// The first and the last transaction of a log, if it has any.
-fn logged(log: &Log) -> Option<(Index, Index)> {
-    let (mut first, end) = log.range();
+fn logged(log: &Log, since: Index) -> Option<(Index, Index)> {
+    let (mut first, end) = (log.range().0, end_of(log, since));
     // An empty entry stands for the backup from which the database was restored.
     if let Some(Ok((_, _, bytes))) = log.entries(first).next() {
         first += u64::from(bytes.is_empty());

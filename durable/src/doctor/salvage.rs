@@ -8,6 +8,8 @@ use quorate_log::{Disk, Entry, Log, LogError, Params};
 
 use super::{DoctorError, Survey, Verdict, Way, closed, logged};
 use crate::recovery::{Disks, LOG};
+use crate::renewal::{dictionary_after, is_change};
+use crate::schema::Schema;
 
 /// The folder of the new log, until it is in place.
 const NEW: &str = "log.salvaged";
@@ -76,18 +78,37 @@ fn save(survey: &Survey, old: &Disks, new: Arc<dyn Disk>) -> Result<Salvaged, Do
     let way = survey.furthest().filter(|_| survey.verdict() != Verdict::Unfinished);
     let Way { index, part } = way.ok_or(DoctorError::NothingLeft)?;
     Log::copy_others(&*old.log, &*new)?;
-    let mut log = Log::open_or_begin(new, Params { file_bytes: FILE_BYTES, ..Params::default() })?;
-    match part.map(|part| &survey.parts[part]).filter(|part| part.range().1 > index.0) {
+    let params = Params { file_bytes: FILE_BYTES, ..Params::default() };
+    let mut log = Log::open_or_begin(Arc::clone(&new), params)?;
+    let part = part.map(|part| &survey.parts[part]).filter(|part| part.range().1 > index.0);
+    match part {
         Some(part) => copy(part, &mut log)?,
         // Only the checkpoint is left, and the log must not look as if it began at the start.
         None => log.begin_anew(index.0, &[Entry { term: 0, bytes: &[] }])?,
     }
     log.sync()?;
-    log.save_state(survey.parts.first().map_or(&[], |part| part.state()))?;
+    match survey.schema.as_ref().filter(|schema| index < schema.since) {
+        Some(newer) => schema_at(newer, part, index)?.keep(None, &*new, &mut log, &[])?,
+        None => log.save_state(survey.parts.first().map_or(&[], |part| part.state()))?,
+    }
     let behind =
         |(first, last): (Index, Index)| (last > index).then_some((first.max(index.next()), last));
-    let given_up = survey.parts.iter().rev().filter_map(logged).filter_map(behind).collect();
-    Ok(Salvaged { index, given_up, aside: Vec::new() })
+    let logged = survey.parts.iter().rev().filter_map(|part| logged(part, survey.since));
+    Ok(Salvaged { index, given_up: logged.filter_map(behind).collect(), aside: Vec::new() })
+}
+
+/// The schema at `index`, if the changes after it are given up.
+fn schema_at(newer: &Schema, part: Option<&Log>, index: Index) -> Result<Schema, DoctorError> {
+    let mut schema = newer.taken_back(index).ok_or(DoctorError::NothingLeft)?;
+    let Some(part) = part else { return Ok(schema) };
+    for entry in part.entries(part.range().0.max(schema.since.next().0)) {
+        let (at, _, entry) = entry?;
+        if at <= index.0 && is_change(&entry) {
+            let to = dictionary_after(&schema.dictionary, &entry);
+            schema = schema.changed(&to.ok_or(DoctorError::NothingLeft)?, Index(at));
+        }
+    }
+    Ok(schema)
 }
 
 fn copy(from: &Log, to: &mut Log) -> Result<(), LogError> {

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod backups;
+mod changes;
 mod checkpoints;
 mod doctor;
 mod fixtures;
