@@ -29,20 +29,21 @@ pub struct Preparation {
 #[derive(Clone, Debug)]
 pub struct Prepared {
     number: u64,
-    result: Result<(), EvolveError>,
+    has_room: bool,
 }
 
 impl Preparation {
     /// Does the work, and blocks meanwhile. `is_cancelled` should become true with the replica's
     /// next [`Output::Prepare`] or [`Output::EndPreparation`].
     pub fn run(&self, applier: &Applier, is_cancelled: &dyn Fn() -> bool) -> Prepared {
+        // Records that do not fit are found when the change is applied, alike on all nodes.
         let result = applier.prepare_renewal(&self.dictionary, is_cancelled);
-        Prepared { number: self.number, result }
+        Prepared { number: self.number, has_room: result != Err(EvolveError::Memory) }
     }
 
     /// The result if the system has no thread for the work.
     pub(crate) fn without_thread(&self) -> Prepared {
-        Prepared { number: self.number, result: Err(EvolveError::Memory) }
+        Prepared { number: self.number, has_room: false }
     }
 }
 
@@ -64,8 +65,8 @@ pub(super) struct Current {
     /// The [`Lineage::newest`](super::Lineage::newest) that it changes.
     base: u128,
     pub(super) began_at: Ticks,
-    /// When it ended, and how.
-    pub(super) done: Option<(Ticks, Result<(), EvolveError>)>,
+    /// When it ended, and whether this node has memory for the change.
+    pub(super) done: Option<(Ticks, bool)>,
     /// The leader that waits for the result.
     pub(super) owed_to: Option<Identity>,
     wanted_at: Ticks,
@@ -74,9 +75,9 @@ pub(super) struct Current {
 }
 
 impl Preparations {
-    pub(super) fn take_result(&mut self, now: Ticks, Prepared { number, result }: Prepared) {
+    pub(super) fn take_result(&mut self, now: Ticks, Prepared { number, has_room }: Prepared) {
         if let Some(current) = self.current.as_mut().filter(|_| number == self.newest) {
-            current.done = Some((now, result));
+            current.done = Some((now, has_room));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Schema changes whose preparation takes long: replicas in one thread, where the test decides when
 //! each node is ready.
 
-use crate::support::mini::{DDL, Mini, ready, settings};
+use crate::support::mini::{DDL, Mini, MiniNode, ready, settings};
 use quorate_cluster::ClusterError;
 use quorate_cluster::replica::{PeerMessage, Request};
 use quorate_engine::EvolveError;
@@ -159,7 +159,7 @@ fn a_node_hears_that_its_unique_index_is_impossible() {
         panic!("{end:?}")
     };
     assert_eq!(index, "by_day");
-    let leader = &scene.mini.nodes[scene.leader];
-    assert!(!leader.preparations.1 && leader.database.dictionary().index_count() == 1);
+    let is_done = |node: &MiniNode| node.finished.is_some() || !node.preparations.1;
+    assert!(scene.mini.nodes.iter().all(is_done) && having(&scene.mini, "by_day") == 0);
     scene.mini.commit(scene.leader, "later");
 }

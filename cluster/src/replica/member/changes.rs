@@ -128,11 +128,11 @@ impl Member {
         let is_stale = from != node.applier.dictionary_digest()
             || condition.is_some_and(|condition| !node.applier.is_unwritten(condition, Some(tail)));
         let digest = dictionary_digest(&wanted);
-        if let Some(error) = self.refusal_of(digest) {
-            self.tell_refusal(node, digest, error);
-            return Ok(());
+        let refusal = self.refusal_of(digest);
+        if refusal == Some(&EvolveError::Memory) {
+            self.tell_refusal(node, digest);
         }
-        if is_stale {
+        if is_stale || refusal.is_some() {
             self.give_up_plan(node, digest);
             return Ok(()); // the requesting node finds the same once it has applied as much
         }

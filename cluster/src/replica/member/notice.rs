@@ -4,8 +4,6 @@
 //! refuse it without any effect, because the text is no canonical schema. So they never answer,
 //! and the leader does not wait for them.
 
-use quorate_engine::EvolveError;
-
 const PREFIX: &str = "// Preparing ";
 
 /// A notice about the change to the dictionary with this digest.
@@ -21,8 +19,8 @@ pub(super) enum News<'t> {
     Ask { base: u128, text: &'t str },
     /// From the leader: it gives the change up for now.
     End,
-    /// From the leader: it will not log the change. See [`is_sendable`].
-    Refused(EvolveError),
+    /// From the leader: it will not log the change, because a node has no memory for it.
+    Refused,
     /// To the leader: the sender prepares, or will once it has caught up.
     Working,
     /// To the leader: the sender has done all that it can do beforehand.
@@ -36,23 +34,12 @@ pub(super) fn is_notice(text: &str) -> bool {
     text.starts_with(PREFIX)
 }
 
-/// True if [`News::Refused`] can carry this error.
-pub(super) fn is_sendable(error: &EvolveError) -> bool {
-    matches!(error, EvolveError::Memory | EvolveError::NotUnique { .. })
-}
-
 impl<'t> Notice<'t> {
     pub(super) fn to_text(&self) -> String {
         let news = match &self.news {
             News::Ask { base, text } => format!("ask\n{base:x}\n{text}"),
             News::End => "end".to_owned(),
-            News::Refused(EvolveError::NotUnique { class, index, key }) => {
-                format!("not unique\n{class}\n{index}\n{key}")
-            }
-            News::Refused(error) => {
-                debug_assert_eq!(*error, EvolveError::Memory, "it cannot be sent");
-                "no memory".to_owned()
-            }
+            News::Refused => "refused".to_owned(),
             News::Working => "working".to_owned(),
             News::Ready => "ready".to_owned(),
             News::Full => "full".to_owned(),
@@ -70,12 +57,7 @@ impl<'t> Notice<'t> {
                 News::Ask { base: u128::from_str_radix(base, 16).ok()?, text }
             }
             "end" => News::End,
-            "not unique" => {
-                let mut lines = rest.splitn(3, '\n').map(str::to_owned);
-                let (class, index, key) = (lines.next()?, lines.next()?, lines.next()?);
-                News::Refused(EvolveError::NotUnique { class, index, key })
-            }
-            "no memory" => News::Refused(EvolveError::Memory),
+            "refused" => News::Refused,
             "working" => News::Working,
             "ready" => News::Ready,
             "full" => News::Full,
@@ -92,12 +74,10 @@ mod tests {
 
     #[test]
     fn notices_come_back_from_their_text_and_are_never_taken_for_a_schema() {
-        let (class, index, key) = ("A".into(), "by_a".into(), "(\"two\nlines: here\")".into());
         for news in [
             News::Ask { base: u128::MAX, text: "declare database d;\n" },
             News::End,
-            News::Refused(EvolveError::NotUnique { class, index, key }),
-            News::Refused(EvolveError::Memory),
+            News::Refused,
             News::Working,
             News::Ready,
             News::Full,

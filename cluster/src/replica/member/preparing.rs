@@ -8,9 +8,10 @@
 //!
 //! The leader waits only for followers that answer, and only for a multiple of its own time. A
 //! node that is not ready does the work when it applies the change, which delays only its own
-//! callers. So no message here is needed for safety, with one exception: a refusal is final. The
-//! leader sends one only if it has applied an entry of its term, so that no earlier leader's copy
-//! of the change can still commit, and it remembers the refusal against repeated requests.
+//! callers. So no message here is needed for safety, with one exception: a refusal for lack of
+//! memory is final. The leader sends one only if it has applied an entry of its term, so that no
+//! earlier leader's copy of the change can still commit. It remembers the refusal against repeated
+//! requests.
 //!
 //! The leader prepares one change at a time. Other requests are ignored meanwhile, and repeated. If
 //! they replaced the preparation, a long one might never end.
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::{Identity, Term, Ticks};
-use quorate_engine::{EvolveError, dictionary_digest};
+use quorate_engine::dictionary_digest;
 use quorate_schema::Dictionary;
 
 use super::super::lineage::parse;
@@ -27,7 +28,8 @@ use super::super::message::{PeerMessage, Request, Standing};
 use super::super::node::Node;
 use super::super::preparation::WANTED_MS;
 use super::Member;
-use super::notice::{News, Notice, is_sendable};
+use super::leading::Leading;
+use super::notice::{News, Notice};
 
 /// The followers are not asked for work that takes the leader less than this, ms.
 const BRIEF_MS: Ticks = 20;
@@ -44,6 +46,8 @@ const GRACE_MS: Ticks = 5_000;
 /// The change that a leader means to log.
 #[derive(Debug)]
 pub(super) struct Plan {
+    /// The plan ends with this term of leadership.
+    term: Term,
     digest: u128,
     /// The dictionary as it will be logged.
     text: String,
@@ -63,7 +67,7 @@ pub(super) struct Plan {
 enum Step {
     Wait,
     Log,
-    Refuse(EvolveError),
+    Refuse,
 }
 
 /// The linked nodes that hold the cluster's state.
@@ -73,32 +77,19 @@ fn followers(node: &Node) -> impl Iterator<Item = Identity> {
 }
 
 impl Plan {
-    /// `result` is that of the leader's own preparation, which ran from `began_at` to `done_at`.
-    fn step(
-        &self,
-        node: &Node,
-        (began_at, done_at): (Ticks, Ticks),
-        result: &Result<(), EvolveError>,
-    ) -> Step {
-        if self.is_any_full || *result == Err(EvolveError::Memory) {
-            return Step::Refuse(EvolveError::Memory);
+    /// The leader's own preparation ran from `began_at` to `done_at`.
+    fn step(&self, node: &Node, (began_at, done_at): (Ticks, Ticks), has_room: bool) -> Step {
+        if self.is_any_full || !has_room {
+            return Step::Refuse;
         }
         let took_ms = done_at - began_at;
         if took_ms < BRIEF_MS {
             return Step::Log;
         }
         let Some((first_asked_at, _)) = self.asked_at else { return Step::Wait };
-        // Each node would do the work again to find this error in the log, while commits wait. But
-        // a node that does not answer may be of a release that learns of it only there.
-        if let Err(error) = result
-            && is_sendable(error)
-            && followers(node).all(|peer| self.answers.contains_key(&peer))
-        {
-            return Step::Refuse(error.clone());
-        }
         let is_awaited = |peer: Identity| {
             let (at, is_ready) =
-                self.answers.get(&peer).unwrap_or(&(first_asked_at, false)).to_owned();
+                self.answers.get(&peer).copied().unwrap_or((first_asked_at, false));
             !is_ready && node.now < at + SILENT_MS
         };
         let is_in_time = node.now < done_at.max(first_asked_at) + GRACE_MS + 2 * took_ms;
@@ -116,15 +107,15 @@ impl Member {
         dictionary: &Dictionary,
         request: Option<&str>,
     ) -> bool {
-        let Some(leading) = &mut self.leading else { return false };
-        if let Some(plan) = &mut leading.barrier.plan {
+        if let Some(plan) = self.plan() {
             if plan.digest == digest {
                 plan.wanted_at = node.now;
                 node.keep_preparation(digest);
             }
-            return leading.barrier.plan.take_if(|it| it.digest == digest && it.is_ready).is_some();
+            return self.renewal.plan.take_if(|it| it.digest == digest && it.is_ready).is_some();
         }
-        leading.barrier.plan = Some(Plan {
+        self.renewal.plan = Some(Plan {
+            term: self.core.term(),
             digest,
             text: text.to_owned(),
             request: request.map(Arc::from),
@@ -134,54 +125,57 @@ impl Member {
             is_any_full: false,
             is_ready: false,
         });
-        // The records may have been repaired since an earlier attempt failed.
+        // Records may have been deleted since an earlier attempt failed.
         let own = node.preparations.of(digest);
-        let has_failed = own.is_some_and(|own| matches!(own.done, Some((_, Err(_)))));
+        let has_failed = own.is_some_and(|own| matches!(own.done, Some((_, false))));
         if has_failed || !node.keep_preparation(digest) {
             node.begin_preparation(digest, dictionary);
         }
         false
     }
 
-    /// Runs after every input: ends, answers and decides as far as possible.
+    /// Runs after every input: ends, answers and decides as far as possible. It does not use the
+    /// engine.
     pub(super) fn settle_preparation(&mut self, node: &mut Node) {
+        if let Some(digest) = self.renewal.just_refused.take() {
+            node.end_preparation(digest);
+        }
         node.expire_preparation(self.applied_entry, self.core.last().0);
         self.answer_leader(node);
         let is_current = self.is_current();
         let Some(plan) = self.plan() else { return };
         let digest = plan.digest;
-        let own = node.preparations.of(digest).map(|own| (own.began_at, own.done.clone()));
+        let own = node.preparations.of(digest).map(|own| (own.began_at, own.done));
         let Some((began_at, done)) = own.filter(|_| node.now < plan.wanted_at + WANTED_MS) else {
             return self.give_up_plan(node, digest);
         };
-        let is_long = done.as_ref().map_or(node.now, |(at, _)| *at) >= began_at + BRIEF_MS;
+        let is_long = done.map_or(node.now, |(at, _)| at) >= began_at + BRIEF_MS;
         if is_long && plan.asked_at.is_none_or(|(_, last)| node.now >= last + ASK_MS) {
             plan.asked_at = Some((plan.asked_at.map_or(node.now, |(first, _)| first), node.now));
             let news = News::Ask { base: node.lineage.newest(), text: &plan.text };
             let text = Notice { digest, news }.to_text();
             self.send_notice(node, followers(node).collect(), &text);
         }
-        let (Some(plan), Some((done_at, result))) = (self.plan(), done) else { return };
-        match plan.step(node, (began_at, done_at), &result) {
+        let (Some(plan), Some((done_at, has_room))) = (self.plan(), done) else { return };
+        match plan.step(node, (began_at, done_at), has_room) {
             Step::Log => {
                 plan.is_ready = true;
                 if let Some(request) = plan.request.take() {
                     self.ask_without_id(node, Request::Renew(request));
                 }
             }
-            Step::Refuse(error) if is_current => {
-                self.leading.iter_mut().for_each(|leading| leading.barrier.plan = None);
-                self.tell_refusal(node, digest, &error);
-                self.change_refused(node, digest, error);
+            Step::Refuse if is_current => {
+                self.renewal.plan = None;
+                self.tell_refusal(node, digest);
+                self.change_refused(node, digest);
             }
-            Step::Refuse(_) | Step::Wait => {}
+            Step::Refuse | Step::Wait => {}
         }
     }
 
     /// Ends the leader's plan for `digest` on all nodes, if it has one.
     pub(super) fn give_up_plan(&mut self, node: &mut Node, digest: u128) {
-        let Some(leading) = &mut self.leading else { return };
-        let Some(plan) = leading.barrier.plan.take_if(|plan| plan.digest == digest) else { return };
+        let Some(plan) = self.renewal.plan.take_if(|plan| plan.digest == digest) else { return };
         node.end_preparation(digest);
         if plan.asked_at.is_some() {
             let text = Notice { digest, news: News::End }.to_text();
@@ -189,10 +183,10 @@ impl Member {
         }
     }
 
-    /// The leader tells all followers that it will not log a change: it does not know who asked.
-    pub(super) fn tell_refusal(&self, node: &mut Node, digest: u128, error: &EvolveError) {
-        if is_sendable(error) && self.is_current() {
-            let text = Notice { digest, news: News::Refused(error.clone()) }.to_text();
+    /// The leader tells all followers that a change lacks memory: any of them may have asked.
+    pub(super) fn tell_refusal(&self, node: &mut Node, digest: u128) {
+        if self.is_current() {
+            let text = Notice { digest, news: News::Refused }.to_text();
             self.send_notice(node, followers(node).collect(), &text);
         }
     }
@@ -212,7 +206,7 @@ impl Member {
             _ if !is_from_leader => {}
             News::Ask { base, text } => self.asked_to_prepare(node, from, (digest, base), text),
             News::End => node.end_preparation(digest),
-            News::Refused(error) => self.change_refused(node, digest, error),
+            News::Refused => self.change_refused(node, digest),
         }
     }
 
@@ -243,8 +237,8 @@ impl Member {
 
     fn answer_leader(&self, node: &mut Node) {
         let Some(own) = &mut node.preparations.current else { return };
-        let Some((_, result)) = &own.done else { return };
-        let news = if *result == Err(EvolveError::Memory) { News::Full } else { News::Ready };
+        let Some((_, has_room)) = own.done else { return };
+        let news = if has_room { News::Ready } else { News::Full };
         if let Some(leader) = own.owed_to.take() {
             let text = Notice { digest: own.digest, news }.to_text();
             self.send_notice(node, vec![leader], &text);
@@ -260,6 +254,8 @@ impl Member {
     }
 
     fn plan(&mut self) -> Option<&mut Plan> {
-        self.leading.as_mut()?.barrier.plan.as_mut()
+        let term = self.leading.as_ref().map(Leading::term);
+        self.renewal.plan.take_if(|plan| Some(plan.term) != term);
+        self.renewal.plan.as_mut()
     }
 }

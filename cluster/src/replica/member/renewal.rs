@@ -20,9 +20,8 @@
 //!
 //! The request has no id and is repeated until its node sees the effect. Logging it twice does no
 //! harm, since a dictionary that was adopted before is not newer. The records can make a schema
-//! change impossible (two records share a key that is to be unique). The leader finds that while it
-//! prepares, or all nodes find it alike when they apply it, and keep their schema. The node that
-//! asked ends and reports the reason.
+//! change impossible (two records share a key that is to be unique). All nodes find that alike when
+//! they apply it, and keep their schema; the node that asked ends and reports the reason.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -88,6 +87,8 @@ pub(super) struct Renewal {
     has_dropped: bool,
     /// The digest of a change that was just refused. Its preparation is of no more use.
     pub(super) just_refused: Option<u128>,
+    /// The change that this node means to log as leader, once it is prepared.
+    pub(super) plan: Option<Plan>,
 }
 
 /// A logged schema change between the reading of its item and the conversion of the records.
@@ -104,8 +105,6 @@ pub(super) struct Conversion {
 pub(super) struct Barrier {
     /// Nothing is logged until this log index is applied: see `deferred`.
     pub(super) index: Option<Index>,
-    /// The change that is being prepared, and is not logged yet.
-    pub(super) plan: Option<Plan>,
     /// The reported dictionaries of programs that need less than the cluster has, with the time of
     /// each report.
     programs: BTreeMap<Identity, (Ticks, Dictionary)>,
@@ -260,7 +259,7 @@ impl Member {
         let digest = dictionary_digest(wanted);
         let is_known = |(large, at)| large == digest && node.now < at + LOOK_AGAIN_MS;
         if self.renewal.too_large.is_some_and(is_known) {
-            self.tell_refusal(node, digest, &EvolveError::Memory);
+            self.tell_refusal(node, digest);
             return Ok(());
         }
         if !self.is_prepared(node, (digest, text), &dictionary, request) {
@@ -274,25 +273,19 @@ impl Member {
         Ok(())
     }
 
-    /// The leader, which may be this node, will not log the change to this dictionary.
-    pub(super) fn change_refused(&mut self, node: &mut Node, digest: u128, error: EvolveError) {
+    /// The leader, which may be this node, will not log this dictionary for lack of memory.
+    pub(super) fn change_refused(&mut self, node: &mut Node, digest: u128) {
         node.end_preparation(digest);
-        self.remember_refusal(digest, &error);
+        self.remember_refusal(digest, &EvolveError::Memory);
         let is_own = || match node.lineage.judge(&node.brought) {
             Verdict::Wants(wanted) => dictionary_digest(&wanted) == digest,
             _ => false,
         };
-        let is_awaited = !node.schema_settled && self.renewal.asked_behind.is_some() && is_own();
-        match error {
-            EvolveError::Memory if self.leading.is_some() => {
-                warn!("the data does not fit into memory under the newer schema that a node wants");
-                self.renewal.too_large = Some((digest, node.now));
-            }
-            EvolveError::Memory if is_awaited => {
-                self.renewal.too_large.get_or_insert((digest, node.now));
-            }
-            error if is_awaited => self.end = Some(Err(ClusterError::Schema(error))),
-            _ => {}
+        if self.leading.is_some() {
+            warn!("the data does not fit into memory under the newer schema that a node wants");
+            self.renewal.too_large = Some((digest, node.now));
+        } else if !node.schema_settled && is_own() {
+            self.renewal.too_large.get_or_insert((digest, node.now));
         }
     }
 
@@ -350,10 +343,6 @@ impl Member {
 
     /// Runs after every input: looks at the cluster's dictionary, and at the last change.
     pub(super) fn look_at_schema(&mut self, node: &mut Node) {
-        if let Some(digest) = self.renewal.just_refused.take() {
-            node.end_preparation(digest);
-        }
-        self.settle_preparation(node);
         if node.applier.is_lent() {
             return;
         }
