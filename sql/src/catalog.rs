@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use crate::guard::Guarded;
-use crate::tokens::Tokens;
+use crate::tables::Table;
+use crate::tokens::{Token, Tokens};
 use crate::{Error, ErrorKind, Session};
 
 impl Session {
@@ -14,17 +15,34 @@ impl Session {
     pub(crate) fn catalog(&mut self) -> Result<&Guarded, Error> {
         let catalog = match self.catalog.take() {
             Some(catalog) => catalog,
-            None => self.new_catalog()?,
+            None => self.new_catalog(|_| true)?,
         };
         Ok(self.catalog.insert(catalog))
     }
 
-    pub(crate) fn new_catalog(&self) -> Result<Guarded, Error> {
+    /// A catalog for one DDL statement. It has only the tables that the statement names, by their
+    /// own name or that of an index: SQLite takes long to create each one.
+    pub(crate) fn catalog_for(&self, tokens: &[Token<'_>]) -> Result<Guarded, Error> {
+        let names: Vec<_> = tokens.iter().filter_map(Token::name).collect();
+        let is_named = |own: &str| names.iter().any(|name| name.eq_ignore_ascii_case(own));
+        // SQLite names the indexes of keys itself.
+        let has_all = names.iter().any(|name| name.to_ascii_lowercase().starts_with("sqlite_"));
+        self.new_catalog(|table| {
+            has_all
+                || is_named(&table.name)
+                || table.indexes.iter().any(|index| is_named(&index.name))
+        })
+    }
+
+    /// With temporary objects it has all tables, since SQLite checks views when a table changes.
+    fn new_catalog(&self, is_wanted: impl Fn(&Table) -> bool) -> Result<Guarded, Error> {
         let catalog = Guarded::open(&Arc::clone(&self.context.interrupt))?;
         let temporary: Vec<String> = self.main.trusted(|main| {
             let sql = "SELECT sql FROM sqlite_temp_master WHERE sql NOT NULL ORDER BY rowid";
             main.prepare(sql)?.query_map([], |row| row.get(0))?.collect()
         })?;
+        let has_all = !temporary.is_empty();
+        let tables = self.tables.all.iter().filter(|table| has_all || is_wanted(table));
         // SQLite keeps the text of a temporary object without that word.
         let temporary = temporary.into_iter().map(|sql| match Tokens::new(&sql).nth(1) {
             Some(kind) if kind.is_any(&["TABLE", "VIEW"]) => {
@@ -32,7 +50,7 @@ impl Session {
             }
             _ => sql,
         });
-        for sql in self.tables.all.iter().flat_map(|table| table.statements()).chain(temporary) {
+        for sql in tables.flat_map(|table| table.statements()).chain(temporary) {
             // SQLite refuses names that start with `sqlite_`, and more than 2000 columns. Such a
             // class is left out, so that the others can be seen.
             match catalog.run(&sql) {

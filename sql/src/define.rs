@@ -100,7 +100,7 @@ impl Session {
         dictionary: &Dictionary,
         told: &mut Vec<String>,
     ) -> Result<Option<Edit>, Error> {
-        let catalog = self.new_catalog()?;
+        let catalog = self.catalog_for(tokens)?;
         let (mut statement, facts) = catalog.compile(sql)?;
         // IF EXISTS and IF NOT EXISTS may leave nothing to do.
         let Some(definition) = facts.definition else {

@@ -180,7 +180,7 @@ impl Session {
         }
         if starts("CREATE") || starts("ALTER") || starts("DROP") {
             let is_temporary = starts("CREATE TEMP") || starts("CREATE TEMPORARY");
-            if !is_temporary && !self.defines_temporary(sql)? {
+            if !is_temporary && !self.defines_temporary(sql, tokens)? {
                 let mut prepared = Prepared::new(StatementKind::Schema, Action::Define);
                 if let Some(start) = query_start(tokens) {
                     let query = self.main.compile(&sql[start..]);
@@ -236,9 +236,9 @@ impl Session {
         Ok(prepared)
     }
 
-    fn defines_temporary(&mut self, sql: &str) -> Result<bool, Error> {
+    fn defines_temporary(&self, sql: &str, tokens: &[Token<'_>]) -> Result<bool, Error> {
         // Errors come when the statement runs.
-        Ok(self.catalog()?.compile(sql).is_ok_and(|(_, facts)| facts.defines_temporary))
+        Ok(self.catalog_for(tokens)?.compile(sql).is_ok_and(|(_, facts)| facts.defines_temporary))
     }
 
     pub(crate) fn columns_of(&self, statement: &Statement) -> Vec<Column> {

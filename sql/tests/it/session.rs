@@ -335,3 +335,25 @@ fn only_a_query_on_the_written_table_makes_a_plain_transaction_serializable() {
         assert_eq!(session.execute("COMMIT", ()).is_err(), is_protected, "{write}");
     }
 }
+
+#[test]
+fn a_definition_sees_every_table_and_index_that_it_names() {
+    let mut session = session("");
+    let script = "CREATE TABLE one (a INT, b TEXT UNIQUE); CREATE INDEX by_a ON one (a);
+        CREATE TABLE two (c INT, d INT)";
+    session.execute_script(script).unwrap();
+    for (sql, why) in [
+        ("CREATE TABLE [ONE] (x INT)", "already exists"),
+        ("CREATE TABLE \"By_A\" (x INT)", "already an index"),
+        ("CREATE INDEX 'by_a' ON two (c)", "already exists"),
+        ("CREATE INDEX one ON two (c)", "already a table"),
+        ("DROP INDEX IF EXISTS sqlite_autoindex_one_1", "cannot be dropped"),
+    ] {
+        let error = failure(&mut session, sql).to_string();
+        assert!(error.contains(why), "{sql}: {error}");
+    }
+    let script = "CREATE TEMP VIEW both_tables AS SELECT a, c FROM one, two;
+        ALTER TABLE two DROP COLUMN d; DROP VIEW both_tables; DROP INDEX main.BY_A";
+    session.execute_script(script).unwrap();
+    assert_eq!(ask(&mut session, "SELECT count(*) FROM sqlite_master WHERE name = 'by_a'"), "0");
+}
