@@ -43,7 +43,7 @@ impl Earlier {
     }
 
     pub(super) fn append_to(&self, text: &mut String) {
-        write!(text, "{HEAD}{} until {}:\n", self.since, self.until).expect("a string takes all");
+        writeln!(text, "{HEAD}{} until {}:", self.since, self.until).expect("a string takes all");
         self.text.split_terminator('\n').for_each(|line| text.extend([LINE, line, "\n"]));
     }
 }
