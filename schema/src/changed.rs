@@ -22,7 +22,7 @@ impl Dictionary {
         let data = self.as_stored();
         let mut changed = to.in_words_of(&data).into_owned();
         for class in &mut changed.classes {
-            let before = data.class_by_name(&class.name);
+            let before = data.namesake(class);
             let before = before.filter(|old| !old.is_placeholder());
             let is_kept = |name: &&str| match before {
                 Some(old) => old.keeps(name) || !name.is_empty() && !old.has_member(name),
@@ -54,7 +54,7 @@ impl Dictionary {
         let data = self.as_stored();
         let mut classes = data.classes.iter().filter(|old| !old.is_placeholder() && !old.keeps(""));
         classes.find_map(|old| {
-            let Some(class) = changed.class_by_name(&old.name) else {
+            let Some(class) = changed.namesake(old) else {
                 return Some(old.name.clone());
             };
             let fields = old.fields.iter().filter(|field| !field.is_placeholder());

@@ -259,6 +259,12 @@ impl Dictionary {
         self.classes.iter().find(|class| class.name == name)
     }
 
+    /// The class with the name of `other`, a class of another dictionary.
+    pub(crate) fn namesake(&self, other: &ClassDef) -> Option<&ClassDef> {
+        let at = position_by(&self.classes, other.id.0 as usize, |own| own.name == other.name)?;
+        Some(&self.classes[at])
+    }
+
     /// The enum with this id.
     pub fn enumeration(&self, id: EnumId) -> Option<&EnumDef> {
         self.enums.get(id.0 as usize)
@@ -389,4 +395,23 @@ impl Type {
             Type::Array(item, count) => format!("{}[{count}]", item.display(dictionary)),
         }
     }
+}
+
+impl IndexDef {
+    /// True if the two differ only in their ids and classes.
+    pub(crate) fn is_declared_like(&self, other: &IndexDef) -> bool {
+        (&self.name, self.kind, self.unique) == (&other.name, other.kind, other.unique)
+            && self.parts == other.parts
+    }
+}
+
+/// The position of the only item that fits. It looks at `likely` first: two dictionaries mostly
+/// have a declaration at the same place, and a search for each would take quadratic time.
+pub(crate) fn position_by<T>(all: &[T], likely: usize, fits: impl Fn(&T) -> bool) -> Option<usize> {
+    if all.get(likely).is_some_and(&fits) { Some(likely) } else { all.iter().position(fits) }
+}
+
+/// True if each item of `start` is like the item of `all` at its position.
+pub(crate) fn starts_with<T>(all: &[T], start: &[T], is_like: impl Fn(&T, &T) -> bool) -> bool {
+    all.len() >= start.len() && all.iter().zip(start).all(|(one, other)| is_like(one, other))
 }

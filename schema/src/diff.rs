@@ -12,8 +12,9 @@ mod unsaid;
 use std::fmt;
 
 use crate::ddl::event_text;
+use crate::dictionary::starts_with;
 use crate::past::{Kind, Place, Scope};
-use crate::{ClassDef, Dictionary, FieldDef, Type};
+use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
 
 /// How a newer dictionary differs from an older one. See [`Dictionary::diff`].
 ///
@@ -99,7 +100,8 @@ impl Dictionary {
         comparison.enums(&stored);
         comparison.structs(&stored);
         comparison.classes();
-        SchemaDiff { changes: comparison.changes, is_reordered: self.to_ddl() != newer.to_ddl() }
+        let changes = comparison.changes;
+        SchemaDiff { is_reordered: changes.is_empty() && self.to_ddl() != newer.to_ddl(), changes }
     }
 
     /// True if a field has a default or may be null, so that an older record or an older program
@@ -411,7 +413,7 @@ impl Comparison<'_> {
         for (at, old) in old_classes.iter().enumerate() {
             // A dropped class may have left a placeholder with its name.
             let is_dropped = !old.local && self.new.past.drops(Scope::Top, &old.name);
-            let found = new_classes.iter().position(|new| new.name == old.name);
+            let found = self.new.namesake(old).map(|new| new.id.0 as usize);
             let Some(new_at) = found.filter(|_| !is_dropped) else {
                 let [head, _] = self.heads(Kind::Class, Some(at), None);
                 if old.local {
@@ -423,6 +425,9 @@ impl Comparison<'_> {
                 continue;
             };
             let new = &new_classes[new_at];
+            if self.is_plainly_same(at, new_at) {
+                continue;
+            }
             if old.local != new.local {
                 let why = "its records would be lost; keep it without `local`";
                 let [old, now] = self.heads(Kind::Class, Some(at), Some(new_at));
@@ -436,11 +441,35 @@ impl Comparison<'_> {
             self.rest(&within, (at, new_at));
         }
         for (at, new) in new_classes.iter().enumerate() {
-            if !old_classes.iter().any(|old| old.name == new.name) {
+            if self.old.namesake(new).is_none() {
                 let [old, new] = self.heads(Kind::Class, None, Some(at));
                 self.note(None, (old, new), None);
             }
         }
+    }
+
+    /// True if two classes are the same, as far as that shows without their texts. Most classes
+    /// take no part in a change.
+    fn is_plainly_same(&self, old_at: usize, new_at: usize) -> bool {
+        // Other types stand for declarations by their numbers, and -0.0 equals 0.0.
+        let is_plain = |field: &FieldDef| match field.ty {
+            Type::Enum(_) | Type::Struct(_) | Type::Ref(_) => false,
+            Type::Vector(_) | Type::Array(..) => false,
+            Type::Float | Type::Double => field.default.is_none(),
+            _ => true,
+        };
+        let is_same = |(old, new): (&Dictionary, &Dictionary)| {
+            let (old, new) = (&old.classes[old_at], &new.classes[new_at]);
+            (old.local, old.list, &old.fields, &old.events)
+                == (new.local, new.list, &new.fields, &new.events)
+                && old.indexes.len() == new.indexes.len()
+                && starts_with(&old.indexes, &new.indexes, IndexDef::is_declared_like)
+        };
+        self.written.0.past.was.is_empty()
+            && self.written.1.past.was.is_empty()
+            && self.old.classes[old_at].fields.iter().all(is_plain)
+            && is_same((self.old, self.new))
+            && is_same(self.written)
     }
 
     fn fields(

@@ -8,10 +8,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Dictionary;
 use crate::clustering::Clustering;
+use crate::dictionary::starts_with;
 use crate::indexes::IndexPairs;
 use crate::past::{Kind, Place, Scope};
+use crate::{Dictionary, IndexDef};
 
 impl Dictionary {
     /// True if it names no former names and drops nothing: it is its own [`Dictionary::as_stored`].
@@ -75,10 +76,14 @@ impl Dictionary {
     /// ```
     #[must_use]
     pub fn seen_by(&self, program: &Dictionary) -> Dictionary {
-        let words = program.in_words_of(self);
-        let mut names: BTreeMap<Place, &str> = BTreeMap::new();
         let mut seen = self.clone();
         seen.clustering = Clustering::none(self.classes.len());
+        if self.has_names_of(program) {
+            seen.clustering.0[..program.classes.len()].copy_from_slice(&program.clustering.0);
+            return seen;
+        }
+        let words = program.in_words_of(self);
+        let mut names: BTreeMap<Place, &str> = BTreeMap::new();
         for (place, found) in self.twins(&words) {
             names.insert(found, program.name_of(place));
             if let (Scope::Class(class), Kind::Index, index) = place
@@ -101,6 +106,19 @@ impl Dictionary {
             }
         }
         seen
+    }
+
+    /// True if `program` renames nothing, and all its classes, fields and indexes stand here at the
+    /// same places. Then each declaration keeps its name, which saves pairing them.
+    fn has_names_of(&self, program: &Dictionary) -> bool {
+        let is_same = |own: &IndexDef, other: &IndexDef| {
+            own.is_declared_like(other) && own.parts.iter().all(|part| part.path.len() == 1)
+        };
+        program.past.is_empty()
+            && self.only_appends_to(program)
+            && starts_with(&self.classes, &program.classes, |own, other| {
+                starts_with(&own.indexes, &other.indexes, is_same)
+            })
     }
 
     /// This program's dictionary, for data that it creates or opens unchanged. `words` is this
@@ -148,7 +166,7 @@ impl Dictionary {
     fn name_indexes_like(&mut self, data: &Dictionary) {
         let mut names = Vec::new();
         for (at, class) in self.classes.iter().enumerate() {
-            let same = data.class_by_name(&class.name);
+            let same = data.namesake(class);
             let pairs = same.map(|found| IndexPairs::new((data, found), (self, class)));
             let is_field = |name: &str| class.fields.iter().any(|field| field.name == name);
             let mut taken: BTreeSet<String> = BTreeSet::new();

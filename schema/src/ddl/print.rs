@@ -1,12 +1,15 @@
 //! A dictionary back to DDL, in one canonical form: nodes compare it to know that they agree.
+//!
+//! A schema change prints all classes several times, so their lines are appended in place.
 
 use std::fmt::Write as _;
 
+use crate::dictionary::{position_by, starts_with};
 use crate::past::{Kind, Place, Scope};
 use crate::words::free_name;
 use crate::{
-    ClassDef, Dictionary, EventDef, EventKind, FieldDef, IndexDef, IndexKind, IndexPart, Type,
-    Value,
+    ClassDef, Dictionary, EventDef, EventKind, FieldDef, IndexDef, IndexKind, IndexPart,
+    MAX_DDL_BYTES, Type, Value,
 };
 
 /// Behind the name of a field that is dropped stands this: a field that says nothing keeps its
@@ -29,6 +32,9 @@ impl Dictionary {
     /// nothing that of each field that is dropped. None if a name is used for something else, or
     /// the text is too long.
     pub fn numbered_like(&self, older: &Dictionary) -> Option<Dictionary> {
+        if self.past.is_empty() && self.only_appends_to(older) {
+            return (self.to_ddl().len() <= MAX_DDL_BYTES).then(|| self.clone());
+        }
         let gone = older.classes().iter().filter(|old| self.class_by_name(&old.name).is_none());
         let stored = self.as_stored();
         let mut text = stored.to_ddl();
@@ -44,6 +50,20 @@ impl Dictionary {
         }
         numbered.cluster_by_names_in(&stored);
         Some(numbered)
+    }
+
+    /// True if each class, enum, struct and field of `older` has the same name and number here.
+    pub(crate) fn only_appends_to(&self, older: &Dictionary) -> bool {
+        let fields = |own: &[FieldDef], old: &[FieldDef]| {
+            starts_with(own, old, |own, old| own.name == old.name)
+        };
+        starts_with(&self.enums, &older.enums, |own, old| own.name == old.name)
+            && starts_with(&self.structs, &older.structs, |own, old| {
+                own.name == old.name && fields(&own.fields, &old.fields)
+            })
+            && starts_with(&self.classes, &older.classes, |own, old| {
+                own.name == old.name && fields(&own.fields, &old.fields)
+            })
     }
 
     /// True for the class that has the place of one that is gone.
@@ -73,23 +93,27 @@ impl Dictionary {
             let before = older.structs().iter().find(|before| before.name == declared.name);
             let before = before.map_or(&[][..], |before| &before.fields);
             let scope = Scope::Struct(at);
-            put_members(&mut out, self.fields_text(scope, &declared.fields, before).into_iter());
+            self.put_fields(&mut out, scope, &declared.fields, before);
             put_members(&mut out, dropped_fields(dropped(scope)));
             out.push_str("};\n");
         }
         for (at, class) in in_order(self.classes(), older.classes(), |class| &class.name) {
-            let local = if class.local { "local " } else { "" };
-            let name = self.name_text((Scope::Top, Kind::Class, at), &class.name);
-            put(&mut out, format_args!("\n{local}class {name} {{\n"));
-            let before = older.class_by_name(&class.name).map_or(&[][..], |before| &before.fields);
+            out.extend([if class.local { "\nlocal class " } else { "\nclass " }, &class.name]);
+            put_past(&mut out, self.past.was((Scope::Top, Kind::Class, at)));
+            out.push_str(" {\n");
+            let before = older.namesake(class).map_or(&[][..], |before| &before.fields);
             let scope = Scope::Class(at);
-            put_members(&mut out, self.fields_text(scope, &class.fields, before).into_iter());
+            self.put_fields(&mut out, scope, &class.fields, before);
             put_members(&mut out, dropped_fields(dropped(scope)));
-            put_members(&mut out, class.indexes.iter().map(|index| self.index_text(index)));
+            for index in &class.indexes {
+                put_member(&mut out, |out| self.put_index(out, index));
+            }
             if class.list {
                 out.push_str("    list;\n");
             }
-            put_members(&mut out, class.events.iter().map(|event| event_text(class, event)));
+            for event in &class.events {
+                put_member(&mut out, |out| put_event(out, class, event));
+            }
             out.push_str("};\n");
         }
         for names in dropped(Scope::Top) {
@@ -100,7 +124,14 @@ impl Dictionary {
 
     /// The fields of a class or struct, in the order of those `before`. A placeholder takes the
     /// place of each dropped field.
-    fn fields_text(&self, scope: Scope, fields: &[FieldDef], before: &[FieldDef]) -> Vec<String> {
+    fn put_fields(&self, out: &mut String, scope: Scope, fields: &[FieldDef], before: &[FieldDef]) {
+        if starts_with(fields, before, |field, old| field.name == old.name) {
+            for (at, field) in fields.iter().enumerate() {
+                let was = self.past.was((scope, Kind::Field, at));
+                put_member(out, |out| self.put_field(out, field, was));
+            }
+            return;
+        }
         let place = |name: &str| before.iter().position(|field| field.name == name);
         let text = |(at, field): (usize, &FieldDef)| {
             (place(&field.name).unwrap_or(usize::MAX), self.field_text(scope, at, field))
@@ -114,70 +145,81 @@ impl Dictionary {
             }
         }
         lines.sort_by_key(|(place, _)| *place);
-        lines.into_iter().map(|(_, line)| line).collect()
+        put_members(out, lines.into_iter().map(|(_, line)| line));
     }
 
     /// A name and those before it, as DDL writes them.
     pub(crate) fn name_text(&self, place: Place, name: &str) -> String {
-        with_past(name, self.past.was(place))
+        let mut out = name.to_owned();
+        put_past(&mut out, self.past.was(place));
+        out
     }
 
     /// A field as DDL declares it: the one at this place of a class or struct.
     pub(crate) fn field_text(&self, scope: Scope, at: usize, field: &FieldDef) -> String {
-        self.field_text_with(field, self.past.was((scope, Kind::Field, at)))
+        text(|out| self.put_field(out, field, self.past.was((scope, Kind::Field, at))))
     }
 
     /// A field without former names.
     pub(crate) fn plain_field_text(&self, field: &FieldDef) -> String {
-        self.field_text_with(field, &[])
+        text(|out| self.put_field(out, field, &[]))
     }
 
-    fn field_text_with(&self, field: &FieldDef, was: &[String]) -> String {
+    fn put_field(&self, out: &mut String, field: &FieldDef, was: &[String]) {
         let (ty, count) = match &field.ty {
-            Type::Array(item, count) => (item.display(self), format!("[{count}]")),
-            ty => (ty.display(self), String::new()),
+            Type::Array(item, count) => (&**item, Some(count)),
+            ty => (ty, None),
         };
         let nullable = if field.nullable { "nullable " } else { "" };
-        let default = field.default.as_ref().map(|value| self.literal(&field.ty, value));
-        let default = default.map(|literal| format!(" = {literal}")).unwrap_or_default();
-        let name = with_past(&format!("{}{count}", field.name), was);
-        format!("{nullable}{ty} {name}{default};")
+        out.extend([nullable, &ty.display(self), " ", &field.name]);
+        if let Some(count) = count {
+            put(out, format_args!("[{count}]"));
+        }
+        put_past(out, was);
+        if let Some(value) = &field.default {
+            out.extend([" = ", &self.literal(&field.ty, value)]);
+        }
+        out.push(';');
     }
 
     /// An index as DDL declares it.
     pub(crate) fn index_text(&self, index: &IndexDef) -> String {
-        let class = &self.classes[index.class.0 as usize];
-        let unique = if index.unique { "unique " } else { "" };
-        let kind = match index.kind {
-            IndexKind::Tree => "tree",
-            IndexKind::Hash => "hash",
-        };
-        let parts: Vec<String> =
-            index.parts.iter().map(|part| self.part_text(class, part)).collect();
-        let at = class.indexes.iter().position(|other| other.id == index.id);
-        let place = at.map(|at| (Scope::Class(class.id.0 as usize), Kind::Index, at));
-        let name = place.map_or(index.name.clone(), |place| self.name_text(place, &index.name));
-        format!("{unique}{kind}<{}> {name};", parts.join(", "))
+        text(|out| self.put_index(out, index))
     }
 
-    /// An index part as DDL writes it, such as `position.lat desc`.
-    fn part_text(&self, class: &ClassDef, part: &IndexPart) -> String {
-        let order = if part.descending { " desc" } else { "" };
-        format!("{}{order}", self.path_text(class, part))
+    fn put_index(&self, out: &mut String, index: &IndexDef) {
+        let class = &self.classes[index.class.0 as usize];
+        let kind = match index.kind {
+            IndexKind::Tree => "tree<",
+            IndexKind::Hash => "hash<",
+        };
+        out.extend([if index.unique { "unique " } else { "" }, kind]);
+        for (at, part) in index.parts.iter().enumerate() {
+            out.push_str(if at > 0 { ", " } else { "" });
+            self.put_path(out, class, part);
+            out.push_str(if part.descending { " desc" } else { "" });
+        }
+        out.extend(["> ", &index.name]);
+        if let Some(at) = class.indexes.iter().position(|other| other.id == index.id) {
+            put_past(out, self.past.was((Scope::Class(class.id.0 as usize), Kind::Index, at)));
+        }
+        out.push(';');
     }
 
     /// The path of an index part, such as `position.lat`.
     pub(crate) fn path_text(&self, class: &ClassDef, part: &IndexPart) -> String {
+        text(|out| self.put_path(out, class, part))
+    }
+
+    fn put_path(&self, out: &mut String, class: &ClassDef, part: &IndexPart) {
         let mut fields = &class.fields;
-        let mut names = Vec::with_capacity(part.path.len());
-        for id in &part.path {
+        for (at, id) in part.path.iter().enumerate() {
             let field = &fields[id.0 as usize];
-            names.push(field.name.as_str());
+            out.extend([if at > 0 { "." } else { "" }, &field.name]);
             if let Type::Struct(id) = &field.ty {
                 fields = &self.structs[id.0 as usize].fields;
             }
         }
-        names.join(".")
     }
 
     fn literal(&self, ty: &Type, value: &Value) -> String {
@@ -206,13 +248,17 @@ impl Dictionary {
 
 /// An event as DDL declares it.
 pub(crate) fn event_text(class: &ClassDef, event: &EventDef) -> String {
-    let kind = match event.kind {
-        EventKind::New => "new".to_owned(),
-        EventKind::Update => "update".to_owned(),
-        EventKind::Delete => "delete".to_owned(),
-        EventKind::Field(id) => format!("{} update", class.fields[id.0 as usize].name),
+    text(|out| put_event(out, class, event))
+}
+
+fn put_event(out: &mut String, class: &ClassDef, event: &EventDef) {
+    let (field, kind) = match event.kind {
+        EventKind::New => ("", "new"),
+        EventKind::Update => ("", "update"),
+        EventKind::Delete => ("", "delete"),
+        EventKind::Field(id) => (&*class.fields[id.0 as usize].name, " update"),
     };
-    format!("event <{kind}> {};", event.name)
+    out.extend(["event <", field, kind, "> ", &event.name, ";"]);
 }
 
 /// Text in quotes, so that it reads back as it is.
@@ -233,9 +279,8 @@ pub(crate) fn quoted(text: &str) -> String {
     out
 }
 
-fn with_past(name: &str, was: &[String]) -> String {
-    let was: String = was.iter().map(|was| format!(" was {was}")).collect();
-    format!("{name}{was}")
+fn put_past(out: &mut String, was: &[String]) {
+    was.iter().for_each(|name| out.extend([" was ", name]));
 }
 
 fn dropped_fields(dropped: &[Vec<String>]) -> impl Iterator<Item = String> {
@@ -254,13 +299,25 @@ fn in_order<'d, T>(
     name: impl Fn(&T) -> &String,
 ) -> impl Iterator<Item = (usize, &'d T)> {
     let mut declared: Vec<(usize, &T)> = declared.iter().enumerate().collect();
-    let place = |one: &(usize, &T)| older.iter().position(|before| name(before) == name(one.1));
+    let place = |(at, one): &(usize, &T)| position_by(older, *at, |old| name(old) == name(one));
     declared.sort_by_cached_key(|one| place(one).unwrap_or(usize::MAX));
     declared.into_iter()
 }
 
 fn put_members(out: &mut String, members: impl Iterator<Item = String>) {
-    members.for_each(|member| put(out, format_args!("    {member}\n")));
+    members.for_each(|member| put_member(out, |out| out.push_str(&member)));
+}
+
+fn put_member(out: &mut String, put: impl FnOnce(&mut String)) {
+    out.push_str("    ");
+    put(out);
+    out.push('\n');
+}
+
+fn text(put: impl FnOnce(&mut String)) -> String {
+    let mut out = String::new();
+    put(&mut out);
+    out
 }
 
 fn put(out: &mut String, text: std::fmt::Arguments<'_>) {

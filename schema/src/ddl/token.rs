@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use winnow::combinator::{alt, delimited, opt, preceded, repeat};
+use winnow::combinator::{alt, delimited, fail, opt, preceded, repeat};
 use winnow::error::EmptyError;
 use winnow::prelude::*;
 use winnow::stream::{LocatingSlice, Location};
@@ -115,6 +115,12 @@ fn next(text: &str, input: &mut Input<'_>, errors: &mut Errors<'_>) -> Spanned {
 }
 
 fn blanks(input: &mut Input<'_>) {
+    // The usual case, without the cost of trying each parser.
+    let spaces = input.bytes().take_while(|byte| matches!(byte, b' ' | b'\n')).count();
+    input.next_slice(spaces);
+    if input.bytes().next().is_some_and(|byte| byte.is_ascii_graphic() && byte != b'/') {
+        return;
+    }
     let blank = alt((
         take_while(1.., char::is_whitespace).void(),
         ("//", take_till(0.., '\n')).void(),
@@ -125,7 +131,8 @@ fn blanks(input: &mut Input<'_>) {
 }
 
 fn token(input: &mut Input<'_>) -> Result<Token, EmptyError> {
-    alt((word, number, text, sign)).parse_next(input)
+    // Only the last parser leaves the input where it failed, so `text` must not be the last.
+    alt((word, sign, number, text, fail)).parse_next(input)
 }
 
 fn word(input: &mut Input<'_>) -> Result<Token, EmptyError> {
@@ -137,7 +144,11 @@ fn word(input: &mut Input<'_>) -> Result<Token, EmptyError> {
 }
 
 /// Whether a name may have this character behind its first, which is a letter or `_`.
+#[inline]
 pub fn is_name_char(char: char) -> bool {
+    if char.is_ascii() {
+        return char.is_ascii_alphanumeric() || char == '_';
+    }
     // Accents, viramas and tone marks are parts of words, although Unicode calls them no letters.
     let is_mark = match u32::from(char) {
         0x300..=0x36f | 0xdca | 0xe47..=0xe4e | 0xec8..=0xecc | 0x3099 | 0x309a => true,
@@ -146,7 +157,7 @@ pub fn is_name_char(char: char) -> bool {
         code @ 0x900..=0xd7f => matches!(code & 0x7f, 0x3c | 0x4d),
         _ => false,
     };
-    char.is_alphabetic() || char.is_ascii_digit() || char == '_' || is_mark
+    char.is_alphabetic() || is_mark
 }
 
 fn number(input: &mut Input<'_>) -> Result<Token, EmptyError> {

@@ -267,6 +267,28 @@ fn wider_types_are_recognised() {
     assert_eq!(pairs.filter(is_wider).count(), 31);
 }
 
+/// A `was` or `drop` anywhere makes these functions look at every declaration in full.
+#[test]
+fn untouched_declarations_are_passed_over_with_the_same_result() {
+    let signs = ("class A { double x = 0.0; };", "class A { double x = -0.0; };");
+    let clustered = (
+        "class A { date x; clustered tree<x> y; };",
+        "class A { date x; date z = 0; tree<x> y; };",
+    );
+    let pairs = JUDGED.iter().map(|(old, new, _)| (*old, *new)).chain([signs, clustered]);
+    for (old, new) in pairs.flat_map(|(old, new)| [(old, new), (new, old), (old, old)]) {
+        let renaming = |text: &str| parsed(&format!("{text} class Zz was Yy {{ date z; }};"));
+        let dropping = |text: &str| parsed(&format!("{text} drop class Zz;"));
+        let (before, after) = (parsed(old), parsed(new));
+        assert_eq!(before.diff(&after).changes(), renaming(old).diff(&renaming(new)).changes());
+        let numbered = dropping(new).numbered_like(&before);
+        let text = |numbered: Dictionary| numbered.as_stored().to_ddl();
+        assert_eq!(after.numbered_like(&before).map(text), numbered.map(text), "{old} {new}");
+        let (seen, in_full) = (after.seen_by(&before), after.seen_by(&dropping(old)));
+        assert!(seen == in_full && seen.is_clustered_like(&in_full), "{old} {new}");
+    }
+}
+
 #[test]
 fn remaining_declarations_can_keep_their_numbers() {
     for (old, new, _) in JUDGED {
