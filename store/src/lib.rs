@@ -23,6 +23,7 @@ mod radix;
 mod reader;
 mod region;
 mod rows;
+mod rubble;
 mod segment;
 mod slab;
 mod space;
@@ -38,7 +39,7 @@ pub use pins::{Head, Held, Paused, Pinned, Publisher, Session};
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use reader::{Ids, Reader};
-pub use region::{IndexShape, Region};
+pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
 pub use rows::Stored;
 pub use segment::opened_bytes;
 pub use space::Memory;

@@ -10,6 +10,7 @@
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
+use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
 
@@ -60,7 +61,35 @@ fn edit(space: &mut Space, at: Address) -> &mut Node {
     unsafe { space.edit(at) }
 }
 
+/// Retires a node of a dropped tree; the objects that it leads to become pieces.
+pub(crate) fn take_apart(
+    space: &mut Space,
+    at: Address,
+    (level, values): (u32, Values),
+    pieces: &mut Vec<Piece>,
+) {
+    let segment = space.segment();
+    let slots = node(segment, at).slots.iter().enumerate().filter(|(_, value)| **value > 0);
+    pieces.extend(slots.filter_map(|(slot, value)| {
+        let at = Address(*value);
+        let piece = match values {
+            _ if level > 0 => Piece::Radix { at, level: level - 1, values },
+            Values::Pages => Piece::Page(at),
+            Values::Bundles if slot % 2 == 0 => Piece::Bundle(at),
+            Values::Bundles | Values::Numbers => return None,
+        };
+        segment.prefetch(at, 0);
+        Some(piece)
+    }));
+    space.retire(at, Node::UNITS);
+}
+
 impl Radix {
+    /// The whole tree as rubble, unless it has no nodes.
+    pub(crate) fn piece(&self, values: Values) -> Option<Piece> {
+        Some(Piece::Radix { at: self.root, level: self.levels.checked_sub(1)?, values })
+    }
+
     fn holds(&self, key: u64) -> bool {
         self.levels > 0 && key >> (self.levels * BITS) == 0
     }

@@ -98,6 +98,11 @@ impl<'s> Reader<'s> {
         self.index(table, position).entries
     }
 
+    /// The length of the keys of all entries of an index.
+    pub fn key_bytes(&self, table: usize, position: usize) -> u64 {
+        self.index(table, position).key_bytes
+    }
+
     /// How many nodes an index has: 1 KiB each of an ordered one, half of that by hash.
     pub fn nodes(&self, table: usize, position: usize) -> u64 {
         let index = self.index(table, position);

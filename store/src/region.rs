@@ -8,6 +8,8 @@
 //! [`Region::rollback`], which takes all its steps back. Replaced objects are freed only at the
 //! end, so a rollback needs no copies of records.
 //!
+//! The list of tables can change while versions are read: see `drafts` and `assembly`.
+//!
 //! ```text
 //!   index            equal keys are possible        at most one record a key
 //!   ordered          tree: key, id                  tree: key
@@ -18,20 +20,28 @@
 //! that only this region knows, so a user cannot choose keys that collide.
 
 mod ahead;
+mod assembly;
 mod bulk;
 mod cluster;
+mod drafts;
 
 use std::io;
 use std::mem::take;
+use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::radix::Radix;
 use crate::reader::Reader;
 use crate::rows::{Rows, outer_of};
+use crate::rubble::Rubble;
 use crate::space::{Memory, Space};
 use crate::tree::{Tree, Workshop};
 use crate::trie::{BUCKET_MAX, Trie};
+use drafts::Aside;
+
+pub use assembly::{Assembly, Origin};
+pub use drafts::Drafts;
 
 /// The kind of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +66,13 @@ pub(crate) struct Table {
     pub(crate) first_index: u32,
 }
 
+impl Table {
+    pub(crate) fn empty(first_index: u32) -> Table {
+        let (records, free) = (Rows::default(), Radix::default());
+        Table { records, live: 0, free, free_count: 0, next_id: 1, next_autoid: 1, first_index }
+    }
+}
+
 /// An index, as the root of a version holds it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Index {
@@ -63,8 +80,22 @@ pub(crate) struct Index {
     pub(crate) tree: Tree,
     pub(crate) trie: Trie,
     pub(crate) entries: u64,
+    /// The length of the keys of all entries.
+    pub(crate) key_bytes: u64,
     /// Its table, if the records stand in the order of this index.
     pub(crate) clusters: Option<u32>,
+}
+
+impl Index {
+    /// Counts an entry that was added or removed.
+    #[inline]
+    fn count(&mut self, key: &[u8], is_new: bool) {
+        let (entries, key_bytes) = (self.entries, self.key_bytes);
+        (self.entries, self.key_bytes) = match is_new {
+            true => (entries + 1, key_bytes.wrapping_add(key.len() as u64)),
+            false => (entries - 1, key_bytes.wrapping_sub(key.len() as u64)),
+        };
+    }
 }
 
 /// One step of a change, with the data needed to undo it.
@@ -130,6 +161,12 @@ pub struct Region {
     space: Space,
     tables: Vec<Table>,
     indexes: Vec<Index>,
+    /// The tables that are not vacant.
+    occupied: Vec<Range<usize>>,
+    /// Counts the changes of the list of tables and of `occupied`.
+    arrangement: u64,
+    aside: Aside,
+    rubble: Rubble,
     seed: u64,
     workshop: Workshop,
     bucket_max: usize,
@@ -147,34 +184,38 @@ impl Region {
     ///
     /// If the system gives no addresses.
     pub fn new(tables: &[Vec<IndexShape>], bytes: u64, seed: u64) -> io::Result<Region> {
-        let empty = |shape: &IndexShape| {
-            let (tree, trie) = (Tree::default(), Trie::default());
-            Index { shape: *shape, tree, trie, entries: 0, clusters: None }
-        };
-        let mut first_index = 0;
-        let table = |indexes: &Vec<IndexShape>| {
-            let table = Table {
-                records: Rows::default(),
-                live: 0,
-                free: Radix::default(),
-                free_count: 0,
-                next_id: 1,
-                next_autoid: 1,
-                first_index,
-            };
-            first_index += indexes.len() as u32;
-            table
-        };
-        Ok(Region {
+        let mut region = Region {
             space: Space::new(bytes)?,
-            tables: tables.iter().map(table).collect(),
-            indexes: tables.iter().flatten().map(empty).collect(),
+            tables: Vec::new(),
+            indexes: Vec::new(),
+            occupied: Vec::new(),
+            arrangement: 0,
+            aside: Aside::default(),
+            rubble: Rubble::default(),
             seed,
             workshop: Workshop::default(),
             bucket_max: BUCKET_MAX,
             key: Vec::new(),
             undo: Undo::default(),
-        })
+        };
+        for shapes in tables {
+            push_table(&mut region.tables, &mut region.indexes, shapes);
+        }
+        region.set_vacant(|_| false);
+        Ok(region)
+    }
+
+    /// Says which tables stay empty until the next [`Region::assemble`]. Publishing passes over
+    /// them, and versions show no records in them.
+    pub fn set_vacant(&mut self, is_vacant: impl Fn(usize) -> bool) {
+        self.arrangement += 1;
+        self.occupied.clear();
+        for table in (0..self.tables.len()).filter(|table| !is_vacant(*table)) {
+            match self.occupied.last_mut() {
+                Some(last) if last.end == table => last.end += 1,
+                _ => self.occupied.push(table..table + 1),
+            }
+        }
     }
 
     /// Lets nodes and buckets have few entries, at least 2, so that small tests see large trees.
@@ -197,9 +238,10 @@ impl Region {
         Reader::new(self.space.segment(), &self.tables, &self.indexes, self.seed)
     }
 
-    /// The memory it takes.
+    /// The memory it takes. Drafts do not count as used.
     pub fn memory(&self) -> Memory {
-        self.space.memory()
+        let memory = self.space.memory();
+        Memory { used_bytes: memory.used_bytes - self.aside.used_bytes, ..memory }
     }
 
     /// Makes sure that there is memory to change the given number of records in each table, with
@@ -244,9 +286,7 @@ impl Region {
     }
 
     fn indexes_of(&self, table: usize) -> &[Index] {
-        let start = self.tables[table].first_index as usize;
-        let end = self.tables.get(table + 1).map(|next| next.first_index as usize);
-        &self.indexes[start..end.unwrap_or(self.indexes.len())]
+        indexes_in(&self.tables, &self.indexes, table)
     }
 
     /// Begins a change that can be taken back.
@@ -489,7 +529,7 @@ impl Region {
                 index.trie.remove(space, hash, value)
             };
             if done {
-                index.entries = if is_new { index.entries + 1 } else { index.entries - 1 };
+                index.count(key, is_new);
                 return true;
             }
         }
@@ -508,7 +548,7 @@ impl Region {
             index.tree.remove(space, workshop, &self.key).is_some()
         };
         if done {
-            index.entries = if is_new { index.entries + 1 } else { index.entries - 1 };
+            index.count(key, is_new);
             if let Some(table) = index.clusters {
                 self.follow_entry(number, table as usize, value, is_new);
             }
@@ -519,6 +559,16 @@ impl Region {
     /// The roots that a frozen version copies: see `version`.
     pub(crate) fn roots(&self) -> (&[Table], &[Index]) {
         (&self.tables, &self.indexes)
+    }
+
+    /// The tables that a version must copy.
+    pub(crate) fn occupied(&self) -> &[Range<usize>] {
+        &self.occupied
+    }
+
+    /// Differs after each change of the list of tables.
+    pub(crate) fn arrangement(&self) -> u64 {
+        self.arrangement
     }
 
     pub(crate) fn space(&self) -> &Space {
@@ -532,6 +582,22 @@ impl Region {
     pub(crate) fn seed(&self) -> u64 {
         self.seed
     }
+}
+
+/// Appends an empty table with such indexes, and gives its number.
+fn push_table(tables: &mut Vec<Table>, indexes: &mut Vec<Index>, shapes: &[IndexShape]) -> usize {
+    tables.push(Table::empty(indexes.len() as u32));
+    indexes.extend(shapes.iter().map(|shape| {
+        let (tree, trie) = (Tree::default(), Trie::default());
+        Index { shape: *shape, tree, trie, entries: 0, key_bytes: 0, clusters: None }
+    }));
+    tables.len() - 1
+}
+
+fn indexes_in<'i>(tables: &[Table], indexes: &'i [Index], table: usize) -> &'i [Index] {
+    let start = tables[table].first_index as usize;
+    let end = tables.get(table + 1).map(|next| next.first_index as usize);
+    &indexes[start..end.unwrap_or(indexes.len())]
 }
 
 /// Appends some bytes and their number; gives where they start.

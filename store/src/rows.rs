@@ -27,6 +27,7 @@
 
 mod beside;
 mod bundles;
+mod dropped;
 mod listed;
 mod quick;
 mod runs;
@@ -37,7 +38,8 @@ use crate::radix::{Radix, value_in};
 use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
 use bundles::Bundles;
-pub(crate) use bundles::Walk;
+pub(crate) use bundles::{Walk, take_bundle_apart};
+pub(crate) use dropped::take_page_apart;
 use runs::Runs;
 
 /// Records of a page; at most 8, a bit for each.

@@ -15,6 +15,9 @@
 //! large one. When fresh memory runs out, [`Slab::ensure`] uses a larger free place as fresh
 //! memory, and joins neighbours if there is none.
 //!
+//! A large draft spares fresh memory from the start. It is often a copy of a table with longer
+//! records, and each such copy would leave the memory of the one before unused.
+//!
 //! Invariants: each unit behind the first ones is in exactly one object, one free place, or fresh;
 //! after `ensure(n)` objects of `n` units together can be taken without asking again.
 
@@ -53,6 +56,8 @@ pub(crate) struct Slab {
     touched: u32,
     /// From here on larger free places come before fresh memory.
     sparing_from: u32,
+    /// They do so anyway, unless little is free.
+    pub(crate) is_sparing: bool,
     /// Units cut from fresh memory since neighbours were joined.
     cut_units: u64,
     /// Units given back since joining neighbours did not help; none if it never was in vain.
@@ -100,6 +105,7 @@ impl Slab {
             opened: FIRST.min(units),
             touched: FIRST.min(units),
             sparing_from: (units / 8).min(SPARING_FROM_MAX),
+            is_sparing: false,
             cut_units: 0,
             given_since_vain: None,
             promised_units: 0,
@@ -202,6 +208,7 @@ impl Slab {
 
     fn is_scattered(&self) -> bool {
         self.touched > self.sparing_from && self.free_units > self.used_units
+            || self.is_sparing && self.free_units > self.used_units / 16
     }
 
     /// A place for an object of a class without free ones, at the start of a larger one.

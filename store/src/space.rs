@@ -128,6 +128,22 @@ impl Space {
         self.version = version;
     }
 
+    /// The version that is being made.
+    pub(crate) fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// Lets objects be born and die in `version`, and gives the version to return to. Until then
+    /// the caller must touch only objects that no version from `version` on can see.
+    pub(crate) fn work_in(&mut self, version: u64) -> u64 {
+        std::mem::replace(&mut self.version, version)
+    }
+
+    /// Says whether objects are cut from larger free places, rather than from fresh memory.
+    pub(crate) fn set_sparing(&mut self, is_sparing: bool) {
+        self.slab.is_sparing = is_sparing;
+    }
+
     /// The space was filled where no snapshot saw it, and is seen from `version` of `writer` on.
     ///
     /// # Panics

@@ -25,6 +25,7 @@ use std::hint::select_unpredictable;
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
+use crate::rubble::Piece;
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
 
@@ -259,7 +260,25 @@ impl Iterator for Candidates<'_> {
     }
 }
 
+/// Retires an inner node of a dropped trie with its buckets; the inner nodes below become pieces.
+pub(crate) fn take_apart(space: &mut Space, at: Address, pieces: &mut Vec<Piece>) {
+    let Inner { buckets, ways, .. } = *inner(space.segment(), at);
+    for (way, below) in ways.iter().enumerate() {
+        if buckets >> way & 1 == 0 {
+            pieces.push(Piece::TrieNode(Address(*below)));
+        } else if way == 0 || ways[way - 1] != *below {
+            space.retire(Address(*below), Bucket::UNITS);
+        }
+    }
+    space.retire(at, Inner::UNITS);
+}
+
 impl Trie {
+    /// The whole trie as rubble, unless it has no nodes.
+    pub(crate) fn piece(&self) -> Option<Piece> {
+        (!self.root.is_none()).then_some(Piece::TrieNode(self.root))
+    }
+
     /// The ids that may be those of `hash`.
     #[inline]
     pub(crate) fn candidates<'s>(&self, segment: &'s Segment, hash: u32) -> Candidates<'s> {

@@ -35,13 +35,26 @@ struct Frozen {
     seed: u64,
     /// The number of the version in which the region last changed.
     changed: u64,
+    arrangement: u64,
 }
 
 impl Frozen {
     fn of(region: &Region, changed: u64) -> Frozen {
         let (tables, indexes) = region.roots();
         let (segment, seed) = (Arc::clone(region.space().segment()), region.seed());
-        Frozen { segment, tables: tables.into(), indexes: indexes.into(), seed, changed }
+        let tables = tables.iter().map(|table| Table::empty(table.first_index)).collect();
+        let (indexes, arrangement) = (indexes.into(), region.arrangement());
+        let mut frozen = Frozen { segment, tables, indexes, seed, changed, arrangement };
+        frozen.copy_tables(region);
+        frozen
+    }
+
+    #[inline]
+    fn copy_tables(&mut self, region: &Region) {
+        let (tables, _) = region.roots();
+        for range in region.occupied() {
+            self.tables[range.clone()].copy_from_slice(&tables[range.clone()]);
+        }
     }
 
     fn is_of(&self, region: &Region) -> bool {
@@ -50,10 +63,14 @@ impl Frozen {
 
     /// Becomes the region that it [`Frozen::is_of`] as that is now.
     fn renew(&mut self, region: &Region, changed: u64) {
-        if std::mem::replace(&mut self.changed, changed) != changed {
-            let (tables, indexes) = region.roots();
-            self.tables.copy_from_slice(tables);
-            self.indexes.copy_from_slice(indexes);
+        if std::mem::replace(&mut self.changed, changed) == changed {
+            return;
+        }
+        if self.arrangement == region.arrangement() {
+            self.copy_tables(region);
+            self.indexes.copy_from_slice(region.roots().1);
+        } else {
+            *self = Frozen::of(region, changed);
         }
     }
 }
@@ -129,6 +146,9 @@ const VERSIONS_MAX: usize = 64;
 /// How many objects of ended snapshots publishing looks at, besides twice as many as died: a long
 /// one must not stop commits when it ends.
 const SETTLED_AT_ONCE: usize = 4096;
+
+/// How many objects of dropped tables publishing retires: some microseconds.
+const CLEARED_AT_ONCE: usize = 64;
 
 impl<M> Writer<M> {
     /// Publishes the regions as they are, as the first version.
@@ -212,6 +232,9 @@ impl<M> Writer<M> {
         self.number += 1;
         for region in &mut self.regions {
             region.space_mut().begin_version(self.number);
+            if region.has_rubble() {
+                region.clear_rubble(CLEARED_AT_ONCE);
+            }
         }
         let is_due = self.regions.iter().any(|region| region.space().wants_reclaim());
         let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
@@ -223,6 +246,21 @@ impl<M> Writer<M> {
     /// Frees all objects that no reader can see any more. Publishing does that too, bit by bit.
     pub fn reclaim(&mut self) {
         self.reclaim_up_to(usize::MAX);
+    }
+
+    /// True while objects of dropped tables and indexes count as used memory.
+    pub fn has_rubble(&self) -> bool {
+        self.regions.iter().any(Region::has_rubble)
+    }
+
+    /// Retires about `objects` objects of dropped tables and indexes, and frees those that no
+    /// reader can see. Publishing does that too, bit by bit.
+    pub fn clear_rubble(&mut self, objects: usize) {
+        if self.has_rubble() {
+            self.assert_own_regions();
+            self.regions.iter_mut().for_each(|region| region.clear_rubble(objects));
+            self.reclaim_up_to(objects);
+        }
     }
 
     fn reclaim_up_to(&mut self, objects: usize) {

@@ -123,7 +123,7 @@ impl Region {
             }
         }
         let added = index.tree.insert_many(space, workshop, &keys);
-        index.entries += added as u64;
+        entries[..added].iter().for_each(|(key, _)| index.count(key.as_ref(), true));
         if undo.is_on {
             let start = undo.kept.len();
             for (key, id) in &entries[..added] {

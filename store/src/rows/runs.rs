@@ -8,6 +8,7 @@
 
 use super::{Head, PAGE_HEADER_BYTES, PLACES, ROW_MAX};
 use crate::radix::Radix;
+use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Segment};
 use crate::space::Space;
 
@@ -85,6 +86,12 @@ impl Runs {
         let Some(start) = space.cut_run(page_units, RUN_PAGES) else { return };
         self.starts.set(space, (self.end / RUN_PAGES).into(), start.0);
         (self.page_units, self.next) = (page_units, start);
+    }
+
+    /// Frees the unused places of a dropped table, and gives the remaining objects as rubble.
+    pub(super) fn give_up(mut self, space: &mut Space) -> Option<Piece> {
+        self.give_back(space);
+        self.starts.piece(Values::Numbers)
     }
 
     /// Frees the rest of the newest run.

@@ -22,6 +22,7 @@ pub(crate) use node::{ENTRIES_MAX, Scratch};
 use node::{INLINE_MAX, NewKey, Node};
 
 use crate::planted::Bug;
+use crate::rubble::Piece;
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
 
@@ -145,7 +146,25 @@ fn child_of(node: &Node, segment: &Segment, key: &[u8]) -> usize {
     if found { rank } else { rank - 1 }
 }
 
+/// Retires a node of a dropped tree with its long keys; its children become pieces.
+pub(crate) fn take_apart(space: &mut Space, at: Address, pieces: &mut Vec<Piece>) {
+    for entry in 0..node(space.segment(), at).count() {
+        let node = node(space.segment(), at);
+        if node.level > 0 {
+            pieces.push(Piece::TreeNode(Address(node.value(entry))));
+        }
+        let outer = node.outer_at(entry);
+        retire_key(space, outer);
+    }
+    space.retire(at, Node::UNITS);
+}
+
 impl Tree {
+    /// The whole tree as rubble, unless it has no nodes.
+    pub(crate) fn piece(&self) -> Option<Piece> {
+        (!self.is_empty()).then_some(Piece::TreeNode(self.root))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.root.is_none()
     }

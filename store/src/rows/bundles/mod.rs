@@ -26,9 +26,11 @@ mod change;
 mod layout;
 mod walk;
 
-use super::Stored;
+use super::{Stored, outer_of};
 use crate::radix::{Radix, value_in};
+use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Segment, UNIT_BYTES};
+use crate::space::Space;
 pub(super) use layout::INLINE_MAX;
 use layout::{Bundle, LINE_BYTES};
 pub(crate) use walk::Walk;
@@ -112,7 +114,22 @@ struct Found<'s> {
     row: usize,
 }
 
+/// Retires a bundle of a dropped table, with the objects of its long records.
+pub(crate) fn take_bundle_apart(space: &mut Space, at: Address) {
+    let bundle = Bundle::at(space.segment(), at);
+    let rows = (0..bundle.ids.len()).map(|row| bundle.row(row)).filter(|row| !row.is_empty());
+    let (outers, units) = (rows.filter_map(outer_of).collect::<Vec<_>>(), bundle.units());
+    outers.into_iter().for_each(|(outer, units)| space.retire(outer, units));
+    space.retire(at, units);
+}
+
 impl Bundles {
+    /// The roots of all its objects, as rubble.
+    pub(super) fn pieces(&self) -> impl Iterator<Item = Piece> {
+        let numbers = [self.homes, self.spare].map(|radix| radix.piece(Values::Numbers));
+        numbers.into_iter().flatten().chain(self.addresses.piece(Values::Bundles))
+    }
+
     /// Makes the table a clustered one, with at most `most` rows in a bundle.
     pub(crate) fn limit_rows(&mut self, most: usize) {
         self.rows_max = most.min(layout::ROWS_MAX) as u16;

@@ -1,0 +1,131 @@
+//! Assembling a new list of tables from the parts of shown tables and drafts.
+//!
+//! Only roots are moved, so the cost does not depend on the data. Older versions keep their own
+//! list and share the parts. Unused parts become `rubble`.
+
+use std::collections::BTreeSet;
+use std::mem::take;
+
+use super::{Index, Region, Table, indexes_in};
+use crate::rubble::{Piece, Values};
+use crate::space::Space;
+
+/// The table from which a part is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// The shown table with this number.
+    Shown(usize),
+    /// The draft with this number.
+    Draft(usize),
+}
+
+/// The parts of one new table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Assembly {
+    /// The counters and the free places.
+    pub places: Origin,
+    /// The records.
+    pub records: Origin,
+    /// Each index, with its position in its origin.
+    pub indexes: Vec<(Origin, usize)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Places,
+    Records,
+    Index(usize),
+}
+
+impl Region {
+    /// Replaces the tables by these. All other parts of tables and drafts are dropped; publishing
+    /// frees their memory bit by bit.
+    ///
+    /// # Panics
+    ///
+    /// If a change is under way, a part is used twice or does not exist, or clustered records are
+    /// separated from their index. Nothing has changed then.
+    pub fn assemble(&mut self, assemblies: &[Assembly]) {
+        assert!(!self.undo.is_on, "a change of the shown tables is under way");
+        let (mut tables, mut indexes, mut used) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut claim = |origin: Origin, part: Part| {
+            assert!(used.insert((origin, part)), "{part:?} of {origin:?} is used twice");
+            self.origin(origin)
+        };
+        for (number, assembly) in (0..).zip(assemblies) {
+            let (places, _) = claim(assembly.places, Part::Places);
+            let (Table { records, live, .. }, _) = claim(assembly.records, Part::Records);
+            tables.push(Table { records, live, first_index: indexes.len() as u32, ..places });
+            let mut is_clustered = false;
+            for (origin, position) in &assembly.indexes {
+                let index = claim(*origin, Part::Index(*position)).1[*position];
+                let is_clustering = index.clusters.is_some();
+                assert!(!is_clustering || *origin == assembly.records, "{origin:?} is clustered");
+                is_clustered |= is_clustering;
+                indexes.push(Index { clusters: is_clustering.then_some(number), ..index });
+            }
+            assert_eq!(is_clustered, records.bundles.are_used(), "clustering of table {number}");
+        }
+        let mut old = (tables, indexes);
+        std::mem::swap(&mut self.tables, &mut old.0);
+        std::mem::swap(&mut self.indexes, &mut old.1);
+        let is_used = |table, part| used.contains(&(Origin::Shown(table), part));
+        let pieces = unused(&mut self.space, (&old.0, &old.1), is_used);
+        self.rubble.add(self.space.version(), pieces);
+        self.drop_unused_drafts(|draft, part| used.contains(&(Origin::Draft(draft), part)));
+        self.set_vacant(|_| false);
+    }
+
+    /// Drops all drafts; publishing frees their memory bit by bit.
+    pub fn drop_drafts(&mut self) {
+        self.drop_unused_drafts(|_, _| false);
+    }
+
+    fn drop_unused_drafts(&mut self, is_used: impl Fn(usize, Part) -> bool) {
+        let drafts = take(&mut self.aside);
+        let pieces = unused(&mut self.space, (&drafts.tables, &drafts.indexes), is_used);
+        self.rubble.add(drafts.birth, pieces);
+    }
+
+    fn origin(&self, origin: Origin) -> (Table, &[Index]) {
+        let (tables, indexes, number) = match origin {
+            Origin::Shown(table) => (&self.tables, &self.indexes, table),
+            Origin::Draft(draft) => (&self.aside.tables, &self.aside.indexes, draft),
+        };
+        (tables[number], indexes_in(tables, indexes, number))
+    }
+
+    /// True while objects of dropped tables and indexes count as used memory.
+    #[inline]
+    pub fn has_rubble(&self) -> bool {
+        !self.rubble.is_empty()
+    }
+
+    /// Retires about `objects` objects of dropped tables and indexes.
+    pub(crate) fn clear_rubble(&mut self, objects: usize) {
+        self.rubble.clear(&mut self.space, objects);
+    }
+}
+
+/// The roots of all parts that are not used any more.
+fn unused(
+    space: &mut Space,
+    (tables, indexes): (&[Table], &[Index]),
+    is_used: impl Fn(usize, Part) -> bool,
+) -> Vec<Piece> {
+    let mut pieces = Vec::new();
+    for (number, table) in tables.iter().enumerate() {
+        if !is_used(number, Part::Places) {
+            pieces.extend(table.free.piece(Values::Numbers));
+        }
+        if !is_used(number, Part::Records) {
+            table.records.give_up(space, &mut pieces);
+        }
+        for (position, index) in indexes_in(tables, indexes, number).iter().enumerate() {
+            if !is_used(number, Part::Index(position)) {
+                pieces.extend(index.tree.piece().into_iter().chain(index.trie.piece()));
+            }
+        }
+    }
+    pieces
+}

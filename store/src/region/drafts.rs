@@ -1,0 +1,119 @@
+//! Drafts: tables that are filled beside the shown ones, and that no version shows.
+//!
+//! No reader sees a draft, so it is changed in place however many versions are published meanwhile:
+//! all its objects count as born in the version in which the first draft was added. The shown
+//! tables have objects of that version too, so they cannot be changed while drafts are worked on.
+//!
+//! [`Region::assemble`] makes shown tables of drafts.
+
+use std::mem::swap;
+
+use super::{Index, IndexShape, Region, Table, push_table};
+use crate::reader::Reader;
+
+/// Smaller drafts are not worth joining the free places of the region.
+const SPARING_FROM_BYTES: u64 = 1 << 20;
+
+/// The tables of a region that are not in its own lists: the drafts or, while [`Drafts`] exists,
+/// the shown tables.
+#[derive(Debug, Default)]
+pub(super) struct Aside {
+    pub(super) tables: Vec<Table>,
+    pub(super) indexes: Vec<Index>,
+    /// The version in which the objects of drafts are born.
+    pub(super) birth: u64,
+    /// The memory that the drafts take.
+    pub(super) used_bytes: u64,
+}
+
+/// Access to the drafts of a region. The methods are those of [`Region`], with numbers of drafts in
+/// place of tables. Their changes cannot be taken back.
+pub struct Drafts<'r> {
+    region: &'r mut Region,
+    /// The version that the region is making.
+    version: u64,
+    /// The memory that the shown tables and old versions take.
+    others_bytes: u64,
+}
+
+impl Region {
+    /// Lets `work` add and change drafts. Their memory does not count in [`Region::memory`].
+    ///
+    /// # Panics
+    ///
+    /// If a change is under way.
+    pub fn with_drafts<R>(&mut self, work: impl FnOnce(&mut Drafts<'_>) -> R) -> R {
+        assert!(!self.undo.is_on, "a change of the shown tables is under way");
+        if self.aside.tables.is_empty() {
+            self.aside.birth = self.space.version();
+        }
+        let others_bytes = self.memory().used_bytes;
+        let version = self.space.work_in(self.aside.birth);
+        self.space.set_sparing(self.aside.used_bytes > SPARING_FROM_BYTES);
+        self.exchange();
+        work(&mut Drafts { region: self, version, others_bytes })
+    }
+
+    fn exchange(&mut self) {
+        swap(&mut self.tables, &mut self.aside.tables);
+        swap(&mut self.indexes, &mut self.aside.indexes);
+    }
+}
+
+impl Drafts<'_> {
+    /// Adds an empty draft, perhaps clustered by the index at a position, and gives its number.
+    pub fn add(&mut self, indexes: &[IndexShape], clustered_by: Option<usize>) -> usize {
+        let draft = push_table(&mut self.region.tables, &mut self.region.indexes, indexes);
+        if let Some(position) = clustered_by {
+            self.region.cluster(draft, position);
+        }
+        draft
+    }
+
+    /// A reader of the drafts.
+    pub fn reader(&self) -> Reader<'_> {
+        self.region.reader()
+    }
+
+    /// A reader of the shown tables, unpublished changes included.
+    pub fn shown(&self) -> Reader<'_> {
+        let Region { space, aside, seed, .. } = &*self.region;
+        Reader::new(space.segment(), &aside.tables, &aside.indexes, *seed)
+    }
+
+    /// See [`Region::ensure`].
+    pub fn ensure(&mut self, draft: usize, changes: u64, bytes: u64) -> bool {
+        self.region.ensure(&[(draft, changes)], bytes)
+    }
+
+    /// See [`Region::put_record`].
+    pub fn put_record(&mut self, draft: usize, id: u64, creation: u64, image: &[u8]) {
+        self.region.put_record(draft, id, creation, image);
+    }
+
+    /// See [`Region::remove_record`].
+    pub fn remove_record(&mut self, draft: usize, id: u64) {
+        self.region.remove_record(draft, id);
+    }
+
+    /// See [`Region::try_add_entry`].
+    pub fn try_add_entry(&mut self, draft: usize, position: usize, key: &[u8], id: u64) -> bool {
+        self.region.try_add_entry(draft, position, key, id)
+    }
+
+    /// See [`Region::remove_entry`].
+    pub fn remove_entry(&mut self, draft: usize, position: usize, key: &[u8], id: u64) -> bool {
+        self.region.remove_entry(draft, position, key, id)
+    }
+}
+
+/// Also after a panic, the region must not go on in an old version.
+impl Drop for Drafts<'_> {
+    fn drop(&mut self) {
+        let region = &mut *self.region;
+        region.exchange();
+        region.space.work_in(self.version);
+        region.space.set_sparing(false);
+        region.aside.used_bytes = region.space.memory().used_bytes - self.others_bytes;
+    }
+}
