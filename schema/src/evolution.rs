@@ -7,7 +7,10 @@
 use std::mem::replace;
 
 use crate::layout::PatchWhat;
-use crate::{ClassDef, Dictionary, EnumId, FieldDef, RecordRef, StructId, Type, Value, ValueError};
+use crate::{
+    ClassDef, Dictionary, EnumId, FieldDef, IndexDef, IndexPart, RecordRef, StructId, Type, Value,
+    ValueError,
+};
 
 /// Takes the records of one class from an older dictionary to a newer one.
 #[derive(Debug)]
@@ -48,13 +51,32 @@ impl<'d> ClassEvolution<'d> {
         class: &'d ClassDef,
     ) -> Option<ClassEvolution<'d>> {
         let old_words = old.as_stored();
-        let new_words = new.in_words_of(&old_words);
-        let is_it = |old: &&ClassDef| old.name == new_words.classes[class.id.0 as usize].name;
-        let old_class =
-            old_words.classes.iter().find(is_it).filter(|old| old.local == class.local)?;
-        let words = Words { old: &old_words, new: &new_words };
-        let fields =
-            words.sources(&old_class.fields, &new_words.classes[class.id.0 as usize].fields);
+        let words = Words { old: &old_words, new: &new.in_words_of(&old_words) };
+        ClassEvolution::in_words(&words, old, (new, class))
+    }
+
+    /// [`ClassEvolution::new`] for each class of `new`, in their order. Much cheaper than one call
+    /// for each.
+    pub fn all(old: &'d Dictionary, new: &'d Dictionary) -> Vec<Option<ClassEvolution<'d>>> {
+        let old_words = old.as_stored();
+        let words = Words { old: &old_words, new: &new.in_words_of(&old_words) };
+        new.classes
+            .iter()
+            .map(|class| ClassEvolution::in_words(&words, old, (new, class)))
+            .collect()
+    }
+
+    fn in_words(
+        words: &Words<'_>,
+        old: &'d Dictionary,
+        (new, class): (&'d Dictionary, &'d ClassDef),
+    ) -> Option<ClassEvolution<'d>> {
+        let (at, new_words) = (class.id.0 as usize, words.new);
+        let is_it = |old: &&ClassDef| old.name == new_words.classes[at].name;
+        // Most classes keep their numbers.
+        let mut candidates = words.old.classes.get(at).into_iter().chain(&words.old.classes);
+        let old_class = candidates.find(is_it).filter(|old| old.local == class.local)?;
+        let fields = words.sources(&old_class.fields, &new_words.classes[at].fields);
         let structs = new_words.structs.iter().map(|declared| {
             let same = words.old.structs.iter().find(|old| old.name == declared.name);
             same.map_or(Vec::new(), |old| words.sources(&old.fields, &declared.fields))
@@ -95,6 +117,70 @@ impl<'d> ClassEvolution<'d> {
             }
         }
         Ok(image)
+    }
+
+    /// True if [`ClassEvolution::image`] gives every image back as it is.
+    pub fn keeps_images(&self) -> bool {
+        self.keeps_fields(&self.fields, &self.old.1.fields, &self.new.1.fields)
+    }
+
+    /// True if `new`, an index of the newer class, is of the same kind as `old`, one of the older
+    /// class, and every record has the same key in both.
+    pub fn keeps_entries(&self, old: &IndexDef, new: &IndexDef) -> bool {
+        let keeps_part = |(before, now): (&IndexPart, &IndexPart)| {
+            let (old_type, was_nullable) = self.old.0.part_type(old, before);
+            let (new_type, is_nullable) = self.new.0.part_type(new, now);
+            (before.descending, was_nullable) == (now.descending, is_nullable)
+                && self.shape_at(before, now).is_some_and(|it| self.keeps(it, old_type, new_type))
+        };
+        (old.kind, old.unique, old.parts.len()) == (new.kind, new.unique, new.parts.len())
+            && old.parts.iter().zip(&new.parts).all(keeps_part)
+    }
+
+    /// The shape of the field of `new`, if its values come from the field of `old`.
+    fn shape_at(&self, old: &IndexPart, new: &IndexPart) -> Option<&Shape> {
+        let (mut sources, mut found) = (&self.fields, None);
+        for (before, now) in old.path.iter().zip(&new.path) {
+            match &sources[now.0 as usize] {
+                Source::Old(at, shape) if *at == before.0 as usize => found = Some(shape),
+                _ => return None,
+            }
+            if let Some(Shape::Struct(id)) = found {
+                sources = &self.structs[id.0 as usize];
+            }
+        }
+        found.filter(|_| old.path.len() == new.path.len())
+    }
+
+    fn keeps_fields(&self, sources: &[Source], old: &[FieldDef], new: &[FieldDef]) -> bool {
+        let keeps_field = |(position, source): (usize, &Source)| match source {
+            Source::Old(at, shape) if *at == position => {
+                old[*at].accepts_null() == new[*at].accepts_null()
+                    && self.keeps(shape, &old[*at].ty, &new[*at].ty)
+            }
+            _ => false,
+        };
+        old.len() == sources.len() && sources.iter().enumerate().all(keeps_field)
+    }
+
+    /// True if each value has the same bytes under both types.
+    fn keeps(&self, shape: &Shape, old: &Type, new: &Type) -> bool {
+        match (old, new) {
+            (Type::Struct(old), Type::Struct(new)) => self.keeps_fields(
+                &self.structs[new.0 as usize],
+                &self.old.0.structs[old.0 as usize].fields,
+                &self.new.0.structs[new.0 as usize].fields,
+            ),
+            (Type::Array(_, before), Type::Array(_, now)) if before != now => false,
+            (Type::Vector(old), Type::Vector(new)) | (Type::Array(old, _), Type::Array(new, _)) => {
+                self.keeps(if let Shape::Items(item) = shape { item } else { shape }, old, new)
+            }
+            (Type::Enum(_), Type::Enum(_)) => matches!(shape, Shape::Plain),
+            (Type::Char(_) | Type::String, Type::Char(_) | Type::String)
+            | (Type::Binary(_) | Type::Blob, Type::Binary(_) | Type::Blob)
+            | (Type::Ref(_), Type::Ref(_)) => true,
+            _ => old == new,
+        }
     }
 
     fn carried(&self, sources: &[Source], mut old: Vec<Value>) -> Vec<Value> {
