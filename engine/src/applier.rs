@@ -3,6 +3,7 @@
 mod certifying;
 mod decoded;
 mod images;
+mod renewal;
 mod replay;
 mod unwritten;
 

@@ -10,6 +10,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use quorate_schema::Dictionary;
 
 use crate::dictionary_digest;
@@ -19,22 +20,35 @@ use crate::lookup::Indexed;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DictionaryId(u32);
 
-/// An append-only list of dictionaries.
+/// The ways from a dictionary in the search tree of digests.
+const LINKS: usize = 4;
+
+/// The dictionaries with the ids from one power of two up to the next. A shelf never moves.
+type Shelf = Box<[OnceLock<Known>]>;
+
+/// An append-only list of dictionaries, which is read without a lock.
 pub(crate) struct Dictionaries {
     first: Known,
+    later: [OnceLock<Shelf>; u32::BITS as usize],
+    /// How many dictionaries `later` holds.
+    count: AtomicU32,
     /// The ids of the dictionaries of the newest applied and the newest published state.
     applied: AtomicU32,
     visible: AtomicU32,
+    /// Held by a schema change of a database alone, so that two do not drop each other's
+    /// preparations. Locked before the writer.
+    pub(crate) changing: Mutex<()>,
 }
 
-/// A dictionary, with a link to the next.
+/// A dictionary, with the facts that are computed once for it.
 pub(crate) struct Known {
     pub(crate) dictionary: Arc<Dictionary>,
     /// Distinguishes it from all other dictionaries, also across databases.
     pub(crate) digest: u128,
     /// By the id of the index.
     pub(crate) indexes: Box<[Indexed]>,
-    next: OnceLock<Box<Known>>,
+    /// The ids of later dictionaries by the next bits of their digests; 0 for none.
+    links: [AtomicU32; LINKS],
 }
 
 impl Known {
@@ -46,26 +60,22 @@ impl Known {
             ids.eq(0..indexes.len() as u32),
             "the ids of indexes are not their positions"
         );
-        Known { dictionary, digest, indexes, next: OnceLock::new() }
+        Known { dictionary, digest, indexes, links: Default::default() }
     }
 }
 
 impl Dictionaries {
     pub(crate) fn new(dictionary: Arc<Dictionary>) -> Dictionaries {
-        let (applied, visible) = Default::default();
-        Dictionaries { first: Known::new(dictionary), applied, visible }
-    }
-
-    fn all(&self) -> impl Iterator<Item = &Known> {
-        std::iter::successors(Some(&self.first), |known| known.next.get().map(|next| &**next))
+        let (later, count, applied, visible, changing) = Default::default();
+        Dictionaries { first: Known::new(dictionary), later, count, applied, visible, changing }
     }
 
     #[inline]
     pub(crate) fn of(&self, id: DictionaryId) -> &Known {
-        if id == DictionaryId(0) {
-            return &self.first;
-        }
-        self.all().nth(id.0 as usize).expect("ids are given out with their dictionaries")
+        let Some(shelf) = id.0.checked_ilog2() else { return &self.first };
+        let shelf_of = self.later[shelf as usize].get();
+        let known = shelf_of.and_then(|all| all[(id.0 - (1 << shelf)) as usize].get());
+        known.expect("ids are given out with their dictionaries")
     }
 
     /// The dictionary of the newest applied state. Only the applier changes it.
@@ -79,20 +89,36 @@ impl Dictionaries {
     }
 
     pub(crate) fn with_digest(&self, digest: u128) -> Option<&Known> {
-        self.all().find(|known| known.digest == digest)
+        self.search(digest).ok().map(|id| self.of(id))
     }
 
-    /// Adds a dictionary with the program's names, unless it is known, and returns its id.
-    pub(crate) fn keep(&self, dictionary: &Arc<Dictionary>) -> DictionaryId {
-        let digest = dictionary_digest(dictionary);
-        let mut known = &self.first;
-        for id in 0.. {
+    /// The id of the dictionary with this digest, or the empty link that would lead to it.
+    fn search(&self, digest: u128) -> Result<DictionaryId, &AtomicU32> {
+        let (mut id, mut bits) = (DictionaryId(0), digest);
+        loop {
+            let known = self.of(id);
             if known.digest == digest {
-                return DictionaryId(id);
+                return Ok(id);
             }
-            known = known.next.get_or_init(|| Box::new(Known::new(self.seen(dictionary))));
+            let link = &known.links[bits as usize % LINKS];
+            (id, bits) = (DictionaryId(link.load(Ordering::Acquire)), bits / LINKS as u128);
+            if id == DictionaryId(0) {
+                return Err(link);
+            }
         }
-        unreachable!("the last one is the one that was looked for")
+    }
+
+    /// Adds a dictionary with the program's names, unless it is known, and returns its id. Only
+    /// under the writer's lock.
+    pub(crate) fn keep(&self, dictionary: &Arc<Dictionary>) -> DictionaryId {
+        self.search(dictionary_digest(dictionary)).unwrap_or_else(|link| {
+            let id = self.count.fetch_add(1, Ordering::Relaxed) + 1;
+            let (shelf, length) = (&self.later[id.ilog2() as usize], 1 << id.ilog2());
+            let shelf = shelf.get_or_init(|| (0..length).map(|_| OnceLock::new()).collect());
+            shelf[(id - length) as usize].get_or_init(|| Known::new(self.seen(dictionary)));
+            link.store(id, Ordering::Release);
+            DictionaryId(id)
+        })
     }
 
     /// `dictionary` with the names and the clustering that the program declares.
@@ -103,7 +129,7 @@ impl Dictionaries {
     }
 
     pub(crate) fn apply(&self, id: DictionaryId) {
-        debug_assert!(self.all().count() > id.0 as usize, "{id:?} was not given out");
+        debug_assert!(id.0 <= self.count.load(Ordering::Relaxed), "{id:?} was not given out");
         self.applied.store(id.0, Ordering::Release);
     }
 

@@ -41,6 +41,7 @@ mod open_writers;
 mod outcome;
 mod params;
 mod pending;
+mod renewal;
 mod ring;
 mod room;
 mod stages;

@@ -38,6 +38,13 @@ const SMALL_POWER: u32 = SMALL.ilog2();
 /// However much there may be, a small database does not go through all of it: 256 MiB.
 const SPARING_FROM_MAX: u32 = (256 << 20) / UNIT_BYTES as u32;
 
+/// Sorting more free places than this would stop the writer, so they are joined range by range.
+const JOINED_AT_ONCE: usize = 1 << 16;
+const JOINED_RANGE: u32 = (16 << 20) / UNIT_BYTES as u32;
+
+/// How many free places may be passed over in joining, for each unit cut from fresh memory.
+const PLACES_PER_CUT: usize = 16;
+
 /// All classes: 128 small ones, and eight to each doubling up to 2^32 units.
 const CLASSES: usize = (SMALL + (32 - SMALL_POWER) * 8) as usize;
 
@@ -60,6 +67,10 @@ pub(crate) struct Slab {
     pub(crate) is_sparing: bool,
     /// Units cut from fresh memory since neighbours were joined.
     cut_units: u64,
+    /// With more `cut_units` than this, the free places are counted again.
+    count_behind: u64,
+    /// The start of the next range in which neighbours are joined.
+    join_from: u32,
     /// Units given back since joining neighbours did not help; none if it never was in vain.
     given_since_vain: Option<u64>,
     /// The units that `ensure` promised last, and the units taken since then less those given back.
@@ -93,6 +104,19 @@ pub(crate) fn taken_by(units: u32) -> u32 {
     units_of(class_of(units))
 }
 
+/// Ranges of units, by start and length, with neighbours made one.
+fn joined(mut places: Vec<(u32, u32)>) -> Vec<(u32, u32)> {
+    places.sort_unstable();
+    let mut joined: Vec<(u32, u32)> = Vec::new();
+    for (start, units) in places.into_iter().filter(|(_, units)| *units > 0) {
+        match joined.last_mut() {
+            Some((before, length)) if *before + *length == start => *length += units,
+            _ => joined.push((start, units)),
+        }
+    }
+    joined
+}
+
 impl Slab {
     /// A slab for a segment of this number of units, none of which can be used yet.
     pub(crate) fn new(units: u32) -> Slab {
@@ -107,6 +131,8 @@ impl Slab {
             sparing_from: (units / 8).min(SPARING_FROM_MAX),
             is_sparing: false,
             cut_units: 0,
+            count_behind: 0,
+            join_from: 0,
             given_since_vain: None,
             promised_units: 0,
             drawn_units: 0,
@@ -246,8 +272,8 @@ impl Slab {
     /// Makes sure that objects of `units` together can be taken; false if there is no such room.
     /// Whole lines and classes round sizes up: pass twice the sum of the sizes.
     pub(crate) fn ensure(&mut self, units: u64) -> bool {
-        if self.is_scattered() && self.cut_units > self.free_units / 4 {
-            self.join_neighbours();
+        if self.is_scattered() && self.cut_units > self.count_behind.min(self.free_units / 4) {
+            self.join_if_due();
         }
         let has_room = self.make_room(units);
         self.promised_units = if has_room { units } else { 0 };
@@ -290,6 +316,37 @@ impl Slab {
         true
     }
 
+    #[cold]
+    fn join_if_due(&mut self) {
+        let places: usize = self.free.iter().map(Vec::len).sum();
+        if places > JOINED_AT_ONCE {
+            if self.cut_units > (places / PLACES_PER_CUT) as u64 {
+                self.join_next_range();
+            }
+        } else if self.cut_units > self.free_units / 4 {
+            self.join_neighbours();
+        }
+        self.count_behind = self.cut_units + (JOINED_AT_ONCE / PLACES_PER_CUT) as u64;
+    }
+
+    /// Joins the neighbours among the free places that start in the next range.
+    fn join_next_range(&mut self) {
+        let (start, end) = (self.join_from, self.join_from.saturating_add(JOINED_RANGE));
+        let (mut places, mut next) = (Vec::new(), u32::MAX);
+        for (class, free) in self.free.iter_mut().enumerate() {
+            let inside = free.extract_if(.., |at| {
+                next = next.min(if *at < end { u32::MAX } else { *at });
+                (start..end).contains(at)
+            });
+            places.extend(inside.map(|at| (at, units_of(class))));
+        }
+        (self.join_from, self.cut_units) = (if next == u32::MAX { 0 } else { next }, 0);
+        for (start, units) in joined(places) {
+            self.free_units -= u64::from(units);
+            self.put_free(start, units);
+        }
+    }
+
     /// Makes free places as large as they can be, and the largest one fresh memory.
     fn join_neighbours(&mut self) {
         let mut places = vec![(self.next, self.end - self.next)];
@@ -297,14 +354,7 @@ impl Slab {
             places.extend(free.drain(..).map(|at| (at, units_of(class))));
         }
         (self.free_units, self.cut_units) = (0, 0);
-        places.sort_unstable();
-        let mut joined: Vec<(u32, u32)> = Vec::new();
-        for (start, units) in places.into_iter().filter(|(_, units)| *units > 0) {
-            match joined.last_mut() {
-                Some((before, length)) if *before + *length == start => *length += units,
-                _ => joined.push((start, units)),
-            }
-        }
+        let mut joined = joined(places);
         let largest = (0..joined.len()).max_by_key(|at| joined[*at].1);
         let (start, units) = largest.map_or((self.end, 0), |at| joined.swap_remove(at));
         (self.next, self.end) = (start, start + units);

@@ -147,8 +147,8 @@ const VERSIONS_MAX: usize = 64;
 /// one must not stop commits when it ends.
 const SETTLED_AT_ONCE: usize = 4096;
 
-/// How many objects of dropped tables publishing retires: some microseconds.
-const CLEARED_AT_ONCE: usize = 64;
+/// How many objects of dropped tables publishing retires: less work than a small change.
+const CLEARED_AT_ONCE: usize = 8;
 
 impl<M> Writer<M> {
     /// Publishes the regions as they are, as the first version.

@@ -91,3 +91,29 @@ fn a_wrong_assembly_changes_nothing() {
     writer.region_mut(0).assemble(&[whole]);
     expect_all(writer.hold(()).reader(0), false);
 }
+
+/// The dropped pages are too many to be joined at once, and each is too small for a new page.
+#[test]
+#[cfg(not(miri))]
+fn a_large_draft_takes_the_memory_of_a_dropped_table() {
+    const MANY: u64 = 320_000;
+    let mut writer = writer();
+    for (round, length) in [(1, 100), (2, 112)] {
+        let image = |id: u64| (id * round).to_be_bytes().repeat(length / 8);
+        writer.region_mut(0).with_drafts(|drafts| drafts.add(&[], None));
+        for id in 1..=MANY {
+            writer.region_mut(0).with_drafts(|drafts| {
+                assert!(drafts.ensure(0, 1, length as u64));
+                drafts.put_record(0, id, 1, &image(id));
+            });
+        }
+        writer.region_mut(0).assemble(&[Assembly { indexes: vec![], ..all_of(Origin::Draft(0)) }]);
+        let (reader, memory) = (writer.region(0).reader(), writer.memory());
+        assert!((1..=MANY).all(|id| reader.record(0, id).unwrap().image == image(id)));
+        assert!(memory.touched_bytes < memory.used_bytes * 3 / 2, "{memory:?}");
+        writer.region_mut(0).assemble(&[]);
+        writer.publish(());
+        writer.clear_rubble(usize::MAX);
+        assert_eq!(writer.memory().used_bytes, 0);
+    }
+}

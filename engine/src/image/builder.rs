@@ -22,7 +22,7 @@ use super::{MAGIC, VERSION};
 use crate::certify::{BOUNDARY, Generation, History, key_prefix};
 use crate::database::Shared;
 use crate::outcome::{ExactlyOnce, Fate, ORIGINS_MAX, Origin};
-use crate::store::{self, Root};
+use crate::store::{self, Root, Tallies};
 use crate::writer::Built;
 use crate::{ImageError, Index, dictionary_digest, stages};
 
@@ -44,6 +44,7 @@ pub struct ImageBuilder {
     parts: Vec<Part>,
     exactly_once: ExactlyOnce,
     sums: Sums,
+    tallies: Tallies,
     history: History,
     objects: u64,
     objects_in_head: u64,
@@ -105,6 +106,7 @@ impl ImageBuilder {
             row: Row::default(),
             expected: Expected::Head,
             sums: Sums::default(),
+            tallies: Tallies::default(),
             history: History { generations: Vec::new() },
             objects: 0,
             objects_in_head: 0,
@@ -120,7 +122,7 @@ impl ImageBuilder {
 
     /// A builder that is complete already.
     pub(super) fn complete(dictionary: Arc<Dictionary>, built: Built) -> ImageBuilder {
-        let Built { region, root, exactly_once, history } = built;
+        let Built { region, root, tallies, exactly_once, history } = built;
         ImageBuilder {
             dictionary,
             row: Row::default(),
@@ -131,6 +133,7 @@ impl ImageBuilder {
             parts: Vec::new(),
             exactly_once,
             sums: Sums::default(),
+            tallies,
             history,
             objects: 0,
             objects_in_head: 0,
@@ -202,11 +205,11 @@ impl ImageBuilder {
         if !matches!(self.expected, Expected::Nothing) {
             return Err(ImageError::Incomplete);
         }
-        let ImageBuilder { root, region, exactly_once, history, .. } = self;
+        let ImageBuilder { root, region, tallies, exactly_once, history, .. } = self;
         let region = region.ok_or(ImageError::Memory)?;
         let end = history.generations.last().map(|newest| newest.end);
         debug_assert_eq!(end, Some(root.index), "a complete image has its whole history");
-        Ok(Built { region, root, exactly_once, history })
+        Ok(Built { region, root, tallies, exactly_once, history })
     }
 
     pub(crate) fn dictionary(&self) -> &Arc<Dictionary> {
@@ -304,6 +307,8 @@ impl ImageBuilder {
                     (tables.missing_entries[position], Table::Entries(position + 1))
                 }
                 Table::Entries(_) => {
+                    let class = self.dictionary.classes()[at].id;
+                    self.tallies.add_rest(class, self.sums.bytes, self.sums.digest);
                     self.parts.push(Part { class: at, offset: 0, content: Content::End });
                     return self.class_from(at + 1);
                 }

@@ -1,4 +1,5 @@
-//! Schema change: converts a state to a new dictionary.
+//! Converts a whole state to a new dictionary, as a copy. An open database changes its schema in
+//! place (`renewal`), with the same result.
 //!
 //! Records are rewritten in order of their places. Then each index is built from its sorted keys,
 //! so that equal keys are adjacent. The numbers of classes and indexes may change, and the
@@ -11,7 +12,7 @@
 use std::sync::Arc;
 
 use quorate_schema::{ClassDef, ClassEvolution, Dictionary, IndexDef};
-use quorate_store::{Reader, Region};
+use quorate_store::Region;
 
 use super::class::Sums;
 use super::{ImageBuilder, ImageStream, replicated};
@@ -19,39 +20,17 @@ use crate::certify::History;
 use crate::database::Shared;
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, readable, record_bytes};
-use crate::store::{self, ClassView, KeyBytes, Root};
+use crate::store::{self, ClassView, KeyBytes, Root, Tallies};
 use crate::writer::Built;
 use crate::{EvolveError, Index};
 
-/// The memory that converted records may take.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
-    /// The address space of their region.
-    pub(crate) reserved_bytes: u64,
-    /// Their size by the logical formula. The conversion stops there, so a change that would
-    /// multiply the data does not first take that much.
-    pub(crate) used_bytes: u64,
-}
-
-impl Limits {
-    /// For a change that is decided, and cannot be refused any more.
-    pub(crate) fn decided(reserved_bytes: u64) -> Limits {
-        Limits { reserved_bytes, used_bytes: u64::MAX }
-    }
-
-    /// For a change of records that take `used_bytes`. As for a commit, only growth is refused:
-    /// dropping a field must work when the segment is full.
-    pub(crate) fn growing(reserved_bytes: u64, used_bytes: u64, allowed_bytes: u64) -> Limits {
-        Limits { reserved_bytes, used_bytes: used_bytes.max(allowed_bytes) }
-    }
-}
-
-/// See [`Applier::evolve`](crate::Applier::evolve).
+/// See [`Applier::evolve`](crate::Applier::evolve). The conversion stops at `allowed_bytes`, so a
+/// change that would multiply the data does not first take that much.
 pub(crate) fn evolve(
     shared: &Shared,
     old: &ImageStream,
     dictionary: &Arc<Dictionary>,
-    limits: Limits,
+    allowed_bytes: u64,
     index: Index,
 ) -> Result<ImageBuilder, EvolveError> {
     assert!(index > old.index(), "a change at {index}, of a state at {}", old.index());
@@ -60,48 +39,23 @@ pub(crate) fn evolve(
         return Err(EvolveError::Refused(diff));
     }
     // Only the program's own view of a dictionary says which classes are clustered.
-    let region = store::empty_region(&shared.dictionaries.seen(dictionary), limits.reserved_bytes);
+    let region = store::empty_region(&shared.dictionaries.seen(dictionary), shared.reserved_bytes);
     let region = region.map_err(|_| EvolveError::Memory)?;
-    let mut tables = Tables::new(dictionary, region, limits);
+    let mut tables = Tables { dictionary, region, sums: Sums::default(), allowed_bytes };
+    let mut tallies = Tallies::default();
     for class in replicated(dictionary) {
         // A new class starts empty.
         if let Some(evolution) = ClassEvolution::new(&old.dictionary, dictionary, class) {
             tables.fill(class, &evolution, old.table(evolution.old_class().id))?;
+            tallies.add_rest(class.id, tables.sums.bytes, tables.sums.digest);
         }
     }
     let Tables { region, sums, .. } = tables;
     let root = Root { index, used_bytes: sums.bytes, digest: sums.digest, ..Root::default() };
     let history = History::none(index);
-    let built = Built { region, root, exactly_once: old.exactly_once.clone(), history };
+    let exactly_once = old.exactly_once.clone();
+    let built = Built { region, root, tallies, exactly_once, history };
     Ok(ImageBuilder::complete(Arc::clone(dictionary), built))
-}
-
-/// Tables for the local classes of a new dictionary, and their size by the logical formula; None if
-/// there is no memory for them.
-///
-/// A class starts empty if its records do not fit. They would be lost with the process anyway, and
-/// one node's local data must not decide the schema change for all nodes.
-pub(crate) fn evolve_local(
-    (old, reader): (&Dictionary, Reader<'_>),
-    dictionary: &Dictionary,
-    limits: Limits,
-) -> Option<(Region, u64)> {
-    let is_kept = |class: &&ClassDef| class.local && old.keeps_local(dictionary, &class.name);
-    let mut kept: Vec<&ClassDef> = dictionary.classes().iter().filter(is_kept).collect();
-    loop {
-        let region = store::empty_region(dictionary, limits.reserved_bytes).ok()?;
-        let mut tables = Tables::new(dictionary, region, limits);
-        let unfit = kept.iter().position(|class| {
-            let evolution = ClassEvolution::new(old, dictionary, class).expect("it is kept");
-            let table = ClassView::new(reader, evolution.old_class().id);
-            tables.fill(class, &evolution, table).is_err()
-        });
-        match unfit {
-            Some(_) if tables.is_full => return None,
-            Some(unfit) => drop(kept.remove(unfit)),
-            None => return Some((tables.region, tables.sums.bytes)),
-        }
-    }
 }
 
 /// The tables of the new dictionary, and the sums over them.
@@ -111,16 +65,9 @@ struct Tables<'d> {
     sums: Sums,
     /// The limit of the bytes in `sums`.
     allowed_bytes: u64,
-    /// There was no memory for more.
-    is_full: bool,
 }
 
-impl<'d> Tables<'d> {
-    fn new(dictionary: &'d Dictionary, region: Region, limits: Limits) -> Tables<'d> {
-        let allowed_bytes = limits.used_bytes;
-        Tables { dictionary, region, sums: Sums::default(), allowed_bytes, is_full: false }
-    }
-
+impl Tables<'_> {
     fn fill(
         &mut self,
         class: &ClassDef,
@@ -206,15 +153,13 @@ impl<'d> Tables<'d> {
     /// Adds to the size by the logical formula, within its limit.
     fn count(&mut self, bytes: i64) -> Result<(), EvolveError> {
         self.sums.bytes = self.sums.bytes.saturating_add_signed(bytes);
-        self.is_full |= self.sums.bytes > self.allowed_bytes;
-        if self.is_full { Err(EvolveError::Memory) } else { Ok(()) }
+        if self.sums.bytes > self.allowed_bytes { Err(EvolveError::Memory) } else { Ok(()) }
     }
 
     /// Makes sure that there is memory for one more object of a class.
     fn make_room(&mut self, class: &ClassDef, bytes: usize) -> Result<(), EvolveError> {
         // Long keys are stored outside the tree nodes, and may be stored again as separators.
         let has_room = self.region.ensure(&[(class.id.0 as usize, 1)], 2 * bytes as u64);
-        self.is_full |= !has_room;
         if has_room { Ok(()) } else { Err(EvolveError::Memory) }
     }
 }

@@ -25,7 +25,7 @@
 //! A node that installs an image continues exactly like the node that made it: same ids, same
 //! autoids, same certification decisions.
 //!
-//! `evolution` builds the same tables in a schema change.
+//! `evolution` builds the same tables from the state of a database with an older schema.
 //!
 //! Nothing here trusts a piece: any content that breaks an invariant of `store` is refused, and the
 //! new tables stay beside the old data until they are complete.
@@ -38,7 +38,7 @@ mod stream;
 mod whole;
 
 pub use builder::ImageBuilder;
-pub(crate) use evolution::{Limits, evolve, evolve_local};
+pub(crate) use evolution::evolve;
 pub use stream::ImageStream;
 pub use whole::Image;
 pub(crate) use whole::{collect, push_all};

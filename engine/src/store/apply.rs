@@ -19,8 +19,8 @@ use quorate_schema::{
 use quorate_store::{Region, Stored};
 use smallvec::SmallVec;
 
-use super::ClassView;
 use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
+use super::{ClassView, Tallies};
 use crate::digest::{free_digest, record_digest};
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::write_set::{Addition, Change, Counter, Insert, WriteSet, kept, operated};
@@ -70,6 +70,10 @@ pub(crate) struct Step<'r, 'd> {
     pub(crate) touched: Touched,
     /// See [`WriteSet::is_own`].
     is_own: bool,
+    /// The class that the sums are changing for.
+    class: ClassId,
+    /// The classes before it, each with the sums as they were when it was left.
+    left: Vec<(ClassId, i64, u128)>,
 }
 
 /// The share in the sums of an image that is replaced or deleted.
@@ -121,6 +125,8 @@ impl<'r, 'd> Step<'r, 'd> {
             large,
             touched,
             is_own: false,
+            class: ClassId(0),
+            left: Vec::new(),
         }
     }
 
@@ -149,8 +155,31 @@ impl<'r, 'd> Step<'r, 'd> {
         applied.map(drop)
     }
 
+    /// Adds each class's share of an applied write set to its tally. Gives the amount to add to the
+    /// root's digest, and the large records.
+    #[inline]
+    pub(crate) fn finish(self, tallies: &mut Tallies) -> (u128, Touched) {
+        let (mut bytes, mut digest) = (0, 0_u128);
+        for (class, bytes_then, digest_then) in self.left {
+            tallies.add(class, bytes_then - bytes, digest_then.wrapping_sub(digest));
+            (bytes, digest) = (bytes_then, digest_then);
+        }
+        tallies.add(self.class, self.byte_delta - bytes, self.digest.wrapping_sub(digest));
+        (self.digest, self.touched)
+    }
+
+    /// From now on the sums change for this class.
+    #[inline]
+    fn enter(&mut self, class: ClassId) {
+        let before = std::mem::replace(&mut self.class, class);
+        if before != class && (self.byte_delta != 0 || self.digest != 0 || !self.left.is_empty()) {
+            self.left.push((before, self.byte_delta, self.digest));
+        }
+    }
+
     fn apply(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
         for change in &write_set.changes {
+            self.enter(change.class);
             self.give_up(change)?;
         }
         let runs = || write_set.inserts.chunk_by(|a, b| a.class == b.class);
@@ -158,12 +187,14 @@ impl<'r, 'd> Step<'r, 'd> {
         write_set.counters.iter().for_each(|counter| self.raise(counter, &mut given));
         runs().for_each(|run| self.give_numbers(run, &mut given));
         for change in &write_set.changes {
+            self.enter(change.class);
             self.update(change, &given)?;
         }
         let mut rest = &given[..];
         for run in runs().flat_map(|run| run.chunks(crate::write_set::KEYED_INSERTS_MAX)) {
             let run = &*Insert::keyed(self.dictionary, run);
             let own = rest.split_off(..run.len()).expect("each insert got its numbers");
+            self.enter(run[0].class);
             if run.len() < WORTH_IT || self.region.is_clustered(run[0].class.0 as usize) {
                 self.insert_each(run, own, &given)?;
             } else {
@@ -171,6 +202,7 @@ impl<'r, 'd> Step<'r, 'd> {
             }
         }
         for addition in &write_set.additions {
+            self.enter(addition.class);
             self.add(addition)?;
         }
         if self.byte_delta != write_set.byte_delta {
@@ -229,6 +261,7 @@ impl<'r, 'd> Step<'r, 'd> {
     /// Step 2 of inserts into one class.
     fn give_numbers(&mut self, run: &[Insert<'_>], given: &mut Vec<Given>) {
         let class = run[0].class;
+        self.enter(class);
         let (table, creation) = (class.0 as usize, self.creation);
         let has_autoid = self.class(class).autoid.is_some();
         let reused = self.view(class).free_places();

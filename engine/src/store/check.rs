@@ -8,7 +8,7 @@ use quorate_store::Version;
 use super::{ClassView, Root, class_in, clustering_position, region_of};
 use crate::Damage;
 use crate::digest::{free_digest, record_digest};
-use crate::keys::{key_of, total_bytes};
+use crate::keys::{entry_bytes, key_of, total_bytes};
 
 /// The sums over some classes.
 #[derive(Default)]
@@ -109,8 +109,10 @@ fn check_index(
         let ((class, index), records) = (names(), view.records());
         return Err(Damage::EntryCount { class, index, entries, records });
     }
+    let mut bytes = 0;
     for (id, record) in view.records_from(0) {
         let key = key_of(dictionary, index, record.image);
+        bytes += entry_bytes(&key.bytes) as u64;
         if !view.has_entry(position, &key.bytes, id) {
             let (class, index) = names();
             return Err(Damage::WrongEntry { class, index, id });
@@ -121,7 +123,7 @@ fn check_index(
             return Err(Damage::DuplicateKey { class, index, id });
         }
     }
-    Ok(())
+    compare("bytes of an index", view.index_bytes(position).into(), bytes.into())
 }
 
 /// The records of a clustered class stand in the order of their index.

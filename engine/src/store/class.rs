@@ -96,6 +96,12 @@ impl<'s> ClassView<'s> {
         self.reader.entries(self.table(), position)
     }
 
+    /// The size of an index by the logical formula.
+    pub(crate) fn index_bytes(&self, position: usize) -> u64 {
+        let fixed_bytes = self.entries(position) * keys::entry_bytes(&[]) as u64;
+        fixed_bytes + self.reader.key_bytes(self.table(), position)
+    }
+
     /// How many nodes an index has.
     pub(crate) fn nodes(&self, position: usize) -> u64 {
         self.reader.nodes(self.table(), position)

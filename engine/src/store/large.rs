@@ -13,7 +13,7 @@ use std::collections::{HashMap, VecDeque};
 use quorate_schema::ClassId;
 use quorate_store::Reader;
 
-use super::ClassView;
+use super::{ClassView, Tallies};
 use crate::digest::record_digest;
 
 /// Hashing a shorter image takes less than a microsecond.
@@ -67,9 +67,15 @@ impl LargeDigests {
         self.unhashed.iter().rposition(|(other, _)| *other == record)
     }
 
-    /// Notes a write set that is applied to `tables`. Gives an amount to add to the root's digest.
+    /// Notes a write set that is applied to `tables`. Gives an amount to add to the root's digest,
+    /// and adds it to `tallies`.
     #[inline]
-    pub(crate) fn note(&mut self, touched: Touched, tables: Reader<'_>) -> u128 {
+    pub(crate) fn note(
+        &mut self,
+        touched: Touched,
+        tables: Reader<'_>,
+        tallies: &mut Tallies,
+    ) -> u128 {
         if touched.gone.is_empty() && touched.written.is_empty() {
             return 0;
         }
@@ -89,21 +95,22 @@ impl LargeDigests {
         self.has_news |= !touched.written.iter().map(|(record, _)| record).eq(&left);
         self.unhashed_bytes += touched.written.iter().map(|(_, bytes)| bytes).sum::<usize>();
         self.unhashed.extend(touched.written);
-        self.hash_beyond(UNHASHED_MAX, tables)
+        self.hash_beyond(UNHASHED_MAX, tables, tallies)
     }
 
-    /// Hashes all unhashed records. Gives the amount to add to the root's digest.
-    pub(crate) fn settle(&mut self, tables: Reader<'_>) -> u128 {
-        self.hash_beyond(0, tables)
+    /// Hashes all unhashed records. Otherwise as [`LargeDigests::note`].
+    pub(crate) fn settle(&mut self, tables: Reader<'_>, tallies: &mut Tallies) -> u128 {
+        self.hash_beyond(0, tables, tallies)
     }
 
-    fn hash_beyond(&mut self, most: usize, tables: Reader<'_>) -> u128 {
+    fn hash_beyond(&mut self, most: usize, tables: Reader<'_>, tallies: &mut Tallies) -> u128 {
         let mut sum = 0_u128;
         while self.unhashed.len() > most || self.unhashed_bytes > UNHASHED_MAX_BYTES {
             let (record, bytes) = self.unhashed.pop_front().expect("the bytes are of some record");
             let digest = digest_of(record, tables);
             assert!(self.known.insert(record, digest).is_none(), "{record:?} was hashed before");
             (self.unhashed_bytes, self.has_news) = (self.unhashed_bytes - bytes, true);
+            tallies.add(record.0, 0, digest);
             sum = sum.wrapping_add(digest);
         }
         sum

@@ -28,6 +28,7 @@ mod key_bytes;
 mod large;
 #[cfg(test)]
 mod simple;
+mod tallies;
 #[cfg(test)]
 mod tests;
 
@@ -44,6 +45,7 @@ pub(crate) use check::check;
 pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;
 pub(crate) use large::{LargeDigests, RecordId, digest_of};
+pub(crate) use tallies::{Tallies, Tally};
 
 /// The region of the tables of replicated classes.
 pub(crate) const REPLICATED: usize = 0;
@@ -87,17 +89,28 @@ pub(crate) fn class_in<'s>(version: &'s Version<Root>, class: &ClassDef) -> Clas
 
 /// Empty tables for all classes of a dictionary, in at most `reserved_bytes` of address space.
 pub(crate) fn empty_region(dictionary: &Dictionary, reserved_bytes: u64) -> io::Result<Region> {
-    let shape = |index: &IndexDef| IndexShape {
-        is_ordered: index.kind == IndexKind::Tree,
-        is_single: ClassView::is_single(dictionary, index),
-    };
-    let indexes = |class: &ClassDef| class.indexes.iter().map(shape).collect();
-    let tables: Vec<Vec<IndexShape>> = dictionary.classes().iter().map(indexes).collect();
+    let shapes = |class: &ClassDef| index_shapes(dictionary, class);
+    let tables: Vec<Vec<IndexShape>> = dictionary.classes().iter().map(shapes).collect();
     let mut region = Region::new(&tables, reserved_bytes, hash_seed())?;
     for index in dictionary.classes().iter().filter_map(|class| dictionary.clustered_by(class.id)) {
         region.cluster(index.class.0 as usize, crate::keys::position(dictionary, index));
     }
     Ok(region)
+}
+
+/// The shapes of the indexes of a class.
+pub(crate) fn index_shapes(dictionary: &Dictionary, class: &ClassDef) -> Vec<IndexShape> {
+    let shape = |index: &IndexDef| IndexShape {
+        is_ordered: index.kind == IndexKind::Tree,
+        is_single: ClassView::is_single(dictionary, index),
+    };
+    class.indexes.iter().map(shape).collect()
+}
+
+/// Lets commits pass over the tables that the replicated region has for local classes. Each class
+/// that was ever dropped leaves such a class behind.
+pub(crate) fn pass_over_local(replicated: &mut Region, dictionary: &Dictionary) {
+    replicated.set_vacant(|table| dictionary.classes()[table].local);
 }
 
 /// The position of the index by which the tables of `reader` cluster a class, if they do.

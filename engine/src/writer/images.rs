@@ -5,13 +5,13 @@ use std::sync::Arc;
 use quorate_schema::Dictionary;
 use quorate_store::Region;
 
-use super::{LOCAL, Writer};
-use crate::certify::{Generation, History};
-use crate::dictionaries::DictionaryId;
-use crate::image::{Limits, evolve_local};
+use super::{Limited, Writer};
+use crate::certify::History;
+use crate::dictionaries::Dictionaries;
 use crate::outcome::ExactlyOnce;
-use crate::store::{HeldSnapshot, REPLICATED, Root};
-use crate::{EvolveError, ImageError};
+use crate::renewal::Plan;
+use crate::store::{self, HeldSnapshot, REPLICATED, Root, Tallies, Tally};
+use crate::{ImageError, Index};
 
 /// Everything at one moment, for an image.
 pub(crate) struct Held {
@@ -24,6 +24,7 @@ pub(crate) struct Held {
 pub(crate) struct Built {
     pub(crate) region: Region,
     pub(crate) root: Root,
+    pub(crate) tallies: Tallies,
     pub(crate) exactly_once: ExactlyOnce,
     pub(crate) history: History,
 }
@@ -40,64 +41,59 @@ impl Writer {
         }
     }
 
-    /// Switches to the built state, and keeps the local classes. Refuses a state that is older than
-    /// the current state; then nothing changes.
-    pub(crate) fn install(&mut self, built: Built) -> Result<(), ImageError> {
-        let Built { region, root, exactly_once, history } = built;
-        if root.index < self.root.index {
-            let (image, applied) = (root.index, self.root.index);
-            return Err(ImageError::Older { image, applied });
-        }
-        self.feed.break_off(self.root.index.next());
-        self.taps.replaced();
-        let Root { local_index, used_local_bytes, dictionary, .. } = self.root;
-        self.root = Root { local_index, used_local_bytes, dictionary, ..root };
-        self.exactly_once = exactly_once;
-        self.large.clear();
-        self.prepared = None;
-        self.base = self.base.restored(history);
-        assert_eq!(self.base.last(), root.index, "the image's history ends elsewhere");
-        drop(self.store.replace(REPLICATED, region));
-        self.assert_invariants();
-        Ok(())
-    }
-
-    /// Refuses a schema change that takes the local classes beyond their limit.
-    pub(crate) fn expect_local_room(
-        &self,
-        before: &Dictionary,
-        dictionary: &Dictionary,
-    ) -> Result<(), EvolveError> {
-        let (room, used_bytes) = (&self.room, self.root.used_local_bytes);
-        let limits =
-            Limits::growing(room.reserved_local_bytes(), used_bytes, room.allowed_local_bytes());
-        let local = (before, self.store.region(LOCAL).reader());
-        let fits = used_bytes == 0 || evolve_local(local, dictionary, limits).is_some();
-        if fits { Ok(()) } else { Err(EvolveError::Memory) }
-    }
-
-    /// [`Writer::install`] for a state with another dictionary, which applies from now on. `before`
-    /// is the previous dictionary; local classes are converted from it where they fit.
-    pub(crate) fn renew(
+    /// Switches to the built state, which has the applied `dictionary`, and keeps the local
+    /// classes. Refuses a state that is older than the current state; then nothing changes.
+    pub(crate) fn install(
         &mut self,
         built: Built,
-        before: &Dictionary,
-        (id, dictionary): (DictionaryId, &Arc<Dictionary>),
+        dictionary: &Dictionary,
     ) -> Result<(), ImageError> {
-        debug_assert_ne!(id, self.root.dictionary, "a schema change to the same dictionary");
-        let local = self.store.region(LOCAL).reader();
-        let limits = Limits::decided(self.room.reserved_local_bytes());
-        let (region, used_local_bytes) =
-            evolve_local((before, local), dictionary, limits).ok_or(ImageError::Memory)?;
-        self.install(built)?;
-        drop(self.store.replace(LOCAL, region));
-        (self.root.dictionary, self.root.used_local_bytes) = (id, used_local_bytes);
-        let local_index = self.root.local_index;
-        let generation = Arc::new(Generation::new(local_index, local_index));
-        self.local_base = self.local_base.restored(History { generations: vec![generation] });
-        self.renewed = self.root.index;
-        self.feed.renew(dictionary);
+        self.expect_newer(&built)?;
+        self.abandon_renewal();
+        self.replace(built);
+        store::pass_over_local(self.store.region_mut(REPLICATED), dictionary);
         self.assert_invariants();
         Ok(())
+    }
+
+    /// [`Writer::install`] for a state with another dictionary, which applies from now on. Local
+    /// classes are converted by `plan` where they fit.
+    pub(crate) fn adopt(
+        &mut self,
+        built: Built,
+        plan: &Arc<Plan>,
+        dictionaries: &Dictionaries,
+    ) -> Result<(), ImageError> {
+        self.expect_newer(&built)?;
+        self.finish_renewal(plan, Limited::Nothing).map_err(|_| ImageError::Memory)?;
+        let preparation = self.preparation.take().expect("it was finished just now");
+        self.replace(built);
+        self.switch_dictionary(&preparation, dictionaries);
+        Ok(())
+    }
+
+    fn expect_newer(&self, built: &Built) -> Result<(), ImageError> {
+        let (image, applied) = (built.root.index, self.root.index);
+        if image < applied { Err(ImageError::Older { image, applied }) } else { Ok(()) }
+    }
+
+    fn replace(&mut self, Built { region, root, tallies, exactly_once, history }: Built) {
+        let sums = Tally { bytes: root.used_bytes, digest: root.digest };
+        assert_eq!(tallies.total(), sums, "the classes' shares are not the image's sums");
+        self.break_off(root.index, history);
+        (self.root.used_bytes, self.root.digest) = (root.used_bytes, root.digest);
+        self.tallies[REPLICATED] = tallies;
+        self.exactly_once = exactly_once;
+        drop(self.store.replace(REPLICATED, region));
+    }
+
+    /// Moves to `index` by other means than a write set, so every record may have changed.
+    pub(super) fn break_off(&mut self, index: Index, history: History) {
+        self.feed.break_off(self.root.index.next());
+        self.taps.replaced();
+        self.large.clear();
+        self.root.index = index;
+        self.base = self.base.restored(history);
+        assert_eq!(self.base.last(), index, "the history ends elsewhere");
     }
 }

@@ -82,15 +82,20 @@ impl Writer {
         let fits = "a write set that was certified under this lock fits the state";
         let at = At { index: self.root.index, local_index: Some(local_index) };
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
+        let outdated = self.outdated(LOCAL, write_set);
         let region = self.store.region_mut(LOCAL);
         let mut step = Step::new(region, dictionary, local_index.0, Mistakes::default());
         let given = step.run(write_set).expect(fits);
+        step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);
         self.feed.stage(at, write_set, noted, &given, region);
         // Local classes are not part of the state that nodes compare.
         self.root.local_index = local_index;
         self.root.used_local_bytes =
             used(self.root.used_local_bytes, write_set.byte_delta).expect(fits);
+        if let Some(outdated) = outdated {
+            self.follow(LOCAL, outdated, &given);
+        }
         Ok(given)
     }
 

@@ -11,21 +11,23 @@ mod images;
 mod invariants;
 mod local;
 mod readers;
+mod renewal;
 
 use std::io;
 use std::sync::Arc;
 
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary, Key};
-use quorate_store::{Memory, Versions};
+use quorate_store::{Memory, REGIONS, Versions};
 use smallvec::SmallVec;
 
 use crate::certify::{self, Base, Budget, Request};
 use crate::events::{At, Feed};
 use crate::guest::{self, Taps};
 use crate::outcome::ExactlyOnce;
+use crate::renewal::Preparation;
 use crate::room::Room;
-use crate::store::{self, Given, LargeDigests, Mistakes, REPLICATED, Root, Step};
+use crate::store::{self, Given, LargeDigests, Mistakes, REPLICATED, Root, Step, Tallies};
 use crate::write_set::WriteSet;
 use crate::{
     DatabaseParams, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Settled, Submission,
@@ -35,6 +37,7 @@ use readers::Readers;
 
 pub(crate) use images::{Built, Held};
 pub(crate) use local::LocalSubmission;
+pub(crate) use renewal::Limited;
 
 /// The region of the tables of local classes.
 const LOCAL: usize = 1;
@@ -43,6 +46,7 @@ const LOCAL: usize = 1;
 pub(crate) struct Writer {
     store: quorate_store::Writer<Root>,
     root: Root,
+    tallies: [Tallies; REGIONS],
     exactly_once: ExactlyOnce,
     base: Base,
     local_base: Base,
@@ -53,8 +57,8 @@ pub(crate) struct Writer {
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
     renewed: Index,
-    /// The digest of the dictionary whose schema change is prepared.
-    pub(crate) prepared: Option<u128>,
+    /// The next schema change, while it is prepared.
+    preparation: Option<Box<Preparation>>,
     /// An empty tail, for write sets that are applied as soon as they are certified.
     no_tail: Tail,
     /// True while the tables change, and after a panic in there: then they must never be published.
@@ -73,7 +77,8 @@ impl Writer {
         room: Room,
         is_alone: bool,
     ) -> io::Result<Writer> {
-        let replicated = store::empty_region(dictionary, room.reserved_bytes())?;
+        let mut replicated = store::empty_region(dictionary, room.reserved_bytes())?;
+        store::pass_over_local(&mut replicated, dictionary);
         let local = store::empty_region(dictionary, room.reserved_local_bytes())?;
         let root = Root::default();
         let store = quorate_store::Writer::new([replicated, local], root);
@@ -83,6 +88,7 @@ impl Writer {
         Ok(Writer {
             store,
             root,
+            tallies: Default::default(),
             exactly_once,
             local_base,
             base,
@@ -92,7 +98,7 @@ impl Writer {
             room,
             large: LargeDigests::default(),
             renewed: Index(0),
-            prepared: None,
+            preparation: None,
             no_tail: Tail::new(Index(1)),
             is_applying: false,
             feed,
@@ -132,7 +138,8 @@ impl Writer {
     }
 
     fn hash_large_records(&mut self) {
-        let digest = self.large.settle(self.store.region(REPLICATED).reader());
+        let tables = self.store.region(REPLICATED).reader();
+        let digest = self.large.settle(tables, &mut self.tallies[REPLICATED]);
         self.root.digest = self.root.digest.wrapping_add(digest);
     }
 
@@ -154,6 +161,9 @@ impl Writer {
 
     /// The memory that records and indexes take, old versions included. Frees unread versions.
     pub(crate) fn memory(&mut self) -> Memory {
+        /// A few milliseconds. Without commits nothing else frees dropped tables.
+        const DROPPED_OBJECTS: usize = 1 << 15;
+        self.store.clear_rubble(DROPPED_OBJECTS);
         self.store.reclaim();
         self.store.memory()
     }
@@ -262,6 +272,12 @@ impl Writer {
 
     #[cold]
     fn find_memory(&mut self, needed_bytes: u64, allowed_bytes: u64) -> Result<(), Refusal> {
+        // Dropped tables count as used until they are freed, which at once would take too long.
+        // So each write frees more of them than it takes.
+        self.store.clear_rubble(256 + (needed_bytes / 64) as usize);
+        if self.store.has_rubble() {
+            return Ok(());
+        }
         let live_bytes = self.live_bytes();
         let old_bytes_max = if needed_bytes == 0 {
             // The write only changes existing data, so only old versions grow.
@@ -378,6 +394,7 @@ impl Writer {
         let mistakes = self.mistakes();
         let at = At { index, local_index: None };
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
+        let outdated = self.outdated(REPLICATED, write_set);
         let region = self.store.region_mut(REPLICATED);
         let mut step = Step::new(region, dictionary, index.0, mistakes);
         step.large = Some(&self.large);
@@ -386,15 +403,19 @@ impl Writer {
         self.is_applying = false;
         let given = given?;
         debug_assert!(given.len() >= write_set.inserts.len(), "an insert got no numbers");
-        let Step { digest, touched, .. } = step;
+        let tallies = &mut self.tallies[REPLICATED];
+        let (digest, touched) = step.finish(tallies);
         let region = self.store.region(REPLICATED);
-        let digest = digest.wrapping_add(self.large.note(touched, region.reader()));
+        let digest = digest.wrapping_add(self.large.note(touched, region.reader(), tallies));
         self.root.digest = self.root.digest.wrapping_add(digest);
         self.feed.stage(at, write_set, noted, &given, region);
         self.root.index = index;
         self.root.used_bytes = used_bytes;
         if !is_alone && !mistakes.outcomes_forgotten {
             self.exactly_once.observe(write_set.id, write_set.low_water, index);
+        }
+        if let Some(outdated) = outdated {
+            self.follow(REPLICATED, outdated, &given);
         }
         Ok(given)
     }
@@ -454,6 +475,10 @@ impl Writer {
             count(run[0].class, run.len());
         }
         write_set.additions.iter().for_each(|addition| count(addition.class, 1));
+        if bytes > 4096 {
+            // A large write set frees dropped tables faster than publishing does, to reuse them.
+            self.store.clear_rubble((bytes / 256) as usize);
+        }
         if self.store.region_mut(region).ensure(&changes, bytes) {
             return Ok(());
         }
@@ -461,7 +486,7 @@ impl Writer {
         if self.store.region_mut(region).ensure(&changes, bytes) {
             return Ok(());
         }
-        if self.taps.release_images() {
+        if self.free_hidden_tables() || self.taps.release_images() {
             return self.make_room_in(region, write_set);
         }
         // The write set was admitted, so the segment has room: the system refused the memory.

@@ -4,6 +4,7 @@
 
 mod accessors;
 mod adders;
+mod any_change;
 mod any_schema;
 mod autoids;
 mod basics;
@@ -32,6 +33,7 @@ mod old_readers;
 mod pipelined;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod preparation;
 mod renewal;
 mod replay;
 mod savepoints;
