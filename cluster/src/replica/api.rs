@@ -7,7 +7,6 @@ use quorate_engine::{
     Acknowledged, CommitError, CommitOptions, DecodedWriteSet, Index, Outcome, Submission,
     TransactionId,
 };
-use quorate_schema::bytes::Writer;
 
 use super::job::{Job, Worked};
 use super::message::PeerMessage;
@@ -119,11 +118,7 @@ impl Submitted {
 
 impl From<&Submission> for Submitted {
     fn from(submission: &Submission) -> Self {
-        const FRAMING_BYTES: usize = 16;
-        let bytes = submission.write_set.len() + submission.reads.encoded_bytes();
-        let mut writer = Writer::with_capacity(bytes + FRAMING_BYTES);
-        submission.encode(&mut writer);
-        Self { id: submission.id, bytes: writer.as_slice().into(), decoded: None }
+        Self { id: submission.id, bytes: submission.encoded(), decoded: None }
     }
 }
 

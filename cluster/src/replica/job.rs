@@ -136,6 +136,7 @@ fn certify(
     match asked {
         Asked::Transaction { id, bytes } => {
             let won = verdict::of_transaction(applier, &tail, (&mut reservations, now), id, &bytes);
+            drop(bytes); // it may be 64 MiB, and two more copies follow
             let write_set = won.map(|(submission, _)| submission.write_set);
             let payload = write_set.map(|bytes| OpenWindow::only(&Item::Transaction(&bytes)));
             Finished::Transaction(payload, reservations)

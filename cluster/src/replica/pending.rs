@@ -17,6 +17,8 @@
 //! * `waiting` holds the sequences of the unanswered requests without a term;
 //! * `deadlines` holds exactly the unanswered requests.
 
+use std::sync::Arc;
+
 use quorate_consensus::{Term, Ticks};
 use quorate_engine::{Ring, TransactionId};
 use smallvec::SmallVec;
@@ -41,6 +43,8 @@ struct Waiting {
     kind: Option<RequestKind>,
     /// If long work does not count against its deadline: how much of it the deadline allows for.
     excused_ms: Option<Ticks>,
+    /// It is being applied, and `request` has lost its bytes.
+    is_committed: bool,
 }
 
 /// The kind of a request, with the data that its answer needs. Answering consumes it, so a caller
@@ -128,6 +132,7 @@ pub(super) struct Lost {
 
 impl Waiting {
     fn another_copy(&mut self, sequence: u64) -> Asked {
+        debug_assert!(!self.is_committed, "committed request {sequence} is sent again");
         self.copies += 1;
         Asked { sequence, copy: self.copies, request: self.request.clone() }
     }
@@ -162,7 +167,15 @@ impl Pending {
         wait: CommitWait,
     ) {
         let (kind, excused_ms) = (Some(kind), None);
-        let waiting = Waiting { request, asked: None, copies: 0, wait, kind, excused_ms };
+        let waiting = Waiting {
+            request,
+            asked: None,
+            copies: 0,
+            wait,
+            kind,
+            excused_ms,
+            is_committed: false,
+        };
         let is_new = self.requests.insert(sequence, waiting);
         assert!(is_new, "sequence {sequence} was submitted twice");
         self.waiting.insert(sequence, ());
@@ -173,6 +186,16 @@ impl Pending {
     pub(super) fn be_patient(&mut self, sequence: u64) {
         if let Some(request) = self.requests.get_mut(sequence) {
             request.excused_ms = Some(self.excused_ms);
+        }
+    }
+
+    /// This transaction is committed, so no leader needs another copy of its bytes.
+    pub(super) fn committed(&mut self, sequence: u64) {
+        let is_asked = |it: &&mut Waiting| it.asked.is_some();
+        if let Some(waiting) = self.requests.get_mut(sequence).filter(is_asked)
+            && let Request::Transaction(bytes) = &mut waiting.request
+        {
+            (*bytes, waiting.is_committed) = (Arc::default(), true);
         }
     }
 
@@ -230,7 +253,8 @@ impl Pending {
 
     /// The requests given to the leader of `term` so far, which get another copy each.
     pub(super) fn ask_again(&mut self, term: Term) -> Vec<Asked> {
-        let asked = self.requests.iter_mut().filter(|(_, request)| request.asked == Some(term));
+        let asked =
+            self.requests.iter_mut().filter(|(_, it)| it.asked == Some(term) && !it.is_committed);
         asked.map(|(sequence, request)| request.another_copy(sequence)).collect()
     }
 

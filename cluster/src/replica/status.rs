@@ -266,6 +266,7 @@ impl Replica {
         let wants_rank = member.wants_rank(node);
         let steps = [
             (!member.is_current(), "a leader, and its newest entries"),
+            (member.is_overdue(), "the end of a large commit or schema change, which is overdue"),
             (node.witness.would_be_doubted(), "its disk to store that it has caught up"),
             (!node.schema_settled, member.awaited_schema()),
             (member.has_returned(node), "the log to say that it is there again"),

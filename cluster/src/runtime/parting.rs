@@ -4,6 +4,7 @@
 use quorate_consensus::Ticks;
 
 use super::Runtime;
+use super::worker::STEP_US;
 use crate::replica::Input;
 
 impl Runtime {
@@ -11,7 +12,9 @@ impl Runtime {
     /// completes the checkpoint before it records the end.
     pub(super) fn checkpoint_before_end(&mut self, now: Ticks) {
         if self.shared.checkpoints.get().is_some_and(|signs| signs.is_due_at_end()) {
+            self.replica.take_jobs(u64::MAX); // a job might not come back before the end
             self.replica.step(now, Input::Checkpoint, &mut self.outputs);
+            self.replica.take_jobs(STEP_US);
         }
     }
 }

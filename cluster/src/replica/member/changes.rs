@@ -41,7 +41,7 @@ pub(crate) struct ChangeRequest {
 pub(crate) enum Progress {
     /// The change is undecided as of this log index.
     Open(Index),
-    /// The nodes prepare this change, or another one that it waits for.
+    /// The nodes prepare this change, or do other long work that it waits for.
     Preparing,
     /// The change is applied, at this log index or before.
     Done(Index),
@@ -72,11 +72,10 @@ impl Replica {
     /// step returns the outputs.
     pub(crate) fn change(&mut self, now: Ticks, request: &ChangeRequest, asks: bool) -> Progress {
         let is_active = self.node.preparations.active_at.is_some_and(|at| now < at + ACTIVE_MS);
-        let open = if is_active { Progress::Preparing } else { Progress::Open(self.applied()) };
+        let is_busy = self.node.applier.time_of_work().is_some_and(|time| now < time.end);
+        let open =
+            if is_active || is_busy { Progress::Preparing } else { Progress::Open(self.applied()) };
         let Stage::Member(member) = &mut self.stage else { return open };
-        if self.node.applier.is_lent() {
-            return open;
-        }
         let node = &mut self.node;
         node.now = node.now.max(now);
         let data = &node.lineage.dictionary;
@@ -86,16 +85,16 @@ impl Replica {
         if let Some(error) = member.refusal_of(request.digest) {
             return Progress::Refused(error.clone().into());
         }
-        // The engine has a change before the lineage does, and it may be this one.
-        if node.applier.dictionary_digest() != request.from
-            && dictionary_digest(data) != request.from
-        {
+        // A lent engine cannot be asked. The leader checks the same.
+        let engine = (!node.applier.is_lent()).then_some(&node.applier);
+        if engine.is_some_and(|engine| engine.dictionary_digest() != request.from) {
             return Progress::Refused(SchemaChangeError::Stale);
         }
         if !asks {
             return open;
         }
-        if request.condition.is_some_and(|condition| !node.applier.is_unwritten(condition, None)) {
+        if engine.zip(request.condition).is_some_and(|(engine, it)| !engine.is_unwritten(it, None))
+        {
             return Progress::Refused(SchemaChangeError::Stale);
         }
         let program = node.brought.in_words_of(data);

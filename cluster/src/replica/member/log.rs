@@ -266,6 +266,12 @@ impl Member {
         let effort_us = item.write_set().map_or(0, effort_us);
         let is_write = matches!(item, Item::Transaction(_) | Item::Calls { .. });
         if node.applier.is_long(effort_us) || is_write && node.applier.is_long(upkeep_us) {
+            if let Item::Transaction(bytes) = item
+                && let id = WriteSet::peek_id(bytes)?
+                && id.origin == node.origin()
+            {
+                node.pending.committed(id.sequence);
+            }
             let task = Task::Apply { index, payload: Payload::clone(payload), position };
             return Ok(Some(Job::new(task, effort_us + upkeep_us)));
         }

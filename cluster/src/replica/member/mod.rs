@@ -403,7 +403,7 @@ impl Member {
     }
 
     pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
-        self.drive(node, CoreInput::Veto { on: on || self.work.is_overdue() });
+        self.drive(node, CoreInput::Veto { on: on || self.is_overdue() });
     }
 
     /// This node's disk lacks promises that others count on.

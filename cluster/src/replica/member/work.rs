@@ -46,10 +46,6 @@ pub(super) struct Work {
 }
 
 impl Work {
-    pub(super) fn is_overdue(&self) -> bool {
-        self.is_overdue
-    }
-
     pub(super) fn entry_applied(&mut self, entry: &Entry) {
         self.items_applied = 0;
         self.backlog_bytes = self.backlog_bytes.saturating_sub(bytes_of(entry));
@@ -120,6 +116,11 @@ impl Member {
         if std::mem::replace(&mut self.work.is_overdue, is_overdue) != is_overdue {
             self.veto(node, node.vetoed || node.witness.is_in_question());
         }
+    }
+
+    /// True while the engine's work takes so long that it may never end.
+    pub(in super::super) fn is_overdue(&self) -> bool {
+        self.work.is_overdue
     }
 
     /// When the engine's work becomes overdue.

@@ -60,7 +60,7 @@ fn a_stranded_member_names_the_missing_link() {
     let id = submission.id;
     let mut options = CommitOptions::default();
     options.limit = Some(Duration::from_secs(2));
-    mini.step(stranded, Input::Submit(submission, options));
+    mini.step(stranded, Input::Submit((&submission).into(), options));
     mini.run(2_100);
     let refused = mini.nodes[stranded].completed[&id].clone().unwrap_err();
     assert!(matches!(refused, CommitError::NoQuorum { .. }), "{refused}");

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::support::{Simulated, dictionary, insert_sized, numbers};
+use crate::support::{Simulated, dictionary, insert_sized};
 use quorate_durable::{Durability, Keeper, Schedule, backup, backup_since, doctor, open};
 use quorate_engine::{Database, DatabaseParams, Index, Isolation};
 use quorate_log::{Log, Params};
