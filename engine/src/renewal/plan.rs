@@ -1,6 +1,7 @@
 //! The plan of a schema change: which records and indexes each new class shares with an old one.
 //!
 //! A plan depends on the two dictionaries only, so it is made without the writer's lock.
+#![allow(clippy::mem_forget, reason = "`self_cell` disarms a guard of its own this way")]
 
 use std::sync::Arc;
 
