@@ -19,6 +19,7 @@ use crate::room::Room;
 use crate::statistics::Counters;
 use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
 use crate::transact;
+use crate::write_set::changed_records;
 use crate::writer::Writer;
 use crate::{
     Applier, BeginError, CloseError, CommitPath, ConnectError, Connection, Damage, DatabaseParams,
@@ -335,6 +336,27 @@ impl Shared {
         writer.tell(index);
     }
 
+    /// [`effort_us`](crate::effort_us), and the work for the old images of the changed records.
+    pub(crate) fn effort_us(&self, write_set: &[u8]) -> u64 {
+        /// The bytes of old images that are copied and hashed in a microsecond.
+        const OLD_BYTES_PER_US: u64 = 1024;
+        let changed = changed_records(write_set);
+        // One record is short enough, and most commits should not pay for the lookup.
+        let old_bytes = if changed.len() > 1 { self.old_bytes(&changed) } else { 0 };
+        crate::effort_us(write_set) + old_bytes / OLD_BYTES_PER_US
+    }
+
+    /// Reads the newest version, so that no client waits for the writer's lock here.
+    fn old_bytes(&self, changed: &[(u32, u64)]) -> u64 {
+        let version = self.newest();
+        let classes = self.dictionaries.of(version.meta.dictionary).dictionary.classes();
+        let bytes = |&(class, id): &(u32, u64)| {
+            let reader = version.reader(store::region_of(classes.get(class as usize)?));
+            Some(reader.record(class as usize, id)?.image.len() as u64)
+        };
+        changed.iter().filter_map(bytes).sum()
+    }
+
     /// Takes the writer's lock to apply a write set outside of the log, which may take long.
     pub(crate) fn keep_writer<T>(
         &self,
@@ -343,7 +365,7 @@ impl Shared {
     ) -> T {
         let Some(path) = &self.commit_path else { return work(&mut self.writer.lock()) };
         let (mut work, mut result) = (Some(work), None);
-        path.keep_writer(crate::effort_us(write_set), &mut || {
+        path.keep_writer(self.effort_us(write_set), &mut || {
             result = work.take().map(|work| work(&mut self.writer.lock()));
         });
         result.expect("the commit path does the work once")

@@ -138,6 +138,11 @@ impl Applier {
         applied + tail.fences(id.origin) < FENCES_MAX
     }
 
+    /// About how many microseconds it takes to apply this write set to the present records.
+    pub fn effort_us(&self, write_set: &[u8]) -> u64 {
+        self.database.shared.effort_us(write_set)
+    }
+
     /// After large write sets the certifier's history needs upkeep, which the next item or image
     /// may have to do. About how many microseconds that takes.
     pub fn upkeep_us(&self) -> u64 {

@@ -4,8 +4,10 @@
 //! estimate only has to be right within a small factor, and no result depends on it.
 
 use quorate_schema::bytes::{Malformed, Reader};
+use smallvec::SmallVec;
 
 use super::decode::{DELETE, PATCH};
+use super::draft::OPERATION_BYTES;
 
 /// The time to decode, certify and apply the change of one record on an ordinary machine, us.
 const RECORD_US: usize = 3;
@@ -28,32 +30,51 @@ const HEADER_BYTES: usize = 3 + 24 + 3 * 8;
 #[inline]
 pub fn effort_us(write_set: &[u8]) -> u64 {
     let bytes = write_set.len();
-    let counted = if COUNTED_BYTES.contains(&bytes) { records(write_set).ok() } else { None };
+    let counted =
+        if COUNTED_BYTES.contains(&bytes) { records(write_set, |_, _| {}).ok() } else { None };
     let dense = bytes / DENSE_BYTES_PER_US;
     counted.map_or(dense, |records| records * RECORD_US + bytes / BYTES_PER_US) as u64
 }
 
-/// How many records a write set changes.
-fn records(write_set: &[u8]) -> Result<usize, Malformed> {
+/// The classes and ids of the existing records that a write set changes. A small write set may
+/// patch, add to or delete long records, and each of them is then copied or hashed.
+pub(crate) fn changed_records(write_set: &[u8]) -> SmallVec<[(u32, u64); 2]> {
+    let mut changed = SmallVec::new();
+    if write_set.len() < COUNTED_BYTES.end {
+        let _ = records(write_set, |class, id| changed.push((class, id))); // it is an estimate
+    }
+    changed
+}
+
+/// How many records a write set writes. `changes` gets the class and id of each existing one.
+fn records(write_set: &[u8], mut changes: impl FnMut(u32, u64)) -> Result<usize, Malformed> {
     let from = &mut Reader::new(write_set);
     from.raw(HEADER_BYTES)?;
     let dependencies = from.count(8)?;
     from.raw(8 * dependencies)?;
-    let changes = from.count(1)?;
-    for _ in 0..changes {
-        skip_change(from)?;
+    let changed = from.count(1)?;
+    for _ in 0..changed {
+        let operation = from.u8()?;
+        changes(from.u32()?, from.u64()?);
+        skip_change(from, operation)?;
     }
     let inserts = from.count(1)?;
     for _ in 0..inserts {
         from.u32()?;
         from.bytes()?;
     }
-    Ok(changes + inserts + from.count(1)?)
+    let additions = from.count(1)?;
+    for _ in 0..additions {
+        changes(from.u32()?, from.u64()?);
+        from.u64()?; // creation
+        let operations = from.count(OPERATION_BYTES)?;
+        from.raw(operations * OPERATION_BYTES)?;
+    }
+    Ok(changed + inserts + additions)
 }
 
-fn skip_change(from: &mut Reader<'_>) -> Result<(), Malformed> {
-    let operation = from.u8()?;
-    from.raw(4 + 8 + 8)?; // class, id, creation
+fn skip_change(from: &mut Reader<'_>, operation: u8) -> Result<(), Malformed> {
+    from.u64()?; // creation
     if operation != DELETE {
         from.bytes()?;
     }

@@ -48,6 +48,7 @@ use crate::{Footprint, Index, Isolation, TransactionId};
 
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, DraftChange, RemovedKey, stamp};
+pub(crate) use effort::changed_records;
 pub use effort::effort_us;
 pub(crate) use operation::{Operation, Operator, operated, refusal};
 pub(crate) use submission::MAX_READS_BYTES;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use quorate_consensus::{
     Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Payload, Role,
 };
-use quorate_engine::{Certified, Index, WriteSet, effort_us};
+use quorate_engine::{Certified, Index, WriteSet};
 use quorate_schema::bytes::Malformed;
 
 use super::super::calls::Line;
@@ -263,7 +263,7 @@ impl Member {
         if let Item::Dictionary(text) = item {
             return self.job_for_dictionary(node, index, text);
         }
-        let effort_us = item.write_set().map_or(0, effort_us);
+        let effort_us = item.write_set().map_or(0, |bytes| node.applier.effort_us(bytes));
         let is_write = matches!(item, Item::Transaction(_) | Item::Calls { .. });
         if node.applier.is_long(effort_us) || is_write && node.applier.is_long(upkeep_us) {
             if let Item::Transaction(bytes) = item
