@@ -67,6 +67,14 @@ impl Checkpoints {
         self.schedule.grown(bytes);
     }
 
+    /// The schema has changed at this log index.
+    pub(crate) fn schema_changed(&mut self, index: Index) {
+        let is_before = |checkpoint: &Checkpoint| checkpoint.index.unwrap_or_default() < index;
+        if self.idle.iter().all(is_before) {
+            self.schedule.schema_changed();
+        }
+    }
+
     /// Makes a checkpoint due at once, to free room in the log.
     pub(crate) fn hurry(&mut self) {
         self.schedule.hurry();

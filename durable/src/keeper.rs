@@ -75,7 +75,9 @@ impl Keeper {
         durability: &Durability,
     ) -> io::Result<Keeper> {
         let Files { log, checkpoints, grown_bytes } = files;
-        let checkpoints = Checkpoints::new(checkpoints, (&log, grown_bytes), durability, &applier);
+        let mut checkpoints =
+            Checkpoints::new(checkpoints, (&log, grown_bytes), durability, &applier);
+        checkpoints.schema_changed(schema.schema.since);
         let log = Arc::new(Mutex::new(log));
         let (now, renewing) = (Instant::now(), Mutex::new(applier.clone()));
         let storing = Storing {
@@ -303,6 +305,7 @@ impl Storing {
             return Err(SchemaChangeError::InDoubt { reason });
         }
         self.applier.publish();
+        self.checkpoints.schema_changed(index);
         self.checkpoints.grown(renewal.weight_bytes);
         info!(index = index.0, "the schema change is applied to the data");
         Ok(index)

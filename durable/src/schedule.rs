@@ -38,6 +38,9 @@ const CALM_BYTES: u64 = 1 << 20;
 /// The room that the log needs until two checkpoints at the fixed interval have freed its files.
 const SPARE_BYTES: u64 = 1 << 30;
 
+/// A checkpoint of this much data hardly delays the end of a database.
+const SMALL_BYTES: u64 = 64 << 20;
+
 /// See the module.
 #[derive(Debug)]
 pub struct Schedule {
@@ -51,6 +54,8 @@ pub struct Schedule {
     is_hurried: bool,
     /// Incremental backups are read from this log.
     has_increments: bool,
+    /// The log since the last checkpoint holds a schema change, which no increment reaches across.
+    has_change: bool,
     /// Bytes of entries, of which a quarter is forgotten each second.
     recent_bytes: u64,
     /// The seconds since the log last grew.
@@ -79,6 +84,7 @@ impl Schedule {
             disk_bytes: 0,
             is_hurried: false,
             has_increments: false,
+            has_change: false,
             recent_bytes: 0,
             idle_seconds: 0,
         }
@@ -94,6 +100,11 @@ impl Schedule {
     /// The log has to reach back by the fixed interval, however little data there is.
     pub(crate) fn keep_for_increments(&mut self) {
         self.has_increments = true;
+    }
+
+    /// The schema has changed since the last checkpoint began.
+    pub(crate) fn schema_changed(&mut self) {
+        self.has_change = true;
     }
 
     /// The log was opened with this much after the newest checkpoint.
@@ -128,6 +139,7 @@ impl Schedule {
     /// A checkpoint of the visible state has begun.
     pub fn begun(&mut self) {
         (self.entry_bytes, self.disk_bytes, self.is_hurried) = (0, 0, false);
+        self.has_change = false;
         if let Some(data) = &mut self.data {
             data.bytes_then = data.applier.visible_bytes();
         }
@@ -148,7 +160,9 @@ impl Schedule {
     /// True if the database should write a checkpoint before it closes. An interval that the
     /// program set asks for none.
     pub fn is_due_at_end(&self) -> bool {
-        self.data.is_some() && self.share(0) >= 1.0
+        // Earlier releases cannot read a schema change in the log.
+        let is_quick = |data: &Data| self.has_change && data.applier.visible_bytes() <= SMALL_BYTES;
+        self.data.as_ref().is_some_and(|data| is_quick(data) || self.share(0) >= 1.0)
     }
 
     /// The share to give to [`Pace::press`](crate::Pace::press).
@@ -180,10 +194,13 @@ impl Schedule {
         let interval = |least: u64| data.lengths[0].max(least) + more_bytes;
         let of_entries = share(self.entry_bytes, interval(LEAST_BYTES));
         let mut own = of_entries.max(share(self.disk_bytes, interval(LEAST_DISK_BYTES)));
+        if self.has_increments && !self.has_change {
+            own = own.min(fixed);
+        }
         if data.is_short_of_room {
             own = own.max(share(self.disk_bytes, self.checkpoint_bytes));
         }
-        if self.has_increments { own.min(fixed) } else { own }
+        own
     }
 }
 

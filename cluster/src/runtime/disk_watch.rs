@@ -55,6 +55,7 @@ impl DiskWatch {
     }
 }
 
+#[warn(clippy::missing_trait_methods, reason = "a default would hide the method of the disk")]
 impl Disk for Watched<Arc<dyn Disk>> {
     fn names(&self) -> io::Result<Vec<String>> {
         self.watch.time(|| self.inner.names())
@@ -69,8 +70,22 @@ impl Disk for Watched<Arc<dyn Disk>> {
         let file = self.watch.time(|| self.inner.open(name))?;
         Ok(Box::new(self.watch.wrap(file)))
     }
+
+    fn reserve(&self, name: &str, bytes: u64) -> io::Result<Box<dyn File>> {
+        let file = self.watch.time(|| self.inner.reserve(name, bytes))?;
+        Ok(Box::new(self.watch.wrap(file)))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.watch.time(|| self.inner.remove(name))
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.watch.time(|| self.inner.free_bytes())
+    }
 }
 
+#[warn(clippy::missing_trait_methods, reason = "a default would hide the method of the file")]
 impl File for Watched<Box<dyn File>> {
     fn bytes(&self) -> io::Result<u64> {
         self.watch.time(|| self.inner.bytes())
