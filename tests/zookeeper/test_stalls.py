@@ -116,6 +116,9 @@ def stalls_close_no_connection(ensemble: Ensemble) -> None:
             # ZooKeeper's leader may end short sessions when it wakes.
             if name == "leader" and ensemble.servers[0].kind == "zookeeper":
                 hosts = []
+            # Without a majority, Quorate gives up a client before its session can end elsewhere.
+            if name == "followers" and ensemble.servers[0].kind == "quorate":
+                hosts = []
             short = [stack.enter_context(Client(it.address, SHORT_MS)) for it in hosts]
             ping(short, 0.5)
             with stall(stalled):

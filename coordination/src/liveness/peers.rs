@@ -56,8 +56,9 @@ pub(crate) enum Patience {
     Half,
     /// The leader adds a third to the timeout of a client whose server is absent.
     Follower,
-    /// The next leader waits for this long, since ZooKeeper would have no next leader before.
-    Leader { stall_ms: u64 },
+    /// The next leader keeps its clients' sessions through a whole stall. The connections cannot
+    /// last that long: the others may have lost their link to it, or restarted, and wait no more.
+    Leader,
 }
 
 impl Patience {
@@ -65,8 +66,7 @@ impl Patience {
     pub(crate) fn limit_ms(self, timeout_ms: u64) -> u64 {
         match self {
             Self::Half => timeout_ms / 2,
-            Self::Follower => timeout_ms * 5 / 6,
-            Self::Leader { stall_ms } => stall_ms.max(timeout_ms * 5 / 6),
+            Self::Follower | Self::Leader => timeout_ms * 5 / 6,
         }
     }
 }
@@ -269,14 +269,14 @@ impl Ledger {
     }
 
     fn confirm_by_echoes(&mut self) {
-        let Peers { view, by_node, stall_ms, confirmed_ms, .. } = &self.peers;
+        let Peers { view, by_node, confirmed_ms, .. } = &self.peers;
         let echoed_ms = |member: &Member| by_node.get(&member.node).map_or(0, |it| it.echo.at_ms);
         let times = view.members.iter().map(echoed_ms).chain([self.now_ms]);
         let newer = times.filter(|at_ms| (confirmed_ms + 1..=self.now_ms).contains(at_ms));
         let held = newer.filter(|at_ms| view.is_majority(|member| echoed_ms(member) >= *at_ms));
         let Some(up_to_ms) = held.max() else { return };
         self.peers.patience = match view.leader {
-            Some(leader) if leader == view.own => Patience::Leader { stall_ms: *stall_ms },
+            Some(leader) if leader == view.own => Patience::Leader,
             // A leader that has lost its followers steps down before their last echoes are read.
             None if self.peers.patience != Patience::Half => self.peers.patience,
             _ => Patience::Follower,
@@ -305,7 +305,7 @@ impl Ledger {
         Report {
             heartbeat_ms: self.heartbeat_ms,
             clock_ms: self.clock_ms,
-            is_patient: matches!(self.peers.patience, Patience::Leader { .. }),
+            is_patient: self.peers.patience == Patience::Leader,
             after,
             end: Position { run: self.peers.run, serial, at_ms: self.now_ms },
             is_whole: self.news.range(serial + 1..).next().is_none(),

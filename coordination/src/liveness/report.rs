@@ -29,7 +29,7 @@ pub(super) struct Entry {
 pub(super) struct Report {
     pub(super) heartbeat_ms: u64,
     pub(super) clock_ms: u64,
-    /// The sender keeps its clients through a whole stall.
+    /// The sender leads, so its clients' sessions outlast a whole stall.
     pub(super) is_patient: bool,
     /// The entries are the changes after this serial number, up to `end`.
     pub(super) after: u64,

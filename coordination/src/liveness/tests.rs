@@ -16,7 +16,6 @@ use crate::wire::request::Request;
 
 const BEAT_MS: u64 = 250;
 const TIMEOUT_MS: u64 = 6_000;
-const STALL_MS: u64 = 10_000;
 const SESSION: i64 = 7;
 
 struct Trio {
@@ -309,7 +308,7 @@ fn a_server_that_is_cut_off_gives_up_its_clients_before_their_sessions_end() {
         let (since_ms, patience) = trio.ledgers[host].lock().doubt();
         let closed_ms = since_ms.unwrap() + patience.limit_ms(TIMEOUT_MS);
         assert!(closed_ms + TIMEOUT_MS / 6 <= ended_ms, "{closed_ms} and {ended_ms}");
-        assert_eq!(closed_ms >= cut_ms + STALL_MS, host == 0, "only a leader sits out a stall");
+        assert!(closed_ms <= cut_ms + TIMEOUT_MS, "the others may wait no longer");
     }
 }
 

@@ -33,6 +33,9 @@ const WAKER: Token = Token(usize::MAX);
 /// The longest wait, which is also the time between two looks at all deadlines.
 const SWEEP: Duration = Duration::from_millis(100);
 
+/// After a pause, the confirmations of the other servers come within so many heartbeats.
+const WAKING_HEARTBEATS: u32 = 6;
+
 /// A longer time between two turns was a pause of the server.
 const PAUSE_MS: u64 = 500;
 
@@ -257,8 +260,11 @@ impl EventLoop {
     fn sweep(&mut self, now: Instant) {
         self.next_sweep = now + SWEEP;
         self.clients.common.patience = self.node.patience();
-        // A paused server has answered no ping, so its clients have counted that time themselves.
-        self.clients.sweep(self.node.unconfirmed_for().min(now - self.woke).as_millis() as u64);
+        // A server that was paused needs a moment to hear from the others. Its time is not counted
+        // anew: clients do not notice a short pause, and their sessions go on expiring elsewhere.
+        let is_waking = now - self.woke < WAKING_HEARTBEATS * self.node.options.heartbeat;
+        let unconfirmed = if is_waking { Duration::ZERO } else { self.node.unconfirmed_for() };
+        self.clients.sweep(unconfirmed.as_millis() as u64);
         self.changes.take_if(|_| self.clients.common.watches.is_empty());
         // An accept that failed for lack of descriptors is not reported again.
         self.listeners.iter_mut().for_each(|listener| listener.is_ready = true);

@@ -67,10 +67,10 @@ fn a_pause_of_the_server_is_no_silence_of_its_clients() {
 }
 
 #[test]
-fn a_former_leader_keeps_a_short_session_through_a_whole_stall() {
+fn a_former_leader_gives_up_a_client_before_others_can_end_its_session() {
     let (mut rig, client) = Rig::with_client();
-    let stall_ms = 3 * TIMEOUT_MS;
-    rig.servers[0].common.patience = Patience::Leader { stall_ms };
+    let stall_ms = TIMEOUT_MS * 5 / 6;
+    rig.servers[0].common.patience = Patience::Leader;
     rig.now_ms += stall_ms + 1;
     rig.must(client, &[Request::Ping]);
     rig.servers[0].sweep(stall_ms);
