@@ -173,7 +173,7 @@ impl Follower {
             },
             FromNode::Commit(index, write_set) => self.copy.commit(index, &write_set)?,
             FromNode::Reached(index) => self.copy.reach(index)?,
-            FromNode::Receiving => {}
+            FromNode::Receiving => self.questions.excuse(Instant::now()),
             FromNode::Pong(at_ms, standing) => {
                 let since_start = Duration::from_millis(at_ms).min(self.start.elapsed());
                 self.note(standing, self.start + since_start);

@@ -28,6 +28,9 @@ const UNDER_WAY_MAX: usize = 64;
 /// The pause before the outcome of a commit is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);
 
+/// A busy node says so twice a second, and each time its guest waits at least this much longer.
+const EXCUSED: Duration = Duration::from_secs(3);
+
 /// One request, and the thread that waits for it.
 pub(super) struct Question {
     request: Request,
@@ -161,6 +164,16 @@ impl Questions {
             }
         }
         Ok(())
+    }
+
+    /// The node is busy with a large commit. Commits without a limit of their own wait for that.
+    pub(super) fn excuse(&mut self, now: Instant) {
+        for question in self.open.values_mut() {
+            if matches!(question.request, Request::Reserve | Request::Submit { limit_ms: None, .. })
+            {
+                question.deadline = question.deadline.max(now + EXCUSED);
+            }
+        }
     }
 
     /// Records the node's answer.

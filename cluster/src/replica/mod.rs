@@ -168,14 +168,18 @@ impl Replica {
         self.node.applier.is_lent()
     }
 
+    /// How long commits have waited for long work, here or at the leader, ms.
+    pub(crate) fn excused_ms(&self) -> Ticks {
+        self.node.pending.excused_ms
+    }
+
     /// Leaves the engine alone until an [`Input::Worked`], as for a job with this estimate. False
     /// if the node is no member, which has no heartbeats to keep up.
     pub(crate) fn lend(&mut self, now: Ticks, effort_us: u64) -> bool {
-        let is_member = matches!(self.stage, Stage::Member(_));
-        if is_member {
-            self.node.applier.lend(now, Some(effort_us));
-        }
-        is_member
+        let Stage::Member(member) = &mut self.stage else { return false };
+        member.run_calls(&mut self.node); // or a series of borrowers would leave them no moment
+        self.node.applier.lend(now, Some(effort_us));
+        true
     }
 
     /// The context for the batch of an [`Output::Run`]; none if the node no longer waits for it.
@@ -245,7 +249,7 @@ impl Replica {
         }
         if let Stage::Member(member) = &mut self.stage {
             if is_commit {
-                member.take_deferred(&mut self.node);
+                member.settle_commit(&mut self.node);
             } else {
                 member.settle(&mut self.node, is_turn_over);
             }

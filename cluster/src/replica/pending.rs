@@ -98,7 +98,7 @@ pub(super) struct Pending {
     /// The newest applied term for which lost requests were resolved.
     resolved: Term,
     /// The time that all long work has taken so far, ms.
-    excused_ms: Ticks,
+    pub(super) excused_ms: Ticks,
 }
 
 /// The requests that passed their deadline.

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -147,6 +148,7 @@ impl Runtime {
         if now < self.checkups.due_at {
             return;
         }
+        self.shared.excused_ms.store(self.replica.excused_ms(), Ordering::Relaxed);
         let question = Checkup { asked_us: self.now_us(), answer: None };
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);

@@ -101,6 +101,11 @@ impl Calls {
         self
     }
 
+    /// True if this call waits or runs.
+    pub(super) fn has(&self, id: TransactionId) -> bool {
+        self.ids.contains(&id)
+    }
+
     /// The sender and id of every waiting or running call.
     pub(super) fn into_requests(self) -> impl Iterator<Item = (Identity, TransactionId)> {
         let calls = self.queues.into_values().flat_map(|queue| {
@@ -242,7 +247,7 @@ impl Member {
     }
 
     /// Starts a batch in each queue that is idle and has the log applied as far as it needs.
-    pub(super) fn run_calls(&mut self, node: &mut Node) {
+    pub(in super::super) fn run_calls(&mut self, node: &mut Node) {
         if node.applier.is_lent() {
             return;
         }

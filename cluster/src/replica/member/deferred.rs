@@ -77,7 +77,7 @@ impl Member {
     }
 
     /// Lifts the barrier if its item is applied, and takes the deferred requests.
-    pub(in super::super) fn take_deferred(&mut self, node: &mut Node) {
+    pub(super) fn take_deferred(&mut self, node: &mut Node) {
         while !node.applier.is_lent() && self.end.is_none() {
             let is_lifted = self.lift_barrier(node);
             if is_lifted {

@@ -6,7 +6,7 @@
 //! certified and enters the tail and the open window in one step. So the applied history and the
 //! tail together always cover exactly the log and the open window.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::replace;
 use std::ops::Range;
 use std::sync::Arc;
@@ -493,6 +493,14 @@ impl Member {
         if self.core.last().0 > before {
             node.counters.windows += 1;
             return;
+        }
+        if let Some(leading) = &mut self.leading {
+            // The refusal of a request also stands for its later copies, so none may be logged.
+            let refused: BTreeSet<TransactionId> = waiting.iter().map(|(_, id)| *id).collect();
+            let is_refused = |id: &TransactionId| refused.contains(id) || leading.calls.has(*id);
+            leading
+                .deferred
+                .retain(|it| !matches!(it, Deferred::Request(_, id, _) if is_refused(id)));
         }
         for (from, id) in waiting {
             self.refuse(node, from, id, term, RefusalReason::WrongTerm);

@@ -411,6 +411,14 @@ impl Member {
         self.drive(node, what);
     }
 
+    /// Runs after a commit was taken. It may have filled a window, which a lone voter has applied.
+    pub(super) fn settle_commit(&mut self, node: &mut Node) {
+        if !self.has_diverged() {
+            self.take_deferred(node);
+            self.settle_losers(node);
+        }
+    }
+
     /// Runs after every input but a commit: sends requests that have a leader now, reports events, and checks
     /// for the node's end. When the turn is over, it also sends the turn's batched work.
     pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {

@@ -123,10 +123,10 @@ impl Member {
         self.work.is_overdue
     }
 
-    /// When the engine's work becomes overdue.
+    /// When the engine's work has to be counted again, or becomes overdue.
     pub(super) fn work_deadline(&self, node: &Node) -> Ticks {
         let time = node.applier.time_of_work().filter(|_| !self.work.is_overdue);
-        time.map_or(NEVER, |time| time.end)
+        time.map_or(NEVER, |time| time.end.min(self.work.counted_at.max(time.start) + TELL_MS))
     }
 
     /// True if long work goes on here, and is not overdue.

@@ -4,9 +4,12 @@
 //! tap, which ends at its limit; the guest then gets a new image once it reads again.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use quorate_engine::{Applier, Tap, TapEnd, Tapped};
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
@@ -73,7 +76,35 @@ fn run(
         line.flush()?;
         return Err(io::Error::other("this node cannot serve it"));
     };
-    let mut feed = Feed { classes, tap: None, next_tap_at: Instant::now() };
+    let feed = Feed { classes, tap: None, next_tap_at: Instant::now() };
+    let line = Mutex::new(line);
+    thread::scope(|scope| {
+        let (_is_serving, has_ended) = mpsc::channel();
+        let signs = thread::Builder::new().name("quorate-signs".into());
+        signs.spawn_scoped(scope, || give_signs(&line, has_ended))?;
+        follow(host, line.lock(), watch, feed)
+    })
+}
+
+/// The guest's thread leaves the line while it takes a request. That may take long, for a large
+/// commit or behind one, and the guest must not take its node for dead meanwhile.
+fn give_signs(line: &Mutex<&mut Line>, has_ended: mpsc::Receiver<()>) {
+    while has_ended.recv_timeout(TICK) == Err(mpsc::RecvTimeoutError::Timeout) {
+        if let Some(mut line) = line.try_lock() {
+            // The guest's thread meets the same error.
+            let _ = line.send(FromNode::Receiving.encode()).and_then(|()| line.flush());
+        }
+    }
+}
+
+/// Passes requests in, and answers and commits out, until the guest goes or the node ends.
+fn follow(
+    host: &Host,
+    mut line: MutexGuard<'_, &mut Line>,
+    mut watch: Watch,
+    mut feed: Feed,
+) -> io::Result<()> {
+    let mut worked = (host.shared.excused_ms.load(Ordering::Relaxed), Instant::now());
     let mut requests = Requests::new(host);
     let mut heard_at = Instant::now();
     loop {
@@ -81,15 +112,21 @@ fn run(
         let has_ended = host.shared.ended().is_some();
         let has_read = line.read()?;
         while let Some(payload) = line.next_payload()? {
-            requests.hear(FromGuest::decode(payload).map_err(io::Error::other)?)?;
+            let message = FromGuest::decode(payload).map_err(io::Error::other)?;
+            MutexGuard::unlocked(&mut line, || requests.hear(message))?;
             heard_at = Instant::now();
         }
         if has_read && heard_at.elapsed() >= TICK {
             heard_at = Instant::now();
             line.send(FromNode::Receiving.encode())?;
         }
-        requests.answer(line)?;
-        let taken = feed.send(host, line)?;
+        let excused_ms = host.shared.excused_ms.load(Ordering::Relaxed);
+        if excused_ms != worked.0 && worked.1.elapsed() >= TICK {
+            worked = (excused_ms, Instant::now());
+            line.send(FromNode::Receiving.encode())?; // its commits wait for long work
+        }
+        requests.answer(&mut line)?;
+        let taken = feed.send(host, &mut line)?;
         let was_full = line.unsent_bytes() >= UNSENT_BYTES_MAX;
         line.flush()?;
         if has_ended {

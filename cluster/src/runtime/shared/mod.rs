@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -116,6 +116,8 @@ pub(crate) struct Shared {
     pub(super) has_older_node: AtomicBool,
     /// The node led at the end of its last turn.
     pub(super) is_leading: AtomicBool,
+    /// Grows while long work keeps commits waiting.
+    pub(super) excused_ms: AtomicU64,
 }
 
 /// The limits that clients are held to.
@@ -180,6 +182,7 @@ impl Shared {
             all_read_patches: AtomicBool::new(false),
             has_older_node: AtomicBool::new(false),
             is_leading: AtomicBool::new(false),
+            excused_ms: AtomicU64::new(0),
         })
     }
 
