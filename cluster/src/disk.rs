@@ -8,8 +8,7 @@ use quorate_durable::{Disks, Durability, DurableError, LOG, Mode};
 use quorate_log::{Disk, Home, LogError};
 use tracing::warn;
 
-use crate::runtime::DiskWatch;
-use crate::storage::{Storage, StorageParams};
+use crate::storage::{DiskWatch, Storage, StorageParams};
 
 /// The file in which Linux identifies the current boot.
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

@@ -8,7 +8,6 @@ use quorate_consensus::{NodeId, Role};
 use quorate_engine::{Index, Statistics};
 
 use crate::phase::Phase;
-use crate::procedure::Hindrance;
 
 /// The health of one node, as it reports it. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,6 +132,29 @@ impl NodeHealth {
             unreachable: Vec::new(),
             hindrance: None,
         }
+    }
+}
+
+/// A leader's procedures have been waiting for something else than the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Hindrance {
+    /// The leader.
+    pub node: NodeId,
+    /// How long they had waited at the leader's last report.
+    pub waited: Duration,
+    /// The thing that they wait for, in the words of the leader's program.
+    pub cause: String,
+}
+
+impl std::fmt::Display for Hindrance {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { node, waited, cause } = self;
+        let seconds = waited.as_secs_f64();
+        write!(
+            f,
+            "the procedures of the leader, node {node}, have waited {seconds:.1} s for {cause}"
+        )
     }
 }
 

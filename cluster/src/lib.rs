@@ -63,7 +63,7 @@ pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason}
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use fresh::{FreshError, Freshness};
 pub use guest::{GuestError, GuestOptions, GuestStatus};
-pub use health::{Latency, NodeHealth, StorageState};
+pub use health::{Hindrance, Latency, NodeHealth, StorageState};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;
@@ -72,8 +72,8 @@ pub use phase::Phase;
 pub use problems::{Problem, ProblemKind};
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
-    CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrance, Hindrances,
-    Procedure, Procedures, QueueOptions, RUN_LIMIT, RanBatch,
+    CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure,
+    Procedures, QueueOptions, RUN_LIMIT, RanBatch,
 };
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_consensus::NodeId;
 
-use crate::health::{NodeHealth, StorageState};
+use crate::health::{Hindrance, NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::status::{ClusterMember, ClusterStatus};
 
@@ -297,6 +297,18 @@ impl ClusterStatus {
             id > node && agrees && health.unreachable.contains(&id)
         };
         self.members.iter().filter(is_cut).map(|other| other.info.node_id).collect()
+    }
+}
+
+impl Hindrance {
+    pub(crate) fn problem(&self) -> Option<Problem> {
+        /// A shorter wait needs no operator.
+        const PROBLEM_FROM: Duration = Duration::from_secs(1);
+        let (kind, node) = (ProblemKind::Procedures, Some(self.node));
+        let step = "calls wait meanwhile, so give the lead to another node with `quorate member \
+                    transfer` if it lasts";
+        let text = format!("{self}; {step}");
+        (self.waited >= PROBLEM_FROM).then_some(Problem { kind, node, text })
     }
 }
 

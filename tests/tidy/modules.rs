@@ -15,7 +15,8 @@ const FOLDER: &str = "cluster/src/";
 const LAYERS: &[&[&str]] = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "reason", "text", "wall_clock"],
-    &["address", "event", "fresh", "health", "procedure"],
+    &["address", "event", "fresh", "health"],
+    &["procedure"],
     &["error"],
     &["status"],
     &["admin", "problems"],

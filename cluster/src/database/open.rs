@@ -18,8 +18,9 @@ use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::{Alone, Procedures};
 use crate::replica::Stored;
-use crate::runtime::{self, Birth, DiskWatch, Kept, Runtime};
+use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
+use crate::storage::DiskWatch;
 use crate::storage::{Past, Storage};
 
 /// How a database is opened. `Options::default()` is a database alone.

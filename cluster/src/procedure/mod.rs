@@ -27,7 +27,7 @@ use quorate_engine::{CommitError, Error, Index, Transaction, TransactionId};
 
 pub use batch::{BatchContext, CallBatch, Clock, RanBatch};
 pub use handle::CallHandle;
-pub use hindrance::{Hindrance, Hindrances};
+pub use hindrance::Hindrances;
 pub use queues::{Procedures, QueueOptions};
 
 pub(crate) use alone::Alone;

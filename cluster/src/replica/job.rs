@@ -1,7 +1,7 @@
 //! Long work for the engine, which the replica's driver does beside the replica: see `engine`.
 //!
-//! A job takes all that it needs with it, and changes nothing of the replica. Whatever it decodes
-//! is also freed in its own thread.
+//! A job takes all that it needs with it, and changes nothing of the replica. A decoded write
+//! set is also freed in its own thread.
 
 use std::sync::Arc;
 
@@ -102,6 +102,17 @@ impl Finished {
     /// True if the job applied the next item of the log.
     pub(super) fn is_of_item(&self) -> bool {
         matches!(self, Self::Applied(_) | Self::Renewed(_))
+    }
+
+    /// The result for a write set, and that for a schema change.
+    pub(super) fn into_results(
+        self,
+    ) -> (Option<Result<(), Malformed>>, Option<Result<(), EvolveError>>) {
+        match self {
+            Self::Applied(result) => (Some(result), None),
+            Self::Renewed(result) => (None, Some(result)),
+            _ => (None, None),
+        }
     }
 }
 

@@ -17,9 +17,9 @@ use tracing::warn;
 
 use super::command::Command;
 use super::shared::{Absent, LIMIT_MAX, Shared};
+use crate::health::Hindrance;
 use crate::procedure::{
-    BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Hindrance, Permit,
-    Procedures, QueueId,
+    BatchContext, CallBatch, CallError, CallHandle, CallRequest, Clock, Permit, Procedures, QueueId,
 };
 use crate::wall_clock::unix_ms;
 

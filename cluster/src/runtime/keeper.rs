@@ -19,10 +19,9 @@ use quorate_log::LogError;
 use tracing::{error, info, warn};
 
 use super::command::Command;
-use super::disk_watch::DiskWatch;
 use super::shared::Shared;
 use crate::replica::{Checkpoint, Memory, Persist};
-use crate::storage::{CheckpointWriter, Ending, Storage};
+use crate::storage::{CheckpointWriter, DiskWatch, Ending, Storage};
 
 /// How often the committed and synced positions are recorded.
 const MARK_EVERY: Duration = Duration::from_secs(1);

@@ -27,7 +27,6 @@ mod checkups;
 mod cohort;
 mod command;
 mod delivery;
-mod disk_watch;
 mod ending;
 mod guests;
 mod headway;
@@ -84,7 +83,6 @@ use status_log::StatusLog;
 use waiting::Waiting;
 use worker::Worker;
 
-pub(crate) use disk_watch::DiskWatch;
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
 pub(crate) use slot::Slot;

@@ -16,10 +16,7 @@ impl Runtime {
     /// Carries out all outputs except the answers to clients. These are returned, to be given once
     /// the frames have left.
     pub(super) fn carry_out(&mut self) -> Vec<(Key, Answer)> {
-        let is_leading = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
-        if self.shared.is_leading.load(Ordering::Relaxed) != is_leading {
-            self.shared.is_leading.store(is_leading, Ordering::Relaxed);
-        }
+        self.show_role();
         let mut answers = Vec::with_capacity(self.outputs.len());
         let key = |id: TransactionId| Key::request(id.sequence);
         let mut outputs = std::mem::take(&mut self.outputs);
@@ -85,6 +82,14 @@ impl Runtime {
             self.outputs = outputs; // its memory is used again
         }
         answers
+    }
+
+    /// Tells the clients' threads whether this node leads.
+    fn show_role(&self) {
+        let is_leading = self.replica.core().is_some_and(|core| core.role() == Role::Leader);
+        if self.shared.is_leading.load(Ordering::Relaxed) != is_leading {
+            self.shared.is_leading.store(is_leading, Ordering::Relaxed);
+        }
     }
 
     fn persist(&self, persist: Persist) {

@@ -16,7 +16,6 @@ use super::arrivals::ArrivalBatcher;
 use super::callbacks::{Question, start_delivery};
 use super::calls::Runner;
 use super::checkups::Checkups;
-use super::disk_watch::DiskWatch;
 use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
@@ -36,7 +35,7 @@ use crate::params::Checked;
 use crate::phase::Phase;
 use crate::procedure::Procedures;
 use crate::replica::{Input, Replica, ReplicaSettings, Stored};
-use crate::storage::{Past, Storage};
+use crate::storage::{DiskWatch, Past, Storage};
 use crate::transport::Transport;
 
 /// How often a canceller is checked, ms.
@@ -95,6 +94,15 @@ pub(crate) struct Kept {
     pub(crate) watch: DiskWatch,
 }
 
+impl Kept {
+    /// Starts the keeper of the disk, and returns it with the stored state.
+    fn start(self, shared: &Arc<Shared>) -> std::io::Result<(Option<Keeper>, Option<Stored>)> {
+        shared.checkpoints.get_or_init(|| self.storage.checkpoint_signs());
+        let keeper = Keeper::start(self.storage, self.mode, self.watch, Arc::clone(shared))?;
+        Ok((Some(keeper), self.stored))
+    }
+}
+
 /// The replica: it goes on with the state on the disk, or begins anew, maybe with a backup.
 fn begin(
     settings: ReplicaSettings,
@@ -131,12 +139,7 @@ impl Runtime {
         let past = disk.as_ref().map(|disk| disk.storage.past());
         let settings = replica_settings(checked, identity, birth.run, past);
         let runner = Runner::new(Arc::clone(&procedures), applier.clone(), Arc::clone(&shared));
-        let (mut keeper, mut stored) = (None, None);
-        if let Some(disk) = disk {
-            stored = disk.stored;
-            shared.checkpoints.get_or_init(|| disk.storage.checkpoint_signs());
-            keeper = Some(Keeper::start(disk.storage, disk.mode, disk.watch, Arc::clone(&shared))?);
-        }
+        let (keeper, stored) = disk.map_or(Ok((None, None)), |disk| disk.start(&shared))?;
         let folder_of = stored.as_ref().and_then(|stored| folder_of(stored, identity));
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         replica.take_jobs(STEP_US);

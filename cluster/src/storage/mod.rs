@@ -27,6 +27,7 @@ mod opening;
 mod placed;
 mod promise;
 mod slot;
+mod watch;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use slot::{Left, Slot};
 pub(crate) use checkpoints::CheckpointSigns;
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
+pub(crate) use watch::DiskWatch;
 
 /// The most bytes of entries in one write, unless a single [`Persist`] is larger.
 const BATCH_BYTES_MAX: usize = 64 << 20;

@@ -9,9 +9,8 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum};
-use crate::health::{Latency, NodeHealth, StorageState};
+use crate::health::{Hindrance, Latency, NodeHealth, StorageState};
 use crate::limits::NODE_IDS_MAX;
-use crate::procedure::Hindrance;
 
 /// The longest health report, bytes. The reports of all nodes fit into one admin answer.
 const HEALTH_BYTES_MAX: usize = 16 << 10;

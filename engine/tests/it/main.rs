@@ -12,6 +12,7 @@ mod batches;
 mod clearing;
 mod decoded;
 mod duplicates;
+mod effort;
 mod events;
 mod evolution;
 mod exactly_once;

@@ -320,76 +320,21 @@ impl Report {
     }
 
     fn fields_mut(&mut self) -> Vec<(&'static str, &mut u64)> {
-        let mut fields = vec![
-            ("seeds", &mut self.seeds),
-            ("events", &mut self.events),
-            ("acknowledged", &mut self.acknowledged),
-            ("conflicts", &mut self.conflicts),
-            ("losers_seen", &mut self.losers_seen),
-            ("jobs", &mut self.jobs),
-            ("long_jobs", &mut self.long_jobs),
-            ("no_quorum", &mut self.no_quorum),
-            ("in_doubt", &mut self.in_doubt),
-            ("in_doubt_committed", &mut self.in_doubt_committed),
-            ("in_doubt_settled", &mut self.in_doubt_settled),
-            ("fresh_reads", &mut self.fresh_reads),
-            ("everywhere", &mut self.everywhere),
-            ("not_everywhere", &mut self.not_everywhere),
-            ("outcomes_fenced", &mut self.outcomes_fenced),
-            ("calls_done", &mut self.calls_done),
-            ("batches_lost", &mut self.batches_lost),
-            ("resubmissions", &mut self.resubmissions),
-            ("repeats", &mut self.repeats),
-            ("duplicates", &mut self.duplicates),
-            ("leader_changes", &mut self.leader_changes),
-            ("truncations", &mut self.truncations),
-            ("early_commits_ahead", &mut self.early_commits_ahead),
-            ("early_commits", &mut self.early_commits),
-            ("crashes", &mut self.crashes),
-            ("leader_crashes", &mut self.leader_crashes),
-            ("partitions", &mut self.partitions),
-            ("lone_links", &mut self.lone_links),
-            ("pauses", &mut self.pauses),
-            ("vetoes", &mut self.vetoes),
-            ("detaches", &mut self.detaches),
-            ("cuts", &mut self.cuts),
-            ("odd_messages", &mut self.odd_messages),
-            ("images", &mut self.images),
-            ("images_broken", &mut self.images_broken),
-            ("images_resumed", &mut self.images_resumed),
-            ("joint_configs", &mut self.joint_configs),
-            ("digests_compared", &mut self.digests_compared),
-            ("dictionaries", &mut self.dictionaries),
-            ("rejoins", &mut self.rejoins),
-            ("restarts_in_turn", &mut self.restarts_in_turn),
-            ("lost_at_return", &mut self.lost_at_return),
-            ("images_cut", &mut self.images_cut),
-            ("joint_leader_losses", &mut self.joint_leader_losses),
-            ("chains", &mut self.chains),
-            ("doubles", &mut self.doubles),
-            ("doubles_refused", &mut self.doubles_refused),
-            ("doubles_let_in", &mut self.doubles_let_in),
-            ("bursts", &mut self.bursts),
-            ("jumps", &mut self.jumps),
-            ("segments", &mut self.segments),
-            ("cut_bytes", &mut self.cut_bytes),
-            ("corrupted", &mut self.corrupted),
-            ("replays", &mut self.replays),
-            ("links_ended", &mut self.links_ended),
-            ("half_open", &mut self.half_open),
-            ("dependencies", &mut self.dependencies),
-            ("judged_twice", &mut self.judged_twice),
-            ("roster_changes", &mut self.roster_changes),
-            ("ranks_changed", &mut self.ranks_changed),
-            ("nodes_added", &mut self.nodes_added),
-            ("nodes_removed", &mut self.nodes_removed),
-            ("transfers_done", &mut self.transfers_done),
-            ("operators_refused", &mut self.operators_refused),
-            ("reborn", &mut self.reborn),
-            ("liveness", &mut self.liveness),
-            ("core_elections", &mut self.core_elections),
-            ("longest_gap_ms", &mut self.longest_gap_ms),
-        ];
+        macro_rules! named {
+            ($($field:ident)*) => { vec![$((stringify!($field), &mut self.$field)),*] };
+        }
+        let mut fields = named! {
+            seeds events acknowledged conflicts losers_seen jobs long_jobs no_quorum in_doubt
+            in_doubt_committed in_doubt_settled fresh_reads everywhere not_everywhere
+            outcomes_fenced calls_done batches_lost resubmissions repeats duplicates leader_changes
+            truncations early_commits_ahead early_commits crashes leader_crashes partitions
+            lone_links pauses vetoes detaches cuts odd_messages images images_broken images_resumed
+            joint_configs digests_compared dictionaries rejoins restarts_in_turn lost_at_return
+            images_cut joint_leader_losses chains doubles doubles_refused doubles_let_in bursts
+            jumps segments cut_bytes corrupted replays links_ended half_open dependencies
+            judged_twice roster_changes ranks_changed nodes_added nodes_removed transfers_done
+            operators_refused reborn liveness core_elections longest_gap_ms
+        };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
         fields
     }

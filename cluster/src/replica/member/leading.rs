@@ -477,7 +477,7 @@ impl Member {
         self.propose(node, window, waiting);
     }
 
-    /// Logs the window of the last items of the tail, or else refuses the requests that wait for it.
+    /// Logs the window of the last items of the tail, or else refuses their requests.
     pub(super) fn propose(
         &mut self,
         node: &mut Node,

@@ -295,11 +295,7 @@ impl Member {
             node.applier.skip(index);
             return Ok(());
         }
-        let (applied, renewed) = match finished {
-            Some(Finished::Applied(result)) => (Some(result), None),
-            Some(Finished::Renewed(result)) => (None, Some(result)),
-            _ => (None, None),
-        };
+        let (applied, renewed) = finished.map_or((None, None), Finished::into_results);
         let mut nothing = Certified::default();
         let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
         match item {

@@ -49,8 +49,8 @@ mod work;
 use std::collections::BTreeMap;
 
 use quorate_consensus::{
-    Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, MessageBody, Role, Start,
-    Term, Ticks,
+    Config, Core, EntryIndex, HardState, Identity, Input as CoreInput, Message, MessageBody, Role,
+    Start, Term, Ticks,
 };
 use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
 
@@ -327,31 +327,13 @@ impl Member {
             return;
         }
         match message {
-            PeerMessage::Core(message) if !self.has_room_for(node, &message) => {}
-            PeerMessage::Core(message) => {
-                let is_append = matches!(message.body, MessageBody::Append { .. });
-                self.arrival.heard(from, &message);
-                self.drive(node, CoreInput::Receive { from, message });
-                if is_append {
-                    self.note_append(from);
-                }
-                if self.joiners.contains_key(&from) {
-                    self.admit(node); // this message may show that the joiner has caught up
-                }
-            }
+            PeerMessage::Core(message) => self.receive_core(node, from, message),
             PeerMessage::Standing(Standing::Blank) => {
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }
             PeerMessage::Standing(_) => self.admit(node),
-            PeerMessage::Join { out_as_of } => {
-                // From a voter, `Join` only cancels a `Leave`.
-                if self.farewell.wants_in(from, out_as_of) && self.core.config().rank_of(from) == 0
-                {
-                    self.joiners.entry(from).or_default();
-                    self.admit(node);
-                }
-            }
+            PeerMessage::Join { out_as_of } => self.join_asked(node, from, out_as_of),
             PeerMessage::Submit { term, request: Request::Renew(text), .. }
                 if notice::is_notice(&text) =>
             {
@@ -402,6 +384,29 @@ impl Member {
         }
     }
 
+    fn receive_core(&mut self, node: &mut Node, from: Identity, message: Message) {
+        if !self.has_room_for(node, &message) {
+            return;
+        }
+        let is_append = matches!(message.body, MessageBody::Append { .. });
+        self.arrival.heard(from, &message);
+        self.drive(node, CoreInput::Receive { from, message });
+        if is_append {
+            self.note_append(from);
+        }
+        if self.joiners.contains_key(&from) {
+            self.admit(node); // this message may show that the joiner has caught up
+        }
+    }
+
+    fn join_asked(&mut self, node: &mut Node, from: Identity, out_as_of: EntryIndex) {
+        // From a voter, `Join` only cancels a `Leave`.
+        if self.farewell.wants_in(from, out_as_of) && self.core.config().rank_of(from) == 0 {
+            self.joiners.entry(from).or_default();
+            self.admit(node);
+        }
+    }
+
     pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
         self.drive(node, CoreInput::Veto { on: on || self.is_overdue() });
     }
@@ -419,8 +424,8 @@ impl Member {
         }
     }
 
-    /// Runs after every input but a commit: sends requests that have a leader now, reports events, and checks
-    /// for the node's end. When the turn is over, it also sends the turn's batched work.
+    /// Runs after every input but a commit: sends requests that have a leader now, reports events,
+    /// and checks for the node's end. When the turn is over, it also sends the turn's batched work.
     pub(super) fn settle(&mut self, node: &mut Node, is_turn_over: bool) {
         if self.has_diverged() {
             return;

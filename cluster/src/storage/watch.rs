@@ -34,7 +34,7 @@ impl DiskWatch {
     }
 
     /// For how long the disk has not answered, if that is overdue.
-    pub(super) fn overdue(&self) -> Option<Duration> {
+    pub(crate) fn overdue(&self) -> Option<Duration> {
         self.overdue_at(Instant::now())
     }
 
