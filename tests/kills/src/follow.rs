@@ -175,6 +175,9 @@ fn understand(thread: Pid, call: &Registers, root: &Path) -> Result<Option<Call>
     };
     Ok(match call.number {
         libc::SYS_pwrite64 => open_file(a).map(|file| Call::Write { file, offset: d, bytes: c }),
+        libc::SYS_fallocate if b == 0 => {
+            open_file(a).map(|file| Call::Write { file, offset: c, bytes: d })
+        }
         libc::SYS_fsync | libc::SYS_fdatasync => open_file(a).map(|file| Call::Sync { file }),
         libc::SYS_openat => opened(path(a, b)?, c),
         libc::SYS_mkdirat => path(a, b)?.map(|path| Call::Make { path }),

@@ -12,7 +12,8 @@ use quorate_schema::Value;
 const MIB: u64 = 1 << 20;
 
 fn opened(durability: &Durability) -> (Database, Keeper) {
-    open("d", dictionary(), DatabaseParams::default(), durability).unwrap()
+    open("d", dictionary(), DatabaseParams::default().with_segment_size_bytes(1 << 30), durability)
+        .unwrap()
 }
 
 /// The log indexes of the checkpoints of a closed database.
