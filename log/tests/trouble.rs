@@ -106,12 +106,9 @@ fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
     for fails_at_sync in [false, true] {
         let disk = Simulated::default();
         let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
-        // The file of the first one is free again, and long enough for all others.
-        for _ in 0..2 {
-            log.begin_anew(1, &[Entry { term: 1, bytes: &vec![7; 30 << 20] }]).unwrap();
-            log.sync().unwrap();
-        }
-        log.mark().unwrap();
+        // Behind this one the next file is long enough for all others.
+        log.append(1, &[Entry { term: 1, bytes: &vec![7; 120 << 20] }]).unwrap();
+        log.sync().unwrap();
         log.begin_anew(1, &entry).unwrap();
         log.append(2, &entry).unwrap();
         let (error, after) = (Passing::Kind(ErrorKind::TimedOut), u64::from(!fails_at_sync));

@@ -134,6 +134,8 @@ impl Replica {
         match installed {
             Ok(None) => {}
             Ok(Some((from, last, head))) => self.become_member(from, last, head),
+            // The leader is behind with applying. It asks what has arrived, and begins a newer one.
+            Err(quorate_engine::ImageError::Older { .. }) => {}
             Err(error) => self.end(Err(ClusterError::Image(error))),
         }
     }
