@@ -209,6 +209,9 @@ impl Replica {
             self.remember();
         }
         let Stage::Member(member) = &self.stage else { return };
+        if member.waits_for_disk(&self.node) {
+            return; // the core counts a received state as held, but a crash would still lose it
+        }
         let holds = member.core().commit().min(member.core().durable());
         let witness = &mut self.node.witness;
         if holds <= witness.holds || now < witness.holds_at + HOLDS_EVERY_MS {

@@ -326,7 +326,7 @@ impl Member {
     /// True if the state that this member received last still waits for its disk. While the disk is
     /// full, the leader's log goes on, and the leader would send one image after another, none of
     /// which could be stored. So this member stays silent, and its leader asks less and less often.
-    fn waits_for_disk(&self, node: &Node) -> bool {
+    pub(in super::super) fn waits_for_disk(&self, node: &Node) -> bool {
         node.persisted < self.persisted_before.max(self.transfers.installed_with)
     }
 
