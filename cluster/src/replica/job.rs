@@ -61,6 +61,9 @@ pub(super) enum Finished {
     Batch(Result<Payload, Refusal>, Reservations),
 }
 
+/// The result of one kind of job, if the job was of that kind.
+type Done<E> = Option<Result<(), E>>;
+
 impl Job {
     pub(super) fn new(task: Task, effort_us: u64) -> Self {
         Self { task: Box::new(task), effort_us: Some(effort_us) }
@@ -105,9 +108,7 @@ impl Finished {
     }
 
     /// The result for a write set, and that for a schema change.
-    pub(super) fn into_results(
-        self,
-    ) -> (Option<Result<(), Malformed>>, Option<Result<(), EvolveError>>) {
+    pub(super) fn into_results(self) -> (Done<Malformed>, Done<EvolveError>) {
         match self {
             Self::Applied(result) => (Some(result), None),
             Self::Renewed(result) => (None, Some(result)),
