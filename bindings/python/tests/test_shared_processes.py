@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from conftest import HAS_LOCK
 from quorate.testing import free_addresses
 
 
@@ -167,12 +168,19 @@ def test_a_busy_interpreter_at_the_leader_stops_no_object_and_is_named() -> None
             problems = followers[0]("db.health()['problems']")
             return [one for one in problems if one["kind"] == "procedures"]
 
+        def objects_go_on() -> None:
+            before = [len(node.told["added"]) for node in followers]
+            for node, count in zip(followers, before, strict=True):
+                until(lambda: len(node.told["added"]) > count + 20)  # noqa: B023
+
+        if not HAS_LOCK:  # then the call keeps nothing from the leader's other threads
+            objects_go_on()
+            assert followers[0]("db.call('note', 'soon')") is None
+            return
         while not named():  # the lead can move by itself on an overloaded machine
             followers[0]("db.status()['leader'] == 0 or db.transfer_leadership(0)")
             until(lambda: named() or followers[0]("db.status()['leader']") != 0)
-        before = [len(node.told["added"]) for node in followers]
-        for node, count in zip(followers, before, strict=True):
-            until(lambda: len(node.told["added"]) > count + 20)  # noqa: B023
+        objects_go_on()
         assert named()[0]["node_id"] == 0 and "interpreter lock" in named()[0]["text"]
         kinds, text = followers[0]("db.call('note', 'late', limit=2)")
         assert kinds[0] == "InDoubtError" and "node 0" in text and "interpreter lock" in text
