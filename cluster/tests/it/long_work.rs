@@ -129,9 +129,10 @@ fn a_follower_that_cannot_apply_takes_only_a_bounded_backlog() {
     }
     let last = |node: usize| mini.nodes[node].replica.core().unwrap().last().0.0;
     assert!(last(slow) + 50 < last(leader), "{} of {}", last(slow), last(leader));
-    for _ in 0..5_000 {
+    // No time passes: the follower asks for the rest, and waits for no timeout of the leader.
+    while mini.nodes[slow].job.is_some() {
         mini.finish_job(slow);
-        mini.run(1);
+        mini.settle();
     }
     assert!(mini.nodes[slow].knows("99"));
 }

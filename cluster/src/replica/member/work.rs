@@ -32,6 +32,8 @@ pub(super) struct Work {
     pub(super) conversion: Option<Conversion>,
     /// About how many bytes of entries came since this node last had applied all that it could.
     backlog_bytes: usize,
+    /// A heartbeat in place of the last append that there was no room for, and its sender.
+    dropped: Option<(Identity, Message)>,
     /// Local requests that a fence may have settled before they came.
     unchecked: Vec<u64>,
     /// Nodes that wait for an image.
@@ -104,6 +106,12 @@ impl Member {
             self.check_fences(node);
         }
         self.look_at_work(node);
+        if self.has_room(node)
+            && self.end.is_none()
+            && let Some((from, message)) = self.work.dropped.take()
+        {
+            self.receive_core(node, from, message);
+        }
     }
 
     /// Counts the time of long work, tells the followers of it, and stands back if it is overdue.
@@ -150,18 +158,30 @@ impl Member {
         }
     }
 
-    /// False for an append that would add to too large a backlog: the leader sends it again later.
-    /// Otherwise a node that applies more slowly than its leader would fill its memory.
-    pub(super) fn has_room_for(&mut self, node: &Node, message: &Message) -> bool {
-        let MessageBody::Append { entries, .. } = &message.body else { return true };
-        if !node.applier.is_lent() || entries.is_empty() {
+    /// False for an append that would add to too large a backlog. Otherwise a node that applies
+    /// more slowly than its leader would fill its memory.
+    ///
+    /// The leader would send it again only after two election timeouts. So this node keeps a
+    /// heartbeat that names the append's last entry, and takes that once it has room. The core
+    /// rejects it, since the entry is missing, and the leader sends at once.
+    pub(super) fn has_room_for(&mut self, node: &Node, from: Identity, message: &Message) -> bool {
+        let MessageBody::Append { ref entries, commit, durable, round, .. } = message.body else {
             return true;
-        }
-        if self.work.backlog_bytes >= node.settings.log_keep_bytes {
+        };
+        let Some(last) = entries.last().filter(|_| node.applier.is_lent()) else { return true };
+        if !self.has_room(node) {
+            let (previous, previous_term, entries) = (last.index, last.term, Vec::new());
+            let body =
+                MessageBody::Append { previous, previous_term, entries, commit, durable, round };
+            self.work.dropped = Some((from, Message { term: message.term, body }));
             return false;
         }
         self.work.backlog_bytes += entries.iter().map(bytes_of).sum::<usize>();
         true
+    }
+
+    fn has_room(&self, node: &Node) -> bool {
+        !node.applier.is_lent() || self.work.backlog_bytes < node.settings.log_keep_bytes
     }
 
     /// Whether a fence has settled this local request before it came. If the engine is lent, the
