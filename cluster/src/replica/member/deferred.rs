@@ -71,9 +71,17 @@ impl Member {
         let Some(leading) = &mut self.leading else { return };
         if leading.deferred.is_empty() && leading.is_open(node) {
             self.take_first(node, request);
+            // A window that the core refused has opened the barrier again.
+            while let Some(first) = self.next_deferred(node) {
+                self.take_first(node, first);
+            }
         } else {
             leading.deferred.push_back(request);
         }
+    }
+
+    fn next_deferred(&mut self, node: &Node) -> Option<Deferred> {
+        self.leading.as_mut().filter(|leading| leading.is_open(node))?.deferred.pop_front()
     }
 
     /// Lifts the barrier if its item is applied, and takes the deferred requests.
@@ -83,10 +91,7 @@ impl Member {
             if is_lifted {
                 self.run_calls(node); // or a series of large commits would leave them no moment
             }
-            let leading = self.leading.as_mut().filter(|leading| leading.is_open(node));
-            let Some(first) = leading.and_then(|leading| leading.deferred.pop_front()) else {
-                return;
-            };
+            let Some(first) = self.next_deferred(node) else { return };
             self.take_first(node, first);
         }
     }

@@ -270,11 +270,11 @@ impl Member {
         if self.has_diverged() {
             return;
         }
+        self.look_at_work(node); // first, as it may end a lead that the round would report
         if node.now >= self.last_round + ROUND_MS {
             self.last_round = node.now;
             self.round(node);
         }
-        self.look_at_work(node);
         self.expire(node);
         self.expire_reads(node);
         self.expire_everywhere(node);
@@ -385,7 +385,7 @@ impl Member {
     }
 
     fn receive_core(&mut self, node: &mut Node, from: Identity, message: Message) {
-        if !self.has_room_for(node, &message) {
+        if !self.has_room_for(node, from, &message) {
             return;
         }
         let is_append = matches!(message.body, MessageBody::Append { .. });

@@ -151,7 +151,9 @@ impl World {
                 (Some(process), None) | (None, Some(process)) => process,
                 _ => return None,
             };
-            process.replica.status().ready.then(|| process.database.visible_index())
+            // A job can hold up a change of the roster that was answered as in doubt long ago.
+            let is_at_rest = process.replica.status().ready && !process.replica.is_working();
+            is_at_rest.then(|| process.database.visible_index())
         });
         let Some(Some(first)) = applied.next() else { return false };
         let whos = (0..self.nodes.len()).map(|slot| (slot as u64, self.lives[slot]));
