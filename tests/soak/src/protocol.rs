@@ -63,6 +63,8 @@ pub(crate) struct Meter {
     pub(crate) wait_ms: u64,
     /// The longest time for which the machine did not run a thread that was ready.
     pub(crate) stall_ms: u64,
+    /// The longest time that the real disk took for a sync.
+    pub(crate) sync_ms: u64,
 }
 
 /// A node's view of its cluster.

@@ -21,6 +21,9 @@ const FEW_RECORDS: u64 = 1_000;
 /// A checkpoint pauses between its writes, but not for this long.
 const QUIET: Duration = Duration::from_secs(2);
 
+/// More than the timed writers write in that time, and less than a checkpoint does.
+const QUIET_BYTES: u64 = 64 << 20;
+
 /// The parameters of the benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
@@ -52,7 +55,7 @@ impl Plan {
     }
 
     fn measure(&self, records: u64, events: &[Event]) -> Result<()> {
-        let (hold, before) = (Duration::from_secs(3), Duration::from_secs(1));
+        let (hold, before) = (Duration::from_secs(3), Duration::from_secs(2));
         let sizes = Sizes { hold, before, large_mib: self.large_mib };
         let room = records + 2 * items::most_in(self.large_mib);
         self.place.with_cluster(self.program.as_deref(), room, |cluster| {
@@ -70,6 +73,9 @@ impl Plan {
             cluster.work()?;
             println!("{:<18} {HEAD}", "event");
             for event in events {
+                if records > FEW_RECORDS {
+                    written_at_rest(cluster)?; // else an earlier event's checkpoint is measured
+                }
                 let line = match event.run(cluster, sizes) {
                     Ok(outcome) => format!("{}  {}", outcome.figures, outcome.remark),
                     Err(trouble) => format!("not measured: {trouble}"),
@@ -87,17 +93,25 @@ fn load_and_restart(cluster: &mut Cluster, records: u64) -> Result<()> {
     cluster.load(records)?;
     let (seconds, terms) = (start.elapsed().as_secs_f64(), cluster.status(0)?.term - term);
     // A checkpoint that the loading began belongs to it.
-    let written = cluster.until("idle nodes go on writing", |cluster| {
+    let each = (written_at_rest(cluster)? - empty) as f64 / (records * ITEM_BYTES) as f64;
+    println!("loading: {seconds:.2} s, {terms} terms, {each:.2} bytes written for each byte");
+    let follower = [(cluster.leader()? + 1) % ALL.len()];
+    for (which, nodes) in [("a follower", &follower[..]), ("all three nodes", &ALL)] {
+        written_at_rest(cluster)?;
+        cluster.kill(nodes)?;
+        let start = Instant::now();
+        cluster.start()?;
+        println!("restart of {which}: {:.2} s", start.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+/// Waits until no checkpoint is written, and returns [`written_bytes`].
+fn written_at_rest(cluster: &mut Cluster) -> Result<u64> {
+    cluster.until("the nodes go on writing", |cluster| {
         let before = written_bytes(cluster)?;
         sleep(QUIET);
         let after = written_bytes(cluster)?;
-        Ok((after - before < 1 << 20).then_some(after))
-    })?;
-    let each = (written - empty) as f64 / (records * ITEM_BYTES) as f64;
-    println!("loading: {seconds:.2} s, {terms} terms, {each:.2} bytes written for each byte");
-    cluster.kill(&ALL)?;
-    let start = Instant::now();
-    cluster.start()?;
-    println!("restart of all three nodes: {:.2} s", start.elapsed().as_secs_f64());
-    Ok(())
+        Ok((after - before < QUIET_BYTES).then_some(after))
+    })
 }

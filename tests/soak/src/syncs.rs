@@ -14,6 +14,16 @@ use nix::libc;
 pub(crate) const HANGS_MS: u64 = u64::MAX;
 
 static DELAY_MS: AtomicU64 = AtomicU64::new(0);
+static LONGEST_MS: AtomicU64 = AtomicU64::new(0);
+
+/// The longest sync since [`forget`], without the delay.
+pub(crate) fn longest_ms() -> u64 {
+    LONGEST_MS.load(Ordering::Relaxed)
+}
+
+pub(crate) fn forget() {
+    LONGEST_MS.store(0, Ordering::Relaxed);
+}
 
 /// Sets the delay of all syncs of this process, also of those that wait already.
 pub(crate) fn delay(ms: u64) {
@@ -37,8 +47,11 @@ fn sync(call: c_long, file: c_int) -> c_int {
     while start.elapsed() < Duration::from_millis(DELAY_MS.load(Ordering::Relaxed)) {
         thread::sleep(Duration::from_millis(5));
     }
+    let start = Instant::now();
     // SAFETY: both calls take one number, and touch no memory of this process.
-    unsafe { libc::syscall(call, c_long::from(file)) as c_int }
+    let result = unsafe { libc::syscall(call, c_long::from(file)) as c_int };
+    LONGEST_MS.fetch_max(start.elapsed().as_millis() as u64, Ordering::Relaxed);
+    result
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::cluster::{ALL, Cluster};
 use crate::protocol::{Meter, NODES, Order};
 
 /// The titles of the columns of [`Figures`].
-pub(crate) const HEAD: &str = " seconds  terms  wait ms   rate  more MiB  stall ms";
+pub(crate) const HEAD: &str = " seconds  terms  wait ms   rate  more MiB  stall ms  sync ms";
 
 /// The state before an event.
 #[derive(Debug)]
@@ -34,6 +34,7 @@ pub(crate) struct Figures {
     /// The peak of resident memory, above its size before the event.
     pub(crate) grown_kib: u64,
     pub(crate) stall_ms: u64,
+    pub(crate) sync_ms: u64,
 }
 
 impl Watch {
@@ -65,7 +66,8 @@ impl Watch {
         }
         // A commit that still waits, or a follower that still works, belongs to the event.
         cluster.progress(nodes)?;
-        let mut all = Figures { time, terms: 0, wait_ms: 0, rate, grown_kib: 0, stall_ms: 0 };
+        let mut all =
+            Figures { time, terms: 0, wait_ms: 0, rate, grown_kib: 0, stall_ms: 0, sync_ms: 0 };
         for node in nodes {
             let meter: Meter = cluster.ask(*node, &Order::Meter)?;
             let peak_kib = kernel_figure(cluster, *node, "status", "VmHWM:")?;
@@ -73,6 +75,7 @@ impl Watch {
             all.wait_ms = all.wait_ms.max(meter.wait_ms);
             all.grown_kib = all.grown_kib.max(peak_kib.saturating_sub(self.resident_kib[*node]));
             all.stall_ms = all.stall_ms.max(meter.stall_ms);
+            all.sync_ms = all.sync_ms.max(meter.sync_ms);
         }
         Ok(all)
     }
@@ -80,10 +83,11 @@ impl Watch {
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Figures { time, terms, wait_ms, rate, grown_kib, stall_ms } = self;
+        let Figures { time, terms, wait_ms, rate, grown_kib, stall_ms, sync_ms } = self;
         let (seconds, mib) = (time.as_secs_f64(), *grown_kib as f64 / 1024.0);
         let rate = if rate.is_finite() { format!("{rate:.2}") } else { "-".to_owned() };
-        write!(f, "{seconds:>8.3} {terms:>6} {wait_ms:>8} {rate:>6} {mib:>9.1} {stall_ms:>9}")
+        write!(f, "{seconds:>8.3} {terms:>6} {wait_ms:>8} {rate:>6} {mib:>9.1} {stall_ms:>9}")?;
+        write!(f, " {sync_ms:>8}")
     }
 }
 
