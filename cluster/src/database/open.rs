@@ -239,6 +239,7 @@ impl Database {
         let disk = match storage.zip(durability) {
             None => None,
             Some((mut storage, durability)) => {
+                storage.keep_entries(checked.params().log_keep_bytes);
                 let stored = match repeated {
                     None => storage.load(birth.incarnation, &applier)?,
                     Some(state) => Some(load_if_at(state, &mut storage, birth, &applier)?),

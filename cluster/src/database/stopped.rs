@@ -11,6 +11,7 @@ use quorate_schema::Dictionary;
 
 use super::{Database, OpenError};
 use crate::disk;
+use crate::replica::Stored;
 use crate::storage::{Past, Storage};
 
 /// The data of a stopped node, with its whole log applied.
@@ -74,14 +75,13 @@ impl StoppedNode {
         let name = dictionary.name().to_owned();
         let database = Database::open(&name, dictionary, params)?;
         let applier = database.applier();
-        let stored = storage.peek(&applier)?;
+        let mut stored = storage.peek(&applier)?;
         let applied = stored.apply_log(&applier, database.dictionary());
         applied.map_err(|error| DurableError::Unfit { why: error.to_string() })?;
-        let (head, last) = (&stored.head, stored.log.entries.last());
-        let (term, index) = last.map_or((head.last_term, stored.last), |it| (it.term, it.index));
+        let Stored { head, last, .. } = stored;
         Ok(Self {
             cluster_id: head.genesis.cluster_id,
-            position: (head.epoch.counter, term.0, index.0),
+            position: (head.epoch.counter, head.last_term.0, last.0),
             is_whole: matches!(storage.past(), Past::Same { .. }) && !storage.is_cut(),
             database,
         })

@@ -26,6 +26,7 @@ mod memory;
 mod opening;
 mod placed;
 mod promise;
+mod replay;
 mod slot;
 mod watch;
 
@@ -134,6 +135,8 @@ pub struct Storage {
     schedule: Schedule,
     /// The schedule is to follow the data, once that is loaded.
     follows_data: bool,
+    /// See [`Storage::keep_entries`].
+    keep_bytes: u64,
     signs: Arc<CheckpointSigns>,
     is_unsynced: bool,
     /// The newest sequence that is written but not yet reported.
@@ -150,6 +153,8 @@ pub struct Storage {
     has_promise: bool,
     /// The newest commit that is stored with its entries, and was not noted yet.
     commit: EntryIndex,
+    /// `commit` at the last sync. A busy node that does not wait for its disk is never synced.
+    synced_commit: EntryIndex,
     /// The memory that [`Storage::remember`] was given last, and whether it is on disk.
     memory: Memory,
     is_memory_stored: bool,
@@ -301,7 +306,7 @@ impl Storage {
             ending: Ending::None,
             ..self.life
         })?;
-        (self.begun, self.commit) = (sequence, beginning.last);
+        (self.begun, self.commit, self.synced_commit) = (sequence, beginning.last, beginning.last);
         self.begins_anew = true;
         // A new incarnation is not in question, even if the one before was.
         self.memory.is_in_question &= before == self.life.incarnation;
@@ -365,7 +370,7 @@ impl Storage {
             }
             return Err(error);
         }
-        (self.is_unsynced, self.is_unsure) = (false, false);
+        (self.is_unsynced, self.is_unsure, self.synced_commit) = (false, false, self.commit);
         if self.has_doubt {
             self.has_doubt = doubt::note(&*self.disk, false).is_err();
         }
@@ -392,8 +397,9 @@ impl Storage {
         if !self.is_memory_stored {
             self.store_memory();
         }
-        if !self.is_unsynced && self.life.commit < self.commit {
-            self.save_life(Life { commit: self.commit, ..self.life })?;
+        let commit = if self.is_unsynced { self.synced_commit } else { self.commit };
+        if self.life.commit < commit {
+            self.save_life(Life { commit, ..self.life })?;
         }
         self.log.mark()
     }

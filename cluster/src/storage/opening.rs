@@ -14,17 +14,17 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::{EntryIndex, HardState, Term};
+use quorate_consensus::{EntryIndex, HardState};
 use quorate_durable::{Disks, DurableError, Schedule, is_of_database};
 use quorate_engine::Applier;
 use quorate_log::{Disk, Log, LogError, Params};
 use quorate_schema::Dictionary;
-use quorate_schema::bytes::Malformed;
 use tracing::warn;
 
 #[cfg(feature = "planted-bugs")]
 use super::StorageBug;
-use super::format::{Ending, Label, Life, decode_entry};
+use super::format::{Ending, Label, Life};
+use super::replay::KEEP_BYTES;
 use super::slot::{Slot, open_slots};
 use super::{Past, Storage, StorageParams, doubt, memory, promise};
 use crate::replica::{Memory, Stored};
@@ -125,6 +125,7 @@ impl Storage {
             begins_anew: false,
             schedule: Schedule::new(params.checkpoint_bytes),
             follows_data: false,
+            keep_bytes: KEEP_BYTES,
             signs: Arc::default(),
             is_unsynced: false,
             written: None,
@@ -134,6 +135,7 @@ impl Storage {
             is_cut: false,
             has_promise: false,
             commit: EntryIndex(0),
+            synced_commit: EntryIndex(0),
             memory: Memory::default(),
             is_memory_stored: true,
             is_memory_new: false,
@@ -261,9 +263,10 @@ impl Storage {
             let why = "the node has no state; read the folder of another node".to_owned();
             return Err(DurableError::Unfit { why });
         }
+        let own = Arc::clone(applier.dictionary());
         let mut stored = self.install_newest(applier)?;
         self.watch_data(applier);
-        self.read_entries(&mut stored)?;
+        self.read_entries(&mut stored, (applier, &own))?;
         self.show_schedule();
         Ok(stored)
     }
@@ -292,43 +295,6 @@ impl Storage {
             }
         }
         Err(DurableError::NoCheckpoint { first, why })
-    }
-
-    /// Reads the entries after the checkpoint.
-    fn read_entries(&mut self, stored: &mut Stored) -> Result<(), DurableError> {
-        let mut next = stored.last.next();
-        // A checkpoint can hold the effect of entries that never reached the log. The log may have
-        // others in their places, which are void.
-        let at_last = self.log.entries(stored.last.0).next().transpose()?;
-        if at_last.is_some_and(|(index, term, _)| {
-            index == stored.last.0 && term != stored.head.last_term.0
-        }) {
-            self.begins_anew = true;
-            return Ok(());
-        }
-        let (generation, mut grown_bytes) = (self.life.generation, 0);
-        for entry in self.log.entries(next.0) {
-            let (index, term, bytes) = entry?;
-            let (index, term) = (EntryIndex(index), Term(term));
-            let entry = decode_entry(generation, index, term, &bytes);
-            let unfit = |error: Malformed| DurableError::Unfit {
-                why: format!("entry {}: {error}", index.0),
-            };
-            let Some(entry) = entry.map_err(unfit)? else {
-                self.begins_anew = true; // this entry is older than the newest beginning
-                break;
-            };
-            assert_eq!(index, next, "the log has no gaps");
-            next = index.next();
-            grown_bytes += bytes.len() as u64;
-            stored.log.entries.push(entry);
-        }
-        let disk_bytes = self.log.bytes_from(stored.last.next().0) - self.log.bytes_from(next.0);
-        self.schedule.found(grown_bytes, disk_bytes);
-        // If the checkpoint is ahead of the log, the entries between them are a gap, which the log
-        // would refuse.
-        self.begins_anew |= self.log.range().1 <= stored.last.0;
-        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@ mod ends;
 mod forming;
 mod full_disks;
 mod hung_disks;
+mod long_logs;
 mod reopening;
 mod seeded;
 

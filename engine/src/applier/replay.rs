@@ -52,17 +52,11 @@ impl Applier {
     /// As [`Applier::replay`]. Later write sets may have been taken from the iterator.
     pub fn replay_all(&self, write_sets: impl Iterator<Item = Vec<u8>>) -> Result<(), Malformed> {
         let (writer, dictionary) = (&self.database.shared.writer, self.dictionary());
-        let mut write_sets = write_sets.fuse();
-        let groups = std::iter::from_fn(|| {
-            let (mut group, mut bytes) = (Vec::new(), 0);
-            while bytes < GROUP_BYTES
-                && let Some(write_set) = write_sets.next()
-            {
-                bytes += write_set.len() + OVERHEAD_BYTES;
-                group.push(write_set);
-            }
-            (bytes > 0).then_some((group, bytes))
+        let mut write_sets = write_sets.fuse().map(|write_set| {
+            let bytes = write_set.len();
+            (write_set, bytes)
         });
+        let groups = std::iter::from_fn(|| next_group(&mut write_sets));
         let check = |group| Group::new(group, |group| decode(group, dictionary));
         let store = |group: &Group| {
             group.with_dependent(|_, (decoded, is_sound)| {
@@ -73,6 +67,29 @@ impl Applier {
         let prepare_memory = writer.lock().region().prepare_memory();
         stages::run(groups, check, store, prepare_memory)?;
         self.replay_decoded(&[]) // an empty log, too, leaves no history
+    }
+
+    /// Calls `apply` for each item of a long log in another thread, in order. Meanwhile the
+    /// caller's thread reads the next items, which come with their sizes, and prepares memory for
+    /// their records. Blocks until all are applied.
+    ///
+    /// # Errors
+    ///
+    /// The first error of `apply`. Later items may have been taken from the iterator.
+    pub fn apply_beside<T: Send, E: Send>(
+        &self,
+        items: impl Iterator<Item = (T, usize)>,
+        mut apply: impl FnMut(&T) -> Result<(), E> + Send,
+    ) -> Result<(), E> {
+        let writer = &self.database.shared.writer;
+        let mut items = items.fuse();
+        let groups = std::iter::from_fn(|| next_group(&mut items));
+        let store = |group: &Vec<T>| {
+            group.iter().try_for_each(&mut apply)?;
+            Ok(writer.lock().region().memory().touched_bytes)
+        };
+        let prepare_memory = writer.lock().region().prepare_memory();
+        stages::run(groups, |group| group, store, prepare_memory)
     }
 
     fn replay_decoded(&self, decoded: &[WriteSet<'_>]) -> Result<(), Malformed> {
@@ -90,6 +107,18 @@ impl Applier {
         debug_assert_eq!(writer.floor(), writer.root().index, "history survived a replay");
         replayed
     }
+}
+
+/// The next items that go to another thread together, and their size.
+fn next_group<T>(items: &mut impl Iterator<Item = (T, usize)>) -> Option<(Vec<T>, usize)> {
+    let (mut group, mut bytes) = (Vec::new(), 0);
+    while bytes < GROUP_BYTES
+        && let Some((item, item_bytes)) = items.next()
+    {
+        bytes += item_bytes + OVERHEAD_BYTES;
+        group.push(item);
+    }
+    (bytes > 0).then_some((group, bytes))
 }
 
 fn decode<'b, B: AsRef<[u8]>>(write_sets: &'b [B], dictionary: &Dictionary) -> Decoded<'b> {

@@ -207,7 +207,9 @@ impl Keeping {
         &mut self,
         incarnation: u128,
         applier: &Applier,
+        keep_bytes: usize,
     ) -> Result<Option<Stored>, String> {
+        self.storage.keep_entries(keep_bytes as u64);
         let loaded = self.storage.load(incarnation, applier);
         loaded.map_err(|error| format!("a disk cannot be read: {error}"))
     }

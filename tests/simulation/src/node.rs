@@ -103,7 +103,7 @@ impl Process {
         let dictionary = Arc::new(dictionary.clone());
         let (applier, local) = (database.applier(), clock.local(now));
         let stored = match &mut keeping {
-            Some(keeping) => keeping.load(identity.incarnation.0, &applier)?,
+            Some(keeping) => keeping.load(identity.incarnation.0, &applier, mix.log_keep_bytes)?,
             None => None,
         };
         let mut replica = match stored {
