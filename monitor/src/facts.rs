@@ -57,6 +57,7 @@ impl Facts {
     pub(crate) fn obstacle(&self) -> Option<(&'static str, &'static str)> {
         let (health, cluster) = (&self.health, self.cluster.as_ref());
         let lacks_quorum = cluster.is_some_and(|it| it.can_lose().is_none());
+        let lacks_leader = cluster.is_some_and(|it| it.leader.is_none());
         Some(match health.phase {
             Phase::Ended => ("ended", "it has left its cluster, and its log says why"),
             Phase::Stopping => ("stopping", "it is stopping"),
@@ -66,9 +67,10 @@ impl Facts {
                 ("storage", "its disk takes nothing")
             }
             _ if lacks_quorum => ("no_quorum", "too few nodes work to make a quorum"),
-            _ if cluster.is_some_and(|it| it.leader.is_none()) => {
-                ("no_leader", "an election is under way")
+            _ if lacks_leader && !health.unreachable.is_empty() => {
+                ("no_leader", "an election is under way, or its link to the leader is down")
             }
+            _ if lacks_leader => ("no_leader", "an election is under way"),
             _ => ("catching_up", "it is catching up with the other nodes"),
         })
     }

@@ -34,6 +34,7 @@ impl Transport {
         if matches!(message, PeerMessage::DiskTrouble(_)) && connection.reads & READS_DISKS == 0 {
             return;
         }
+        // These messages came with the same release as early autoids.
         let is_new = matches!(message, PeerMessage::Working | PeerMessage::Ranks { .. });
         if is_new && connection.reads & READS_AUTOIDS == 0 {
             return;
