@@ -55,7 +55,8 @@ impl Core {
             return;
         };
         if term < self.term() {
-            self.answer(from, (self.commit, Term(0)), false, round, out);
+            // Its sender may lead this term too, where the round would confirm other reads.
+            self.answer(from, (self.commit, Term(0)), false, 0, out);
             return;
         }
         if !self.accept_leader(from) {

@@ -109,6 +109,8 @@ impl Member {
         if self.has_room(node)
             && self.end.is_none()
             && let Some((from, message)) = self.work.dropped.take()
+            // It is no sign of life of a leader that is gone or silent since.
+            && (self.core.leader(), self.core.term()) == (Some(from), message.term)
         {
             self.receive_core(node, from, message);
         }
@@ -165,14 +167,14 @@ impl Member {
     /// heartbeat that names the append's last entry, and takes that once it has room. The core
     /// rejects it, since the entry is missing, and the leader sends at once.
     pub(super) fn has_room_for(&mut self, node: &Node, from: Identity, message: &Message) -> bool {
-        let MessageBody::Append { ref entries, commit, durable, round, .. } = message.body else {
+        let MessageBody::Append { ref entries, commit, durable, .. } = message.body else {
             return true;
         };
         let Some(last) = entries.last().filter(|_| node.applier.is_lent()) else { return true };
         if !self.has_room(node) {
             let (previous, previous_term, entries) = (last.index, last.term, Vec::new());
             let body =
-                MessageBody::Append { previous, previous_term, entries, commit, durable, round };
+                MessageBody::Append { previous, previous_term, entries, commit, durable, round: 0 };
             self.work.dropped = Some((from, Message { term: message.term, body }));
             return false;
         }

@@ -110,6 +110,29 @@ fn a_stale_suffix_is_neither_acknowledged_nor_committed() {
     assert_eq!(acknowledged, Some((EntryIndex(1), 9)));
 }
 
+#[test]
+fn the_answer_to_an_append_of_an_earlier_term_confirms_no_round() {
+    let mut start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
+    start.hard.term = Term(3);
+    let mut core = Core::new(Settings::default(), id(1), start, 0);
+    let (none, entries, mut out) = (EntryIndex(0), Vec::new(), Vec::new());
+    let (previous, previous_term, commit, durable) = (none, Term(0), none, none);
+    let body = MessageBody::Append { previous, previous_term, entries, commit, durable, round: 9 };
+    core.step(
+        0,
+        Input::Receive { from: id(0), message: Message { term: Term(1), body } },
+        &mut out,
+    );
+    let answer = out.iter().find_map(|output| match output {
+        Output::Send {
+            message: Message { term, body: MessageBody::AppendAnswer { round, .. } },
+            ..
+        } => Some((*term, *round)),
+        _ => None,
+    });
+    assert_eq!(answer, Some((Term(3), 0)));
+}
+
 /// Node 1 has committed three entries of term 1, and forgotten those up to `base`.
 fn contradicted_at(base: u64, previous: (u64, u64), index: u64, commit: u64) -> Option<u64> {
     let mut start = Start::genesis(Config::new(members(&[1, 1, 1])).unwrap());
