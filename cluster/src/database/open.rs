@@ -293,6 +293,7 @@ fn load_if_at(
     let is_it = |stored: &Stored| {
         stored.has_image_only() && (applier.applied(), applier.state_hash()) == state
     };
+    storage.keep_entries(u64::MAX); // the image itself is compared
     let stored = storage.peek(applier).ok().filter(is_it).ok_or(RestoreError::NotEmpty)?;
     Ok(storage.resume(birth.incarnation, stored)?)
 }
