@@ -185,8 +185,10 @@ impl World {
             return false;
         }
         let newest = cores.clone().max_by_key(|core| core.commit());
-        let counts =
-            |core: &&Core| newest.is_some_and(|new| new.config().contains(core.identity()));
+        // A node is still needed while the entry that takes it out is not committed.
+        let has =
+            |new: &Core, who| new.config().contains(who) || new.committed_config().1.contains(who);
+        let counts = |core: &&Core| newest.is_some_and(|new| has(new, core.identity()));
         let mut any = false;
         for core in cores.filter(counts) {
             any = true;
