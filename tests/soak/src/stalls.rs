@@ -21,9 +21,6 @@ const FEW_RECORDS: u64 = 1_000;
 /// A checkpoint pauses between its writes, but not for this long.
 const QUIET: Duration = Duration::from_secs(2);
 
-/// More than the timed writers write in that time, and less than a checkpoint does.
-const QUIET_BYTES: u64 = 64 << 20;
-
 /// The parameters of the benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
@@ -73,9 +70,6 @@ impl Plan {
             cluster.work()?;
             println!("{:<18} {HEAD}", "event");
             for event in events {
-                if records > FEW_RECORDS {
-                    written_at_rest(cluster)?; // else an earlier event's checkpoint is measured
-                }
                 let line = match event.run(cluster, sizes) {
                     Ok(outcome) => format!("{}  {}", outcome.figures, outcome.remark),
                     Err(trouble) => format!("not measured: {trouble}"),
@@ -103,15 +97,15 @@ fn load_and_restart(cluster: &mut Cluster, records: u64) -> Result<()> {
         cluster.start()?;
         println!("restart of {which}: {:.2} s", start.elapsed().as_secs_f64());
     }
-    Ok(())
+    written_at_rest(cluster).map(drop) // the start has made a checkpoint due
 }
 
 /// Waits until no checkpoint is written, and returns [`written_bytes`].
 fn written_at_rest(cluster: &mut Cluster) -> Result<u64> {
-    cluster.until("the nodes go on writing", |cluster| {
+    cluster.until("idle nodes go on writing", |cluster| {
         let before = written_bytes(cluster)?;
         sleep(QUIET);
         let after = written_bytes(cluster)?;
-        Ok((after - before < QUIET_BYTES).then_some(after))
+        Ok((after - before < 1 << 20).then_some(after))
     })
 }
