@@ -116,8 +116,11 @@ impl Reads {
         self.readers.contains_key(&token)
     }
 
+    /// The peer may come back as another process, whose questions have the same numbers. It must
+    /// not get an answer to this one's.
     pub(super) fn link_broke(&mut self, peer: Identity) {
         self.askers.remove(&peer);
+        self.round.take_if(|round| round.askers.remove(&peer).is_some() && round.askers.is_empty());
     }
 
     /// This node no longer leads: the askers will ask its successor.
@@ -520,6 +523,20 @@ mod tests {
         reads.confirm(2, EntryIndex(5), Term(1));
         assert_eq!(reads.take_ready(EntryIndex(3), Term(2), Index(9)), [7], "a later term serves");
         assert!(reads.readers.is_empty() && reads.deadlines.is_empty());
+    }
+
+    #[test]
+    fn a_restarted_peer_gets_no_answer_from_a_round_of_its_earlier_process() {
+        let mut reads = Reads::default();
+        let (restarted, other) = (Identity::new(1, 1), Identity::new(2, 2));
+        reads.ask(restarted, 1);
+        reads.ask(other, 1);
+        reads.form_round(EntryIndex(1));
+        reads.link_broke(restarted);
+        reads.ask(restarted, 1);
+        assert!(reads.round.as_ref().is_some_and(|round| round.askers.keys().eq([&other])));
+        reads.link_broke(other);
+        assert_eq!(reads.form_round(EntryIndex(9)), Some(2));
     }
 
     #[test]
