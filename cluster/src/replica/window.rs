@@ -150,10 +150,13 @@ impl OpenWindow {
     }
 
     fn write(&mut self, kind: u8, body: &[u8]) {
-        let length = u32::try_from(body.len() + 1).expect("bounded by the frame limit");
-        self.writer.u32(length);
-        self.writer.u8(kind);
+        self.write_head(kind, body.len());
         self.writer.raw(body);
+    }
+
+    fn write_head(&mut self, kind: u8, body_bytes: usize) {
+        self.writer.u32(u32::try_from(body_bytes + 1).expect("bounded by the frame limit"));
+        self.writer.u8(kind);
     }
 
     /// Closes it, after at least one item: the payload of its entry and the number of items.
@@ -172,8 +175,14 @@ impl OpenWindow {
     /// The payload of a window with one item.
     pub(super) fn only(item: &Item<'_>) -> Payload {
         let mut window = Self::default();
-        window.push(item);
-        window.close().0
+        let Item::Transaction(body) = item else {
+            window.push(item);
+            return window.close().0;
+        };
+        // It may be 64 MiB, so it is copied once.
+        window.writer.u32(1);
+        window.write_head(KIND_TRANSACTION, body.len());
+        window.writer.as_slice().iter().chain(*body).copied().collect()
     }
 }
 
