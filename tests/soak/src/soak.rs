@@ -117,7 +117,8 @@ mod tests {
 
     fn outcome(terms: u64, repeats: u64, stall_ms: u64) -> Outcome {
         let time = Duration::ZERO;
-        let figures = Figures { time, terms, wait_ms: 0, rate: 1.0, grown_kib: 0, stall_ms };
+        let figures =
+            Figures { time, terms, wait_ms: 0, rate: 1.0, grown_kib: 0, stall_ms, sync_ms: 0 };
         Outcome { figures, repeats, remark: String::new() }
     }
 
