@@ -181,7 +181,9 @@ impl Witness {
     /// A node without a past.
     pub(super) fn new(settings: &ReplicaSettings) -> Self {
         let says = Provenance { tag: settings.run, ..Provenance::default() };
-        Self { says, ..Self::default() }
+        // All voters of its first configuration are new to it.
+        let config = Some(Config { current: Vec::new(), next: None });
+        Self { says, config, ..Self::default() }
     }
 
     /// A node that was started `run` times before from its disk, where its log ends at `end`.

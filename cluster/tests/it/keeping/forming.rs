@@ -162,3 +162,23 @@ fn a_copy_of_a_promise_does_not_count() {
     promised.log.copy_files();
     assert_eq!(promised.open(true, 1).past(), Past::None);
 }
+
+#[test]
+fn a_process_that_ended_before_the_forming_puts_no_founder_in_question() {
+    let (ranks, disks) = ([1, 1, 1], machines(3));
+    let mut mini = Mini::open(&ranks, &disks, true);
+    mini.meet(1, 2);
+    mini.settle();
+    let founder = ReplicaSettings { identity: Identity::new(1, 7_000), ..settings(1, &ranks) };
+    let restart = |mini: &mut Mini| {
+        mini.nodes[1].storage = None;
+        mini.reboot(founder.clone(), disks[1].open(true, 1));
+    };
+    restart(&mut mini);
+    mini.meet(0, 1);
+    mini.meet(0, 2);
+    mini.run_until("a leader", |mini| mini.leader().is_some());
+    mini.cut(0, 2);
+    restart(&mut mini);
+    assert!(is_ready_within(&mut mini, &[1, 2], 10_000));
+}
