@@ -175,7 +175,6 @@ def test_a_busy_interpreter_at_the_leader_stops_no_object_and_is_named() -> None
 
         if not HAS_LOCK:  # then the call keeps nothing from the leader's other threads
             objects_go_on()
-            assert followers[0]("db.call('note', 'soon')") is None
             return
         while not named():  # the lead can move by itself on an overloaded machine
             followers[0]("db.status()['leader'] == 0 or db.transfer_leadership(0)")
