@@ -7,19 +7,8 @@ use crate::Finding;
 use crate::source::{Source, has_word};
 
 /// Folders of the library: they run inside somebody else's process.
-pub(crate) const LIBRARY: &[&str] = &[
-    "src/",
-    "schema/",
-    "store/",
-    "log/",
-    "durable/",
-    "engine/",
-    "consensus/",
-    "cluster/",
-    "forks/",
-    "coordination/",
-    "sql/src/",
-];
+pub(crate) const LIBRARY: &[&str] =
+    &["src/", "schema/", "engine/", "cluster/", "coordination/", "sql/src/"];
 
 /// Everything of ours.
 const EVERYWHERE: &[&str] = &[""];
@@ -68,7 +57,7 @@ const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindin
 const NO_SIGPIPE: &str = "a socket with `forks::send` or `forks::Sending`, which raise no SIGPIPE";
 
 /// Folders whose results must not depend on when they run.
-const PURE: &[&str] = &["schema/", "store/", "engine/", "consensus/"];
+const PURE: &[&str] = &["schema/", "engine/src/", "engine/store/", "cluster/consensus/"];
 
 /// (file, needle, reason). Empty is the goal.
 const ALLOWED: &[(&str, &str, &str)] = &[
@@ -91,20 +80,20 @@ const UNSAFE: &[&str] = &[
     "bindings/python/src/procedures.rs",
     "cluster/src/transport/mpi/calls.rs",
     "cluster/tests/it/sockets/forks.rs",
-    "forks/src/lib.rs",
-    "forks/tests/children.rs",
+    "engine/forks/src/lib.rs",
+    "engine/forks/tests/children.rs",
     "sql/src/sqlite.rs",
     "sql/src/status.rs",
     "sql/src/vtab.rs",
-    "store/src/pages.rs",
-    "store/src/pins.rs",
-    "store/src/radix.rs",
-    "store/src/rows.rs",
-    "store/src/segment.rs",
-    "store/src/space.rs",
-    "store/src/tree/mod.rs",
-    "store/src/trie.rs",
-    "store/tests/pins.rs",
+    "engine/store/src/pages.rs",
+    "engine/store/src/pins.rs",
+    "engine/store/src/radix.rs",
+    "engine/store/src/rows.rs",
+    "engine/store/src/segment.rs",
+    "engine/store/src/space.rs",
+    "engine/store/src/tree/mod.rs",
+    "engine/store/src/trie.rs",
+    "engine/store/tests/pins.rs",
     "tests/faults/src/sigpipe.rs",
     "tests/soak/src/syncs.rs",
 ];
@@ -199,7 +188,7 @@ mod tests {
     fn a_command_may_print_and_read_the_clock() {
         let text = "fn f() { println!(); Instant::now(); }\n";
         assert_eq!(calls("cli/src/main.rs", text), []);
-        assert_eq!(calls("consensus/src/core.rs", text), [1, 1]);
+        assert_eq!(calls("cluster/consensus/src/core.rs", text), [1, 1]);
     }
 
     #[test]
@@ -211,7 +200,7 @@ mod tests {
         };
         let text = "//! x\n#![allow(unsafe_code)]\n";
         assert_eq!(lines("engine/src/x.rs", text), [2]);
-        assert_eq!(lines("store/src/reader.rs", text), [2]);
+        assert_eq!(lines("engine/store/src/reader.rs", text), [2]);
         assert_eq!(lines(UNSAFE[0], text), []);
         assert_eq!(lines(UNSAFE[0], "//! x\n"), [0]);
     }

@@ -7,7 +7,7 @@ use crate::Finding;
 use crate::files::{Kind, Tree};
 use crate::manifest::Manifest;
 
-const XTASK: &str = "xtask/src/main.rs";
+const XTASK: &str = "tests/xtask/src/main.rs";
 
 /// Commands whose next word is a subcommand too, and the file that dispatches that word.
 const DISPATCHED: &[(&[&str], &str)] = &[
@@ -16,10 +16,10 @@ const DISPATCHED: &[(&[&str], &str)] = &[
     (&["bench", "disk"], "benches/src/bin/disk/main.rs"),
     (&["faults"], XTASK),
     (&["kills"], XTASK),
-    (&["python", "bench"], "xtask/src/python.rs"),
-    (&["soak"], "xtask/src/soak.rs"),
-    (&["store"], "xtask/src/store.rs"),
-    (&["test"], "xtask/src/parts.rs"),
+    (&["python", "bench"], "tests/xtask/src/python.rs"),
+    (&["soak"], "tests/xtask/src/soak.rs"),
+    (&["store"], "tests/xtask/src/store.rs"),
+    (&["test"], "tests/xtask/src/parts.rs"),
 ];
 
 /// Commands that take any number of subcommands.
@@ -28,7 +28,7 @@ const WITH_LISTS: &[&str] = &["store", "test"];
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in &tree.files {
-        let is_xtask = file.path.starts_with("xtask/src/");
+        let is_xtask = file.path.starts_with("tests/xtask/src/");
         let Some(text) = file.text.as_deref() else { continue };
         if !is_xtask && !file.path.ends_with(".md") {
             continue;
@@ -125,15 +125,15 @@ fn each_kind_of_command_that_does_not_exist_is_found() {
                 cargo run -p sample\ncargo run -p samples --bin two\ncargo run --example one\n";
     let tree = Tree::of(&[
         (XTASK, xtask),
-        ("xtask/src/parts.rs", "name: \"fmt\","),
+        ("tests/xtask/src/parts.rs", "name: \"fmt\","),
         ("samples/Cargo.toml", "[package]\nname = \"samples\"\n"),
         ("samples/src/bin/one.rs", ""),
         ("README.md", page),
     ]);
     let found: Vec<String> = check(&tree).iter().map(Finding::to_string).collect();
     let expected = [
-        "xtask/src/main.rs:3: there is no command `cargo xtask gone`",
-        "xtask/src/main.rs:6: there is no package `lost`",
+        "tests/xtask/src/main.rs:3: there is no command `cargo xtask gone`",
+        "tests/xtask/src/main.rs:6: there is no package `lost`",
         "README.md:3: there is no command `cargo xtask tets`",
         "README.md:4: there is no command `cargo xtask test fmt lint`",
         "README.md:5: there is no command `cargo xtask bench motor`",

@@ -52,7 +52,7 @@ const LAYERS: &[Layer] = &[
         ],
     },
     Layer {
-        folder: "store/",
+        folder: "engine/store/",
         ours: &[],
         foreign: Some(&["loom", "nix", "xxhash-rust", "zerocopy"]),
         words: &[
@@ -68,7 +68,7 @@ const LAYERS: &[Layer] = &[
         ],
     },
     Layer {
-        folder: "log/",
+        folder: "engine/log/",
         ours: &["quorate-forks"],
         foreign: Some(&["crc32c", "getrandom", "nix", "thiserror"]),
         words: &[
@@ -82,7 +82,7 @@ const LAYERS: &[Layer] = &[
         ],
     },
     Layer {
-        folder: "forks/",
+        folder: "engine/forks/",
         ours: &[],
         foreign: Some(&["nix"]),
         words: &[
@@ -92,6 +92,17 @@ const LAYERS: &[Layer] = &[
             ("RwLock", NO_LOCK),
             ("Instant", NO_CLOCK),
             ("SystemTime", NO_CLOCK),
+        ],
+    },
+    Layer {
+        folder: "engine/durable/",
+        ours: &["quorate-engine", "quorate-log", "quorate-schema"],
+        foreign: None,
+        words: &[
+            ("NodeId", NO_CLUSTER),
+            ("std::net", NO_NETWORK),
+            ("std::fs", NO_FILE),
+            ("SystemTime", NO_WALL_CLOCK),
         ],
     },
     Layer {
@@ -109,18 +120,7 @@ const LAYERS: &[Layer] = &[
         ],
     },
     Layer {
-        folder: "durable/",
-        ours: &["quorate-engine", "quorate-log", "quorate-schema"],
-        foreign: None,
-        words: &[
-            ("NodeId", NO_CLUSTER),
-            ("std::net", NO_NETWORK),
-            ("std::fs", NO_FILE),
-            ("SystemTime", NO_WALL_CLOCK),
-        ],
-    },
-    Layer {
-        folder: "consensus/",
+        folder: "cluster/consensus/",
         ours: &[],
         foreign: Some(&["thiserror"]),
         words: &[
@@ -223,7 +223,7 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
-    Layer { folder: "xtask/", ours: &[], foreign: Some(&[]), words: &[] },
+    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&[]), words: &[] },
     Layer {
         folder: "src/",
         ours: &[],
@@ -318,11 +318,14 @@ mod tests {
         assert_eq!(manifest("engine/Cargo.toml", "quorate-schema.workspace = true"), []);
         assert_eq!(manifest("engine/Cargo.toml", "quorate-cluster.workspace = true"), [4]);
         assert_eq!(manifest("engine/Cargo.toml", "quorate-store.workspace = true"), []);
-        assert_eq!(manifest("store/Cargo.toml", "quorate-schema.workspace = true"), [4]);
-        assert_eq!(manifest("store/Cargo.toml", "imbl.workspace = true"), [4]);
+        assert_eq!(manifest("engine/store/Cargo.toml", "quorate-schema.workspace = true"), [4]);
+        assert_eq!(manifest("engine/store/Cargo.toml", "imbl.workspace = true"), [4]);
         assert_eq!(manifest("schema/Cargo.toml", "quorate-engine.workspace = true"), [4]);
         assert_eq!(manifest("schema/derive/Cargo.toml", "quorate-schema.workspace = true"), [4]);
-        assert_eq!(manifest("consensus/Cargo.toml", "quorate-schema.workspace = true"), [4]);
+        assert_eq!(
+            manifest("cluster/consensus/Cargo.toml", "quorate-schema.workspace = true"),
+            [4]
+        );
         assert_eq!(manifest("cluster/Cargo.toml", "quorate.workspace = true"), [4]);
         assert_eq!(manifest("cli/Cargo.toml", "quorate-engine.workspace = true"), [4]);
         assert_eq!(manifest("tests/simulation/Cargo.toml", "quorate-engine.workspace = true"), []);
@@ -331,10 +334,10 @@ mod tests {
 
     #[test]
     fn consensus_takes_no_crate_outside_its_list_except_in_tests() {
-        assert_eq!(manifest("consensus/Cargo.toml", "thiserror.workspace = true"), []);
-        assert_eq!(manifest("consensus/Cargo.toml", "rand.workspace = true"), [4]);
+        assert_eq!(manifest("cluster/consensus/Cargo.toml", "thiserror.workspace = true"), []);
+        assert_eq!(manifest("cluster/consensus/Cargo.toml", "rand.workspace = true"), [4]);
         let tests = "[dev-dependencies]\nproptest.workspace = true";
-        assert_eq!(manifest("consensus/Cargo.toml", tests), []);
+        assert_eq!(manifest("cluster/consensus/Cargo.toml", tests), []);
     }
 
     #[test]

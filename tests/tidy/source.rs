@@ -117,8 +117,8 @@ pub(crate) fn has_word(line: &str, needle: &str) -> bool {
 
 fn is_test_path(path: &str) -> bool {
     let in_tests = path.split('/').any(|folder| folder == "tests");
-    // Simulator and model are programs of their own that happen to live among the tests.
-    let is_program = ["tests/simulation/src/", "tests/model/src/"];
+    // These are programs of their own that happen to live among the tests.
+    let is_program = ["tests/simulation/src/", "tests/model/src/", "tests/xtask/src/"];
     let is_program = is_program.iter().any(|folder| path.starts_with(folder));
     in_tests && !is_program || path.ends_with("/tests.rs")
 }

@@ -22,7 +22,7 @@ use crate::bugs::Planted;
 use crate::rng::Rng;
 use crate::world::{Event, World};
 
-#[path = "../../../log/tests/support/disk.rs"]
+#[path = "../../../engine/log/tests/support/disk.rs"]
 mod disk;
 
 use disk::{Chance, END_DAMAGES, Passing, Simulated, Trouble};

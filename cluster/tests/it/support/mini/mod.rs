@@ -2,7 +2,7 @@
 //! wait and when time passes. There are no sockets, no clock and no randomness.
 
 mod clients;
-#[path = "../../../../../log/tests/support/disk.rs"]
+#[path = "../../../../../engine/log/tests/support/disk.rs"]
 pub mod disk;
 mod node;
 

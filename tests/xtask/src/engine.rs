@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_peers_are_the_features_of_the_benchmark() {
-        let manifest = include_str!("../../benches/engine/Cargo.toml");
+        let manifest = include_str!("../../../benches/engine/Cargo.toml");
         assert!(manifest.contains(&format!("\npeers = {PEERS:?}\n")));
     }
 }

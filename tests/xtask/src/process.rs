@@ -40,7 +40,7 @@ pub(crate) fn nightly(args: &[&str]) -> Command {
 pub(crate) fn root() -> PathBuf {
     let here = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
     let mut folder = here.unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
-    assert!(folder.pop(), "xtask is a folder of the workspace");
+    assert!(folder.pop() && folder.pop(), "xtask is two folders below the workspace");
     folder
 }
 

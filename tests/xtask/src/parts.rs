@@ -356,7 +356,8 @@ mod tests {
     #[test]
     fn the_tests_run_with_every_crates_planted_bugs() {
         let root = process::root();
-        let crates = [root.clone(), root.join("tests")].map(|folder| fs::read_dir(folder).unwrap());
+        let crates =
+            ["", "engine", "cluster", "tests"].map(|name| fs::read_dir(root.join(name)).unwrap());
         let mut found = 0;
         for entry in crates.into_iter().flatten() {
             let path = entry.unwrap().path();
