@@ -1,17 +1,13 @@
 //! Calls that have a better replacement here, and words that must not be left behind.
 //!
-//! A ban names its replacement. An exception is a row in [`ALLOWED`] with its reason: one file, one
-//! call.
+//! A ban here holds in some folders only; clippy has those that hold everywhere (`Cargo.toml`,
+//! `clippy.toml`). An exception is a row in [`ALLOWED`] with its reason: one file, one call.
 
 use crate::Finding;
 use crate::source::{Source, has_word};
 
 /// Folders of the library: they run inside somebody else's process.
-pub(crate) const LIBRARY: &[&str] =
-    &["src/", "schema/", "engine/", "cluster/", "coordination/", "sql/src/"];
-
-/// Everything of ours.
-const EVERYWHERE: &[&str] = &[""];
+const LIBRARY: &[&str] = &["src/", "schema/", "engine/", "cluster/", "coordination/", "sql/src/"];
 
 struct Ban {
     needle: &'static str,
@@ -21,15 +17,6 @@ struct Ban {
 }
 
 const BANS: &[Ban] = &[
-    Ban { needle: "println!", folders: LIBRARY, instead: "a `tracing` event" },
-    Ban { needle: "eprintln!", folders: LIBRARY, instead: "a `tracing` event" },
-    Ban { needle: "print!", folders: LIBRARY, instead: "a `tracing` event" },
-    Ban { needle: "eprint!", folders: LIBRARY, instead: "a `tracing` event" },
-    Ban { needle: "dbg!", folders: EVERYWHERE, instead: "a `tracing` event" },
-    Ban { needle: "process::exit", folders: LIBRARY, instead: "an error to the caller" },
-    Ban { needle: "process::abort", folders: LIBRARY, instead: "an error to the caller" },
-    Ban { needle: "env::set_var", folders: EVERYWHERE, instead: "a parameter" },
-    Ban { needle: "env::remove_var", folders: EVERYWHERE, instead: "a parameter" },
     Ban {
         needle: "thread::sleep",
         folders: LIBRARY,
@@ -37,18 +24,11 @@ const BANS: &[Ban] = &[
     },
     Ban { needle: "Instant::now", folders: PURE, instead: "time passed in by the caller" },
     Ban { needle: "SystemTime::now", folders: PURE, instead: "time passed in by the caller" },
-    Ban {
-        needle: ".unwrap()",
-        folders: EVERYWHERE,
-        instead: "an error, or `expect` with the reason why it cannot fail",
-    },
-    Ban { needle: "mem::forget", folders: EVERYWHERE, instead: "`ManuallyDrop`" },
     Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: ".write_tls", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "writev", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "io::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "unistd::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
-    Ban { needle: "static mut", folders: EVERYWHERE, instead: "an atomic or a lock" },
 ];
 
 /// Folders that write to sockets in a process where SIGPIPE may be deadly.
@@ -105,8 +85,6 @@ const LEFTOVERS: &[(&str, &str)] = &[
     (concat!("X", "XX"), "mend it, or open an issue"),
     (concat!("HA", "CK"), "mend it, or say why it is right"),
     (concat!("TO", "DO"), "do it, or open an issue"),
-    (concat!("todo", "!"), "write it"),
-    (concat!("unimpl", "emented!"), "write it, or return an error"),
     (concat!("#[ig", "nore"), "mend the test or remove it"),
     (concat!("/wo", "rk/"), "a path from the root of the tree"),
     (concat!("/tm", "p/spec"), "a path from the root of the tree"),
@@ -178,15 +156,15 @@ mod tests {
 
     #[test]
     fn tests_comments_and_literals_may_say_it() {
-        let text = "// println!\nconst A: &str = \".unwrap()\";\n\
-                    #[cfg(test)]\nmod tests {\n    fn f() { g().unwrap(); }\n}\n";
+        let text = "// Instant::now\nconst A: &str = \"Instant::now\";\n\
+                    #[cfg(test)]\nmod tests {\n    fn f() { Instant::now(); }\n}\n";
         assert_eq!(calls("engine/src/x.rs", text), []);
-        assert_eq!(calls("engine/tests/x.rs", "fn f() { g().unwrap(); }\n"), []);
+        assert_eq!(calls("engine/tests/x.rs", "fn f() { Instant::now(); }\n"), []);
     }
 
     #[test]
-    fn a_command_may_print_and_read_the_clock() {
-        let text = "fn f() { println!(); Instant::now(); }\n";
+    fn a_command_may_sleep_and_read_the_clock() {
+        let text = "fn f() { thread::sleep(A); Instant::now(); }\n";
         assert_eq!(calls("cli/src/main.rs", text), []);
         assert_eq!(calls("cluster/consensus/src/core.rs", text), [1, 1]);
     }

@@ -11,7 +11,7 @@ const XTASK: &str = "tests/xtask/src/main.rs";
 
 /// Commands whose next word is a subcommand too, and the file that dispatches that word.
 const DISPATCHED: &[(&[&str], &str)] = &[
-    (&["bench"], XTASK),
+    (&["bench"], "tests/xtask/src/bench.rs"),
     (&["bench", "engine"], "benches/engine/src/main.rs"),
     (&["bench", "disk"], "benches/src/bin/disk/main.rs"),
     (&["faults"], XTASK),
@@ -125,6 +125,7 @@ fn each_kind_of_command_that_does_not_exist_is_found() {
                 cargo run -p sample\ncargo run -p samples --bin two\ncargo run --example one\n";
     let tree = Tree::of(&[
         (XTASK, xtask),
+        ("tests/xtask/src/bench.rs", "\"engine\""),
         ("tests/xtask/src/parts.rs", "name: \"fmt\","),
         ("samples/Cargo.toml", "[package]\nname = \"samples\"\n"),
         ("samples/src/bin/one.rs", ""),

@@ -223,7 +223,7 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
-    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&[]), words: &[] },
+    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&["clap"]), words: &[] },
     Layer {
         folder: "src/",
         ours: &[],
@@ -267,23 +267,23 @@ pub(crate) fn check_manifest(path: &str, text: &str, findings: &mut Vec<Finding>
     }
     let is_ours = |name: &str| name == "quorate" || name.starts_with("quorate-");
     for dependency in &manifest.dependencies {
-        let (name, line) = (dependency.name.as_str(), dependency.line);
+        let name = dependency.name.as_str();
         if !dependency.inherited {
             let message = format!("{name}: versions stand in the root's table; `workspace = true`");
-            findings.push(Finding::new(path, line, message));
+            findings.push(Finding::new(path, 0, message));
         }
         let Some(layer) = layer_of(path) else { continue };
         let is_double = dependency.for_tests && name == "quorate-doubles";
         if is_ours(name) && !is_double && !layer.ours.contains(&name) {
             let message = format!("{} may not depend on {name}", layer.folder);
-            findings.push(Finding::new(path, line, message));
+            findings.push(Finding::new(path, 0, message));
         }
         let foreign_ok = dependency.for_tests
             || is_ours(name)
             || layer.foreign.is_none_or(|allowed| allowed.contains(&name));
         if !foreign_ok {
             let message = format!("{} may not depend on {name}: not in its list", layer.folder);
-            findings.push(Finding::new(path, line, message));
+            findings.push(Finding::new(path, 0, message));
         }
     }
 }
@@ -316,26 +316,26 @@ mod tests {
     #[test]
     fn dependencies_point_one_way() {
         assert_eq!(manifest("engine/Cargo.toml", "quorate-schema.workspace = true"), []);
-        assert_eq!(manifest("engine/Cargo.toml", "quorate-cluster.workspace = true"), [4]);
+        assert_eq!(manifest("engine/Cargo.toml", "quorate-cluster.workspace = true"), [0]);
         assert_eq!(manifest("engine/Cargo.toml", "quorate-store.workspace = true"), []);
-        assert_eq!(manifest("engine/store/Cargo.toml", "quorate-schema.workspace = true"), [4]);
-        assert_eq!(manifest("engine/store/Cargo.toml", "imbl.workspace = true"), [4]);
-        assert_eq!(manifest("schema/Cargo.toml", "quorate-engine.workspace = true"), [4]);
-        assert_eq!(manifest("schema/derive/Cargo.toml", "quorate-schema.workspace = true"), [4]);
+        assert_eq!(manifest("engine/store/Cargo.toml", "quorate-schema.workspace = true"), [0]);
+        assert_eq!(manifest("engine/store/Cargo.toml", "imbl.workspace = true"), [0]);
+        assert_eq!(manifest("schema/Cargo.toml", "quorate-engine.workspace = true"), [0]);
+        assert_eq!(manifest("schema/derive/Cargo.toml", "quorate-schema.workspace = true"), [0]);
         assert_eq!(
             manifest("cluster/consensus/Cargo.toml", "quorate-schema.workspace = true"),
-            [4]
+            [0]
         );
-        assert_eq!(manifest("cluster/Cargo.toml", "quorate.workspace = true"), [4]);
-        assert_eq!(manifest("cli/Cargo.toml", "quorate-engine.workspace = true"), [4]);
+        assert_eq!(manifest("cluster/Cargo.toml", "quorate.workspace = true"), [0]);
+        assert_eq!(manifest("cli/Cargo.toml", "quorate-engine.workspace = true"), [0]);
         assert_eq!(manifest("tests/simulation/Cargo.toml", "quorate-engine.workspace = true"), []);
-        assert_eq!(manifest("tests/faults/Cargo.toml", "quorate-cluster.workspace = true"), [4]);
+        assert_eq!(manifest("tests/faults/Cargo.toml", "quorate-cluster.workspace = true"), [0]);
     }
 
     #[test]
     fn consensus_takes_no_crate_outside_its_list_except_in_tests() {
         assert_eq!(manifest("cluster/consensus/Cargo.toml", "thiserror.workspace = true"), []);
-        assert_eq!(manifest("cluster/consensus/Cargo.toml", "rand.workspace = true"), [4]);
+        assert_eq!(manifest("cluster/consensus/Cargo.toml", "rand.workspace = true"), [0]);
         let tests = "[dev-dependencies]\nproptest.workspace = true";
         assert_eq!(manifest("cluster/consensus/Cargo.toml", tests), []);
     }
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_version_outside_the_table_and_missing_lints_are_found() {
-        assert_eq!(manifest("cluster/Cargo.toml", "mio = \"1.2\""), [4]);
+        assert_eq!(manifest("cluster/Cargo.toml", "mio = \"1.2\""), [0]);
         let mut findings = Vec::new();
         check_manifest("cluster/Cargo.toml", "[package]\nname = \"x\"\n", &mut findings);
         assert_eq!(findings.len(), 1);

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeSet;
 
+use toml::{Table, Value};
+
 use crate::Finding;
 use crate::files::{Kind, Tree};
 use crate::manifest::Manifest;
 
 /// One `[[package]]` of a lock file.
-#[derive(Default)]
 struct Locked<'t> {
     name: &'t str,
     version: &'t str,
@@ -32,7 +33,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         .filter(|file| file.kind == Kind::Manifest)
         .filter_map(|file| Some((file.path.strip_suffix("Cargo.toml")?, file.text.as_deref()?)))
         .collect();
-    let is_workspace = |(_, text): &(&str, &str)| text.lines().any(|line| line == "[workspace]");
+    let is_workspace = |(_, text): &(&str, &str)| Manifest::parse(text).is_workspace();
     let workspaces: Vec<(&str, &str)> = manifests.iter().copied().filter(is_workspace).collect();
     let package = |(folder, text): &(&str, &str)| {
         let around = workspaces.iter().map(|one| one.0).filter(|root| folder.starts_with(root));
@@ -44,8 +45,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (folder, _) in &workspaces {
         let path = format!("{folder}Cargo.lock");
-        let locked = parse(tree.text(&path).unwrap_or_default());
-        for problem in problems(folder, &locked, &packages, &workspaces) {
+        let lock = tree.text(&path).unwrap_or_default().parse().expect("a lock file is TOML");
+        for problem in problems(folder, &parse(&lock), &packages, &workspaces) {
             let message = format!("{problem}: run `cargo update --workspace` in this folder");
             findings.push(Finding::new(&path, 0, message));
         }
@@ -75,6 +76,7 @@ fn problems(
         let declared = package.manifest.dependencies.iter();
         let declared: Vec<_> = declared.filter(|one| is_member || !one.for_tests).collect();
         let table = workspaces.iter().find(|one| one.0 == package.workspace).map_or("", |w| w.1);
+        let table = Manifest::parse(table);
         for dependency in &declared {
             let name = &*dependency.name;
             let has_version = |wanted| {
@@ -84,7 +86,7 @@ fn problems(
                 if is_member || !dependency.optional {
                     problems.push(format!("{} lacks its dependency {name}", entry.name));
                 }
-            } else if let Some(wanted) = required_version(table, name).filter(|v| !has_version(v)) {
+            } else if let Some(wanted) = table.version_of(name).filter(|v| !has_version(v)) {
                 problems.push(format!("{} needs {name} {wanted}", entry.name));
             }
         }
@@ -97,32 +99,19 @@ fn problems(
     problems
 }
 
-fn parse(text: &str) -> Vec<Locked<'_>> {
-    let mut all = Vec::new();
-    for block in text.split("[[package]]").skip(1) {
-        let mut locked = Locked::default();
-        for line in block.lines() {
-            let quoted = line.split('"').nth(1).unwrap_or_default();
-            match line.split_once(" = ").map(|(key, _)| key) {
-                Some("name") => locked.name = quoted,
-                Some("version") => locked.version = quoted,
-                Some("source") => locked.is_from_registry = true,
-                Some(_) => {}
-                None => locked.dependencies.extend(quoted.split_whitespace().next()),
-            }
+fn parse(lock: &Table) -> Vec<Locked<'_>> {
+    let packages = lock.get("package").and_then(Value::as_array).into_iter().flatten();
+    let all = packages.map(|package| {
+        let text = |key| package.get(key).and_then(Value::as_str).unwrap_or_default();
+        let listed = package.get("dependencies").and_then(Value::as_array).into_iter().flatten();
+        Locked {
+            name: text("name"),
+            version: text("version"),
+            is_from_registry: package.get("source").is_some(),
+            dependencies: listed.filter_map(|one| one.as_str()?.split(' ').next()).collect(),
         }
-        all.push(locked);
-    }
-    all
-}
-
-/// The version that a workspace's table of dependencies asks for; none for a path.
-fn required_version<'t>(manifest: &'t str, name: &str) -> Option<&'t str> {
-    let (_, table) = manifest.split_once("[workspace.dependencies]")?;
-    let mut lines = table.lines().take_while(|line| !line.starts_with('['));
-    let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(" = "))?;
-    let value = if value.starts_with('{') { value.split_once("version = ")?.1 } else { value };
-    value.split('"').nth(1)
+    });
+    all.collect()
 }
 
 /// Cargo's default rule: not older, and equal up to the first number that is not zero.
@@ -159,8 +148,8 @@ fn each_way_in_which_a_lock_file_goes_stale_is_found() {
     let expected = [
         ("Cargo.lock", "package lib is missing"),
         ("bench/Cargo.lock", "package bench is missing"),
-        ("bench/Cargo.lock", "lib needs old 0.3"),
         ("bench/Cargo.lock", "lib lacks its dependency new"),
+        ("bench/Cargo.lock", "lib needs old 0.3"),
         ("bench/Cargo.lock", "lib does not depend on unused any more"),
         ("bench/Cargo.lock", "package gone does not exist any more"),
     ];

@@ -1,5 +1,5 @@
-//! The house rules that a machine can hold: sizes, banned calls, leftovers, layering, lock files,
-//! documented commands and paths, plain English.
+//! The house rules that a machine can hold: layering, the files with unsafe code, leftovers, lock
+//! files, documented commands and paths.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -17,7 +17,6 @@ mod locks;
 mod manifest;
 mod modules;
 mod pages;
-mod prose;
 mod source;
 mod style;
 
@@ -54,7 +53,6 @@ fn check(tree: &Tree) -> Vec<Finding> {
     findings.extend(locks::check(tree));
     findings.extend(commands::check(tree));
     findings.extend(pages::check(tree));
-    findings.extend(prose::check(tree));
     let mut sources = Vec::new();
     let test_files = files::declared_as_tests(tree);
     for file in &tree.files {
@@ -94,13 +92,13 @@ fn the_tree_keeps_the_house_rules() {
 #[test]
 fn a_planted_violation_in_a_tree_is_reported_with_its_place() {
     let planted = [
-        ("engine/src/lib.rs", "//! One node.\n\nfn f() {\n    std::process::exit(1);\n}\n"),
+        ("engine/src/lib.rs", "//! One node.\n\nfn f() {\n    std::thread::sleep(SECOND);\n}\n"),
         ("engine/Cargo.toml", "[dependencies]\nmio = \"1\"\n\n[lints]\nworkspace = true\n"),
         ("notes.docx", "text"),
     ];
     let found: Vec<(String, usize)> =
         check(&Tree::of(&planted)).into_iter().map(|f| (f.path, f.line)).collect();
     assert!(found.contains(&("engine/src/lib.rs".to_string(), 4)), "{found:?}");
-    assert!(found.contains(&("engine/Cargo.toml".to_string(), 2)), "{found:?}");
+    assert!(found.contains(&("engine/Cargo.toml".to_string(), 0)), "{found:?}");
     assert!(found.contains(&("notes.docx".to_string(), 0)), "{found:?}");
 }

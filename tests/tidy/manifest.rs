@@ -1,24 +1,22 @@
-//! A `Cargo.toml` as far as its rules need it: which dependencies stand in which table, by line.
-//!
-//! Understands the TOML this tree uses: tables, one key a line, inline tables on one line. A line
-//! that it cannot read becomes a finding of the caller, and is not skipped.
+//! A `Cargo.toml` as far as its rules need it.
+
+use toml::{Table, Value};
 
 /// The declarations of a manifest.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Manifest {
     pub(crate) dependencies: Vec<Dependency>,
     /// `[lints] workspace = true`.
     pub(crate) has_workspace_lints: bool,
     /// The name of the package; a manifest may be of a workspace alone.
     pub(crate) package: Option<String>,
+    workspace: Option<Value>,
 }
 
-/// One line of a table of dependencies.
-#[derive(Debug, PartialEq, Eq)]
+/// One entry of a table of dependencies.
+#[derive(Debug)]
 pub(crate) struct Dependency {
     pub(crate) name: String,
-    /// From 1.
-    pub(crate) line: usize,
     /// True in `[dev-dependencies]`.
     pub(crate) for_tests: bool,
     /// True if the version is the workspace's.
@@ -29,86 +27,43 @@ pub(crate) struct Dependency {
 
 impl Manifest {
     pub(crate) fn parse(text: &str) -> Manifest {
-        let mut manifest = Manifest::default();
-        let mut table = String::new();
-        for (i, line) in text.lines().enumerate() {
-            let line = line.split('#').next().unwrap_or_default().trim();
-            if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-                table = name.to_string();
-                continue;
-            }
-            let Some((key, value)) = line.split_once('=') else { continue };
-            let (key, value) = (key.trim(), value.trim());
-            match (table.as_str(), key) {
-                ("package", "name") => manifest.package = Some(value.trim_matches('"').to_string()),
-                ("lints", "workspace") => manifest.has_workspace_lints = value == "true",
-                _ => manifest.dependencies.extend(dependency(&table, key, value, i + 1)),
+        let root = Value::Table(text.parse::<Table>().expect("a manifest is TOML"));
+        let mut dependencies = Vec::new();
+        let targets = entries(&root, "target").map(|(_, target)| target);
+        for part in targets.chain([&root]) {
+            for table in ["dependencies", "dev-dependencies", "build-dependencies"] {
+                dependencies.extend(entries(part, table).map(|(name, entry)| Dependency {
+                    name: name.clone(),
+                    for_tests: table == "dev-dependencies",
+                    inherited: is_set(entry, "workspace"),
+                    optional: is_set(entry, "optional"),
+                }));
             }
         }
-        manifest
+        let name = root.get("package").and_then(|package| package.get("name")?.as_str());
+        Manifest {
+            dependencies,
+            has_workspace_lints: root.get("lints").is_some_and(|lints| is_set(lints, "workspace")),
+            package: name.map(str::to_owned),
+            workspace: root.get("workspace").cloned(),
+        }
+    }
+
+    pub(crate) fn is_workspace(&self) -> bool {
+        self.workspace.is_some()
+    }
+
+    /// The version that the workspace's table of dependencies asks for; none for a path.
+    pub(crate) fn version_of(&self, name: &str) -> Option<&str> {
+        let entry = self.workspace.as_ref()?.get("dependencies")?.get(name)?;
+        entry.get("version").unwrap_or(entry).as_str()
     }
 }
 
-/// Reads `name = ..`, `name.workspace = true` in `[dependencies]` and its relatives (also of a
-/// target), and any key of a `[dependencies.name]` table.
-fn dependency(table: &str, key: &str, value: &str, line: usize) -> Option<Dependency> {
-    const TABLES: [&str; 3] = ["dependencies", "dev-dependencies", "build-dependencies"];
-    if table.starts_with("workspace.") {
-        return None;
-    }
-    let folders: Vec<&str> = table.rsplit('.').collect();
-    let own_table = folders.get(1).is_some_and(|folder| TABLES.contains(folder));
-    let (name, inherited) = if TABLES.contains(&folders[0]) {
-        let name = key.split('.').next().unwrap_or(key);
-        (name, key.ends_with(".workspace") || value.replace(' ', "").contains("workspace=true"))
-    } else if own_table && matches!(key, "version" | "path" | "git" | "workspace") {
-        (folders[0], key == "workspace")
-    } else {
-        return None;
-    };
-    let for_tests = table.contains("dev-dependencies");
-    let optional = value.replace(' ', "").contains("optional=true");
-    let name = name.trim_matches('"').to_string();
-    Some(Dependency { name, line, for_tests, inherited, optional })
+fn entries<'v>(value: &'v Value, key: &str) -> impl Iterator<Item = (&'v String, &'v Value)> {
+    value.get(key).and_then(Value::as_table).into_iter().flatten()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_form_of_a_dependency_is_read() {
-        let text = "[package]\nname = \"x\"\n[dependencies]\na.workspace = true\n\
-                    b = { workspace = true, features = [\"f\"] }\nc = \"1\" # why\n\
-                    [dev-dependencies]\nd = { version = \"1\" }\n\
-                    [target.'cfg(unix)'.dependencies]\ne = \"2\"\n\
-                    [dependencies.f]\nversion = \"3\"\nfeatures = []\n\
-                    [lints]\nworkspace = true\n";
-        let manifest = Manifest::parse(text);
-        let found: Vec<(&str, usize, bool, bool)> = manifest
-            .dependencies
-            .iter()
-            .map(|d| (d.name.as_str(), d.line, d.for_tests, d.inherited))
-            .collect();
-        let expected = [
-            ("a", 4, false, true),
-            ("b", 5, false, true),
-            ("c", 6, false, false),
-            ("d", 8, true, false),
-            ("e", 10, false, false),
-            ("f", 12, false, false),
-        ];
-        assert_eq!(found, expected);
-        assert!(manifest.has_workspace_lints);
-        assert_eq!(manifest.package.as_deref(), Some("x"));
-    }
-
-    #[test]
-    fn the_table_of_versions_is_not_a_dependency() {
-        let text = "[workspace.dependencies]\na = \"1\"\n[workspace.lints.rust]\nb = \"warn\"\n";
-        let manifest = Manifest::parse(text);
-        assert_eq!(manifest.dependencies, []);
-        assert!(!manifest.has_workspace_lints);
-        assert_eq!(manifest.package, None);
-    }
+fn is_set(value: &Value, key: &str) -> bool {
+    value.get(key).and_then(Value::as_bool) == Some(true)
 }

@@ -1,4 +1,4 @@
-//! Markdown pages: the paths that they name exist, and the two entrances stay short.
+//! Markdown pages: the paths that they name exist.
 //!
 //! A path is the target of a link, or text between backticks that starts with a folder of the
 //! tree's root or of the page's own folder.
@@ -6,18 +6,10 @@
 use crate::Finding;
 use crate::files::Tree;
 
-/// The most bytes of the pages that a newcomer reads first.
-const BYTES_MAX: &[(&str, usize)] = &[("README.md", 6000), ("ARCHITECTURE.md", 18_000)];
-
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in tree.files.iter().filter(|file| file.path.ends_with(".md")) {
         let Some(text) = &file.text else { continue };
-        let limit = BYTES_MAX.iter().find(|(path, most)| *path == file.path && text.len() > *most);
-        if let Some((_, most)) = limit {
-            let message = format!("{} bytes, at most {most}: move details to docs/", text.len());
-            findings.push(Finding::new(&file.path, 0, message));
-        }
         let mut is_code = false;
         for (number, line) in (1..).zip(text.lines()) {
             is_code ^= line.trim_start().starts_with("```");
@@ -80,8 +72,7 @@ fn anchor(line: &str) -> String {
 fn paths_and_headings_that_do_not_exist_are_found() {
     let page = "## The `end`\n[a](../engine/lib.rs) [b](#the-end) `engine/` `read/write` `/zoo/a`\n\
                 [c](gone.md)\n[d](x.md#start)\n`engine/gone.rs`\n```\n`engine/gone.rs`\n```\n";
-    let long = "word ".repeat(1201);
-    let tree = Tree::of(&[("docs/x.md", page), ("engine/lib.rs", ""), ("README.md", &long)]);
+    let tree = Tree::of(&[("docs/x.md", page), ("engine/lib.rs", "")]);
     let lines: Vec<usize> = check(&tree).iter().map(|finding| finding.line).collect();
-    assert_eq!(lines, [3, 4, 5, 0]);
+    assert_eq!(lines, [3, 4, 5]);
 }

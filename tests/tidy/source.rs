@@ -1,7 +1,7 @@
 //! One Rust file, with every character known as code, comment or literal.
 //!
-//! The problem: a rule about code must not fire on a word in a comment or a string, and lengths of
-//! functions need braces matched, which strings and comments may contain. A full parser would know
+//! The problem: a rule about code must not fire on a word in a comment or a string, and the end of
+//! a test needs braces matched, which strings and comments may contain. A full parser would know
 //! more than is needed; the rules need only the part of the lexer that knows where literals and
 //! comments begin and end:
 //!
@@ -23,16 +23,6 @@ pub(crate) struct Source {
     pub(crate) code_and_comments: String,
     /// Whether line `i` (from 0) belongs to a test.
     is_test_line: Vec<bool>,
-}
-
-/// A function with a body.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Function {
-    pub(crate) name: String,
-    /// The line of `fn`, from 1.
-    pub(crate) line: usize,
-    /// Lines from `fn` to the closing brace, both counted.
-    pub(crate) lines: usize,
 }
 
 /// The kind of text to which a character belongs.
@@ -80,11 +70,6 @@ impl Source {
     /// Lines (from 1) of code that contain `needle` as whole words.
     pub(crate) fn lines_with<'a>(&'a self, needle: &'a str) -> impl Iterator<Item = usize> + 'a {
         self.code.lines().enumerate().filter(|(_, line)| has_word(line, needle)).map(|(i, _)| i + 1)
-    }
-
-    /// All functions that have a body, in order of their first lines.
-    pub(crate) fn functions(&self) -> Vec<Function> {
-        functions(&self.code)
     }
 
     /// Names declared as `#[cfg(test)] mod name;`.
@@ -254,25 +239,6 @@ fn closing_brace(code: &str, open: usize) -> usize {
     code.len() - 1
 }
 
-fn functions(code: &str) -> Vec<Function> {
-    let mut found = Vec::new();
-    for (at, _) in code.match_indices("fn ") {
-        let before = code[..at].chars().next_back();
-        let after = &code[at + 3..];
-        let name: String = after.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-        let in_word = before.is_some_and(|c| c.is_alphanumeric() || c == '_');
-        if in_word || name.is_empty() {
-            continue;
-        }
-        let end = item_end(code, at);
-        if code[end..].starts_with('}') {
-            let line = line_of(code, at);
-            found.push(Function { name, line, lines: line_of(code, end) - line + 1 });
-        }
-    }
-    found
-}
-
 fn line_of(text: &str, at: usize) -> usize {
     text[..at].matches('\n').count() + 1
 }
@@ -314,22 +280,6 @@ mod tests {
         let code = source(text).code;
         assert_eq!(code.lines().count(), text.lines().count());
         assert_eq!(code.lines().nth(3), Some("let b =    ;"));
-    }
-
-    #[test]
-    fn functions_are_measured_from_fn_to_closing_brace() {
-        let text = "trait T {\n    fn declared(&self) -> [u8; 4];\n}\n\
-                    fn one() { \"}\"; }\n\
-                    const fn two(f: fn(u8) -> u8)\nwhere\n    u8: Copy,\n{\n    // }\n    {}\n}\n";
-        let found: Vec<(String, usize, usize)> =
-            source(text).functions().into_iter().map(|f| (f.name, f.line, f.lines)).collect();
-        assert_eq!(found, [("one".to_string(), 4, 1), ("two".to_string(), 5, 7)]);
-    }
-
-    #[test]
-    fn a_function_in_a_function_counts_in_both() {
-        let found = source("fn a() {\n    fn b() {\n    }\n}\n").functions();
-        assert_eq!(found.iter().map(|f| f.lines).collect::<Vec<_>>(), [4, 2]);
     }
 
     #[test]

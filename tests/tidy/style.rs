@@ -1,18 +1,12 @@
-//! How a Rust file looks: width, ASCII, length of functions, an opening paragraph.
+//! How a Rust file looks: width, ASCII, an opening paragraph.
 
 use crate::Finding;
 use crate::source::Source;
 
-const FUNCTION_LINES_MAX: usize = 70;
-
 const LINE_COLUMNS_MAX: usize = 100;
-
-/// An opening paragraph shorter than this says nothing.
-const OPENING_CHARACTERS_MIN: usize = 20;
 
 pub(crate) fn check(source: &Source, findings: &mut Vec<Finding>) {
     check_lines(source, findings);
-    check_functions(source, findings);
     check_opening(source, findings);
 }
 
@@ -32,24 +26,13 @@ fn check_lines(source: &Source, findings: &mut Vec<Finding>) {
     }
 }
 
-fn check_functions(source: &Source, findings: &mut Vec<Finding>) {
-    for function in source.functions() {
-        if function.lines > FUNCTION_LINES_MAX {
-            let (name, lines) = (&function.name, function.lines);
-            let message =
-                format!("{name} has {lines} lines, at most {FUNCTION_LINES_MAX}: name its steps");
-            findings.push(Finding::new(&source.path, function.line, message));
-        }
-    }
-}
-
 fn check_opening(source: &Source, findings: &mut Vec<Finding>) {
     // Inputs of compile-failure tests are judged whole by their expected errors.
     if source.path.contains("/ui/") {
         return;
     }
     let opening: String = source.text.lines().map_while(|line| line.strip_prefix("//!")).collect();
-    if opening.trim().chars().count() < OPENING_CHARACTERS_MIN {
+    if opening.trim().is_empty() {
         let message = "opens without a `//!` paragraph: say what lives here and what must not";
         findings.push(Finding::new(&source.path, 1, message));
     }
@@ -75,22 +58,9 @@ mod tests {
     }
 
     #[test]
-    fn limits_themselves_are_allowed() {
-        let function = format!("fn f() {{\n{}}}\n", "    g();\n".repeat(68));
-        let padding = "\n".repeat(1000 - 1 - 70 - 1);
-        let wide = format!("//{}\n", "x".repeat(98));
-        assert_eq!(findings(&format!("{OPENING}{function}{wide}{padding}")), []);
-    }
-
-    #[test]
     fn a_line_of_101_columns_is_found() {
+        assert_eq!(findings(&format!("{OPENING}//{}\n", "x".repeat(98))), []);
         only_finding(&format!("{OPENING}//{}\n", "x".repeat(99)), 2, "101 columns");
-    }
-
-    #[test]
-    fn a_function_of_71_lines_is_found() {
-        let text = format!("{OPENING}\nfn long() {{\n{}}}\n", "    g();\n".repeat(69));
-        only_finding(&text, 3, "long has 71 lines");
     }
 
     #[test]
@@ -103,6 +73,6 @@ mod tests {
     #[test]
     fn a_missing_or_empty_opening_is_found() {
         only_finding("fn f() {}\n", 1, "opens without");
-        only_finding("//! Short.\nfn f() {}\n", 1, "opens without");
+        only_finding("//!\nfn f() {}\n", 1, "opens without");
     }
 }

@@ -6,6 +6,7 @@
 //! program only calls them, so that each can also be run without it.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
+mod bench;
 mod engine;
 mod parts;
 mod process;
@@ -107,7 +108,7 @@ fn main() -> ExitCode {
         "mpi" => mpi(rest),
         "python" => python::run(rest),
         "zookeeper" => zookeeper::run(rest),
-        "bench" => bench(rest),
+        "bench" => bench::run(rest),
         "model" => forward(&["run", "--release", "--package", "quorate-model", "--"], rest),
         "fuzz" => fuzz(rest),
         "sql" => sql(rest),
@@ -191,65 +192,6 @@ fn kills_beside(commit: &str, args: &[String]) -> Result<(), String> {
     let other = release::build(&release::tree(commit, commit)?, "quorate-kills")?;
     let run = ["run", "--release", "--package", "quorate-kills", "--", "run", "--only", "cluster"];
     forward(&[&run[..], &["--beside", &other]].concat(), args)
-}
-
-fn bench(args: &[String]) -> Result<(), String> {
-    match args.split_first() {
-        Some((first, rest)) if first == "failover" => {
-            tools::iproute2()?;
-            forward(&["run", "--release", "--package", "quorate-faults", "--", "gaps"], rest)
-        }
-        Some((first, rest)) if first == "engine" => engine::run(rest),
-        Some((first, rest)) if first == "leader" => leader(rest),
-        Some((first, rest)) if first == "stalls" => soak::bench(rest),
-        Some((first, rest)) if first == "disk" => disk(rest),
-        Some((first, rest)) if first == "cluster" => cluster(rest),
-        Some((first, rest)) if first == "zookeeper" => zookeeper::bench(rest),
-        _ => {
-            let figures = ["--package", "quorate-benches", "--bin", "figures", "--"];
-            forward(&[&["run", "--release"][..], &figures].concat(), args)
-        }
-    }
-}
-
-fn leader(args: &[String]) -> Result<(), String> {
-    if !tools::valgrind() {
-        return Err("apt-get could not install valgrind".to_string());
-    }
-    let package = ["--package", "quorate-benches", "--bin", "leader", "--"];
-    forward(&[&["run", "--profile", "shipped"][..], &package].concat(), args)
-}
-
-/// The bench leaves out a contender that is not installed, and says so.
-fn cluster(args: &[String]) -> Result<(), String> {
-    let package = ["--package", "quorate-benches", "--bin", "cluster", "--"];
-    let run = ["run", "--profile", "shipped"];
-    let mut command = process::cargo(&[&run[..], &package].concat());
-    if args.first().is_none_or(|first| first != "scale") {
-        tools::redis();
-        tools::galera();
-        tools::zookeeper();
-        command.env("PATH", tools::etcd()?);
-    }
-    if args.first().is_some_and(|first| first == "apart") {
-        tools::iproute2()?;
-        // The relay of the fault tests adds the delay between the nodes.
-        let build = ["build", "--profile", "shipped", "--package", "quorate-faults"];
-        process::run(&mut process::cargo(&build))?;
-    }
-    process::run(command.args(args))
-}
-
-/// As for [`cluster`].
-fn disk(args: &[String]) -> Result<(), String> {
-    let package = ["--package", "quorate-benches", "--bin", "disk", "--"];
-    let mut command = process::cargo(&[&["run", "--release"][..], &package].concat());
-    let parts: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
-    if parts.is_empty() || parts.iter().any(|part| *part == "cluster") {
-        tools::zookeeper();
-        command.env("PATH", tools::etcd()?);
-    }
-    process::run(command.args(args))
 }
 
 fn test(args: &[String]) -> Result<(), String> {
