@@ -13,7 +13,7 @@ use quorate::{
     ClusterNodeParams, ClusterParams, Database, Dictionary, Durability, Isolation, Options,
     Value as Data,
 };
-use quorate_doubles::overwrite_state;
+use quorate_kit::doubles::overwrite_state;
 use serde_json::Value;
 
 const DDL: &str = "declare database kept; class A { unsigned<4> x; unique tree<x> by_x; };";

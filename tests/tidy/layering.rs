@@ -242,6 +242,11 @@ fn layer_of(path: &str) -> Option<&'static Layer> {
     LAYERS.iter().find(|layer| path.starts_with(layer.folder))
 }
 
+/// False for the programs that only developers run.
+fn ships(path: &str) -> bool {
+    !path.starts_with("tests/") && !path.starts_with("benches/")
+}
+
 /// Words of other layers in the code of one.
 pub(crate) fn check_words(source: &Source, findings: &mut Vec<Finding>) {
     let Some(layer) = layer_of(&source.path) else { return };
@@ -273,8 +278,8 @@ pub(crate) fn check_manifest(path: &str, text: &str, findings: &mut Vec<Finding>
             findings.push(Finding::new(path, 0, message));
         }
         let Some(layer) = layer_of(path) else { continue };
-        let is_double = dependency.for_tests && name == "quorate-doubles";
-        if is_ours(name) && !is_double && !layer.ours.contains(&name) {
+        let is_kit = name == "quorate-kit" && (dependency.for_tests || !ships(path));
+        if is_ours(name) && !is_kit && !layer.ours.contains(&name) {
             let message = format!("{} may not depend on {name}", layer.folder);
             findings.push(Finding::new(path, 0, message));
         }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Applier, Database, DatabaseParams, Error, Failed, Handle, Index, Isolation, Outcome,
     Refusal, Reservations, Settled, Tail, Transaction, TransactionId, WriteSet,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "declare database batches;

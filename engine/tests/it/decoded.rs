@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crate::support::{Random, captured};
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Certified, CommitError, Database, DatabaseParams, Index, Isolation, Refusal,
     Reservations, Submission, Tail,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Value};
 

@@ -1,8 +1,8 @@
 //! The estimate of a write set's work follows its records, and the old images that it rewrites.
 
 use crate::support::captured;
-use quorate_doubles::apply;
 use quorate_engine::{Access, DatabaseParams, Isolation, Transaction, effort_us};
+use quorate_kit::doubles::apply;
 use quorate_schema::Value;
 
 const DDL: &str = "declare database work;

@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use crate::support::{Random, captured};
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Footprint, Index, Isolation, Outcome,
     Refusal, Submission, Tail, TransactionId,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
 const DDL: &str = "declare database fates; class Thing { unsigned<4> number; };";

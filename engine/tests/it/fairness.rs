@@ -4,11 +4,11 @@
 use std::sync::{Arc, Mutex};
 
 use crate::support::{Random, captured};
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Footprint, Handle, Index, Isolation,
     Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
 const DDL: &str = "
@@ -56,7 +56,7 @@ fn open(fair: bool) -> (Database, Arc<Leader>) {
     leader.path.set_numbering(|sequence| (TransactionId { origin: 5, sequence }, 1));
     leader.path.decide_with(move |submission| {
         deciding.certify(submission).map_err(Refusal::into_commit_error)?;
-        Ok(quorate_doubles::apply(&deciding.database, submission))
+        Ok(quorate_kit::doubles::apply(&deciding.database, submission))
     });
     database
         .transact(Isolation::Snapshot, |tx| {

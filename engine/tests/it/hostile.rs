@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use crate::support::Random;
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Handle, ImageError, Index, Isolation,
     Submission, Tail, TransactionId, WriteSet,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Reference, Value};
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use crate::support::{Random, captured};
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Database, DatabaseParams, Handle, ImageBuilder, ImageError, Index, Isolation,
     Malformed, Refusal, Submission, Tail, Transaction, TransactionId,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "

@@ -3,10 +3,10 @@
 //! One database commits alone. Its write sets also go to a node that sends patches, and to a node
 //! that sends whole images, as beside the first release.
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Database, DatabaseParams, Handle, Index, Isolation, Transaction, WriteSet,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::Writer;
 use quorate_schema::{Dictionary, MAX_VARIABLE_BYTES, Value};
 

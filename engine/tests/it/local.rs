@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, Barrier};
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, CommitError, Connection, Database, DatabaseParams, Error, Handle, Isolation,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, BeginError, CommitError, Connection, Database, DatabaseParams, Error, Isolation,
     Transaction,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::{Dictionary, Value};
 
 use crate::support::captured;

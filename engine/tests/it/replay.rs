@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use crate::support::captured;
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Index, Isolation, Refusal, Submission, Tail,
     TransactionId,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
 const DDL: &str = "declare database again;

@@ -8,8 +8,8 @@ use quorate_cluster::replica::{Provenance, Replica, ReplicaSettings, origin_of};
 use quorate_cluster::storage::Past;
 use quorate_cluster::wire::Stamp;
 use quorate_consensus::Identity;
-use quorate_doubles::Capture;
 use quorate_engine::{Connection, Database, DatabaseParams, Index};
+use quorate_kit::doubles::Capture;
 use quorate_schema::Dictionary;
 
 use crate::bugs::Planted;

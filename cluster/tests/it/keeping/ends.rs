@@ -17,9 +17,9 @@ use quorate_cluster::{
     StoppedNode,
 };
 use quorate_consensus::{Identity, NodeId};
-use quorate_doubles::overwrite_state;
 use quorate_durable::DurableError;
 use quorate_engine::DatabaseParams;
+use quorate_kit::doubles::overwrite_state;
 use quorate_log::LogError;
 
 const ALL: [usize; 3] = [0, 1, 2];

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_doubles::Capture;
 use quorate_engine::{Database, DatabaseParams, TransactionId};
+use quorate_kit::doubles::Capture;
 use quorate_schema::Dictionary;
 
 /// Opens a database on a [`Capture`] with a low water mark that trails the sequence by 20.

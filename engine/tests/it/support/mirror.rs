@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Database, DatabaseParams, Event, EventKind, Handle, Index, Interest, Isolation, Lagged,
     Record, Subscription, Tail, Transaction,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
 use super::Random;

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_doubles::Capture;
 use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Handle, Index, Isolation, Outcome,
     Refusal, Submission, Tail, WriteSet,
 };
+use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Value};
 

@@ -12,12 +12,12 @@ use quorate_cluster::{
     NodeInfo, OutcomeError, Procedures,
 };
 use quorate_consensus::Identity;
-use quorate_doubles::Capture;
 use quorate_durable::Disks;
 use quorate_engine::{
     Access, Acknowledged, CommitError, Connection, Database, DatabaseParams, Index, Isolation,
     Outcome, TransactionId,
 };
+use quorate_kit::doubles::Capture;
 use quorate_log::Params;
 use quorate_schema::{Dictionary, Value};
 
