@@ -218,8 +218,8 @@ impl AdminClient {
         addr: &str,
         timeout: Duration,
         credentials: &Credentials,
-        wanted: u8,
-    ) -> Result<(Self, u8), AdminClientError> {
+        wanted: u64,
+    ) -> Result<(Self, u64), AdminClientError> {
         let (tls, secrets) = credentials.load()?;
         let timeout = timeout.max(Duration::from_millis(1));
         let deadline = Instant::now() + timeout;
@@ -260,8 +260,8 @@ impl AdminClient {
         mut self,
         secrets: &Secrets,
         other_user: Option<io::Error>,
-        wanted: u8,
-    ) -> Result<(Self, u8), AdminClientError> {
+        wanted: u64,
+    ) -> Result<(Self, u64), AdminClientError> {
         let mut hello = Writer::new();
         let usual = AdminHello::new(secrets.offer());
         AdminHello { reads: usual.reads | wanted, ..usual }.encode(&mut hello);
@@ -290,7 +290,7 @@ impl AdminClient {
                 }
                 self.node = welcome.node;
                 self.connection_epoch = welcome.connection_epoch;
-                Ok((self, reader.u8().unwrap_or(0)))
+                Ok((self, AdminWelcome::decode_granted(&mut reader)))
             }
             Kind::Reject => {
                 let reason = self.decoded(decode_reject(&mut reader))?;

@@ -14,8 +14,7 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, READS_AUTOIDS, VERSION, VERSION_MIN, Welcome,
-    encode_reject,
+    Card, FrameWriter, Hello, Kind, READS, VERSION, VERSION_MIN, Welcome, encode_reject,
 };
 
 impl Transport {
@@ -105,7 +104,7 @@ impl Transport {
     fn welcome(&mut self, token: Token, hello: &Hello, version: u16) {
         let epoch = self.next_random();
         let card = self.settings.card;
-        let (reads, provenance) = (READS | READS_AUTOIDS, Some(self.provenance));
+        let (reads, provenance) = (READS, Some(self.provenance));
         let (connection_epoch, segment_bytes) = (epoch, self.segment_bytes);
         let welcome = Welcome { version, card, connection_epoch, reads, provenance, segment_bytes };
         let mut frame = FrameWriter::new();

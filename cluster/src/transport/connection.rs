@@ -37,7 +37,7 @@ pub(super) struct Connection {
     /// The caller's address, if the connection was accepted.
     pub(super) caller: Caller,
     /// The other side's capabilities, from its handshake.
-    pub(super) reads: u8,
+    pub(super) reads: u64,
     /// The challenge sent on an accepted connection: checks the proofs, then seals the answer.
     pub(super) called: Option<Box<Called>>,
     /// The connection epoch agreed in the handshake; 0 before.

@@ -192,7 +192,7 @@ impl Transport {
         let node = self.settings.card.identity.node;
         let mut frame = FrameWriter::new();
         AdminWelcome { version, node, connection_epoch }.encode(frame.writer());
-        frame.writer().u8(READS_GUESTS);
+        AdminWelcome::encode_granted(READS_GUESTS, frame.writer());
         self.queue(token, Kind::AdminWelcome, frame);
         let (mut socket, incoming, outgoing) = self.connections.remove(&token)?.into_parts();
         // If that fails, the listener gets events of a token that it ignores.

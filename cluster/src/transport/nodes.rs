@@ -151,7 +151,7 @@ impl Transport {
     }
 
     /// The capabilities from a node's handshake; 0 while it is not connected.
-    pub(crate) fn reads(&self, node: NodeId) -> u8 {
+    pub(crate) fn reads(&self, node: NodeId) -> u64 {
         let link = self.links.get(node.0 as usize).filter(|link| link.up);
         let token = link.and_then(|link| link.tokens[0]);
         token.map_or(0, |token| self.connections[&token].reads)

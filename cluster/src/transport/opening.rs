@@ -18,7 +18,7 @@ use super::users::check_peer;
 use super::{NEVER, Transport};
 use crate::replica::Channel;
 use crate::secret::Calling;
-use crate::wire::{FrameWriter, Hello, Kind, READS_AUTOIDS};
+use crate::wire::{FrameWriter, Hello, Kind};
 
 /// How many connections are accepted before the open ones get their turn. A caller that sends its
 /// hello at once is read before enough later callers arrive to displace it.
@@ -130,8 +130,7 @@ impl Transport {
         let secrets = &self.settings.secrets;
         let (offer, provenance) = (secrets.offer(), Some(self.provenance));
         let hello = Hello::new(self.settings.card, route.node, route.channel);
-        let (reads, segment_bytes) = (hello.reads | READS_AUTOIDS, self.segment_bytes);
-        let hello = Hello { reads, offer, provenance, segment_bytes, ..hello };
+        let hello = Hello { offer, provenance, segment_bytes: self.segment_bytes, ..hello };
         let mut frame = FrameWriter::new();
         hello.encode(frame.writer());
         let calling = Box::new(Calling::new(secrets, frame.short_payload()));

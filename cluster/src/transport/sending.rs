@@ -14,8 +14,8 @@ use super::state::State;
 use super::{Transport, protocol};
 use crate::replica::{Channel, PeerMessage};
 use crate::wire::{
-    Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_AUTOIDS,
-    READS_COMPRESSED, READS_DISKS, READS_HEALTH, Stamp, encode_for,
+    Card, Checkup, FrameWriter, Kind, LONG_PAYLOAD_BYTES, PAYLOAD_BYTES_MAX, READS_COMPRESSED,
+    READS_DISKS, READS_HEALTH, READS_WORKING, Stamp, encode_for,
 };
 
 impl Transport {
@@ -34,9 +34,8 @@ impl Transport {
         if matches!(message, PeerMessage::DiskTrouble(_)) && connection.reads & READS_DISKS == 0 {
             return;
         }
-        // These messages came with the same release as early autoids.
         let is_new = matches!(message, PeerMessage::Working | PeerMessage::Ranks { .. });
-        if is_new && connection.reads & READS_AUTOIDS == 0 {
+        if is_new && connection.reads & READS_WORKING == 0 {
             return;
         }
         let mut frame = FrameWriter::new();

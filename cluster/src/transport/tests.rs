@@ -565,7 +565,7 @@ fn a_link_that_names_a_closed_connection_breaks_the_invariants() {
 
 impl Transport {
     /// Acts as if a connected node had announced these capabilities.
-    pub(crate) fn pretend_reads(&mut self, node: NodeId, reads: u8) {
+    pub(crate) fn pretend_reads(&mut self, node: NodeId, reads: u64) {
         for token in self.links[node.0 as usize].tokens.iter().flatten() {
             self.connections.get_mut(token).unwrap().reads = reads;
         }

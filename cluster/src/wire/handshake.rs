@@ -5,6 +5,10 @@
 //! [`RejectReason`]. The dialer then sends a ping with the welcome's connection epoch, which shows
 //! that the hello was no replay. After that, messages flow. The transport decides whether to
 //! welcome a dialer; this module only defines the messages and their bytes.
+//!
+//! Each side names its *capabilities*, the messages that it reads, as 64 flags. Version 0.1.0 has
+//! room for eight, in a byte in the middle of the message, and ignores the message's end. So the
+//! other flags stand at the end. A new capability takes the next free bit.
 
 use quorate_consensus::{Identity, NodeId};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -20,48 +24,54 @@ use crate::replica::{Channel, Provenance, Trust};
 const MAGIC: u64 = u64::from_le_bytes(*b"QUORATE1");
 
 /// Capability: the program reads compressed messages. A peer without it is never sent one.
-pub const READS_COMPRESSED: u8 = 1;
+pub const READS_COMPRESSED: u64 = 1;
 
 /// Capability: the program reads refusals that name the commit that a transaction lost to. A peer
 /// without it is sent a plain conflict.
-pub const READS_LOSSES: u8 = 2;
+pub const READS_LOSSES: u64 = 2;
 
 /// Capability: the program reads a refusal for a missing secret, and whether a node is insecure. A
 /// peer without it is sent neither.
-pub const READS_SECRETS: u8 = 4;
+pub const READS_SECRETS: u64 = 4;
 
 /// Capability: the program reads reports that a node's disk accepts no writes for now. A peer
 /// without it is not sent them.
-pub const READS_DISKS: u8 = 8;
+pub const READS_DISKS: u64 = 8;
 
 /// Capability: the program reads calls with their own size limit. A peer without it is sent only
 /// calls within the default limit.
-pub const READS_CALL_LIMITS: u8 = 16;
+pub const READS_CALL_LIMITS: u64 = 16;
 
 /// Capability: the program reads the health of nodes. A peer without it is sent neither health
 /// checks nor their results.
-pub const READS_HEALTH: u8 = 32;
+pub const READS_HEALTH: u64 = 32;
 
 /// Capability: the program reads write sets that carry only the changed bytes of a large record. A
 /// node writes them only if all other nodes are connected and have this capability.
-pub const READS_PATCHES: u8 = 64;
+pub const READS_PATCHES: u64 = 64;
 
 /// In an admin hello: the caller is a guest. After the welcome: the node serves the caller as a
 /// guest. A node of the first release omits the flag, and welcomes the guest as an operator.
-pub const READS_GUESTS: u8 = 128;
+pub const READS_GUESTS: u64 = 128;
 
-/// Capability of a node: it reads write sets that reserve autoids, or whose new records have theirs
-/// already. Only nodes' hellos and welcomes have it, so it can share the bit of [`READS_GUESTS`].
-pub const READS_AUTOIDS: u8 = 128;
+/// Capability: the program reads write sets that reserve autoids, or whose new records have theirs
+/// already.
+pub const READS_AUTOIDS: u64 = 1 << 8;
+
+/// Capability: the program reads a peer's word that it is at long work, and its view of the ranks.
+/// A peer without it is sent neither.
+pub const READS_WORKING: u64 = 1 << 9;
 
 /// The capabilities that this program has as a node and as an operator.
-pub const READS: u8 = READS_COMPRESSED
+pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
     | READS_SECRETS
     | READS_DISKS
     | READS_CALL_LIMITS
     | READS_HEALTH
-    | READS_PATCHES;
+    | READS_PATCHES
+    | READS_AUTOIDS
+    | READS_WORKING;
 
 /// A node's description of itself in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +103,7 @@ pub struct Hello {
     /// The channel that the connection will carry.
     pub channel: Channel,
     /// The sender's capabilities beyond the first release: flags such as [`READS_COMPRESSED`].
-    pub reads: u8,
+    pub reads: u64,
     /// Present if the dialer has a secret.
     pub offer: Option<Offer>,
     /// The state that the sender started with; the first release does not send it.
@@ -112,7 +122,7 @@ pub struct Welcome {
     /// Random bits that every frame of this connection carries from now on.
     pub connection_epoch: u64,
     /// The sender's capabilities beyond the first release: flags such as [`READS_COMPRESSED`].
-    pub reads: u8,
+    pub reads: u64,
     /// The state that the sender started with; the first release does not send it.
     pub provenance: Option<Provenance>,
     /// The size limit of the sender's segment, bytes; 0 if not given.
@@ -151,10 +161,9 @@ impl Hello {
         self.card.encode(writer);
         self.to.encode(writer);
         self.channel.encode(writer);
-        writer.u8(self.reads);
+        encode_reads(self.reads, writer);
         encode_offer(self.offer, writer);
-        encode_provenance(self.provenance, writer);
-        encode_segment(self.segment_bytes, writer);
+        encode_tail(self.provenance, self.segment_bytes, self.reads, writer);
     }
 
     /// Reads a hello. A later version may append fields, which stay unread.
@@ -162,7 +171,7 @@ impl Hello {
         if reader.u64()? != MAGIC {
             return Err(reader.malformed("a hello starts with QUORATE1"));
         }
-        Ok(Self {
+        let hello = Self {
             version_min: reader.u16()?,
             version_max: reader.u16()?,
             card: Card::decode(reader)?,
@@ -172,7 +181,8 @@ impl Hello {
             offer: decode_offer(reader)?,
             provenance: decode_provenance(reader)?,
             segment_bytes: decode_segment(reader),
-        })
+        };
+        Ok(Self { reads: hello.reads | decode_more_reads(reader), ..hello })
     }
 }
 
@@ -182,9 +192,8 @@ impl Welcome {
         writer.u16(self.version);
         self.card.encode(writer);
         writer.u64(self.connection_epoch);
-        writer.u8(self.reads);
-        encode_provenance(self.provenance, writer);
-        encode_segment(self.segment_bytes, writer);
+        encode_reads(self.reads, writer);
+        encode_tail(self.provenance, self.segment_bytes, self.reads, writer);
     }
 
     /// Reads a welcome.
@@ -197,6 +206,7 @@ impl Welcome {
         let connection_epoch = reader.u64()?;
         let (reads, provenance) = (decode_reads(reader), decode_provenance(reader)?);
         let segment_bytes = decode_segment(reader);
+        let reads = reads | decode_more_reads(reader);
         Ok(Self { version, card, connection_epoch, reads, provenance, segment_bytes })
     }
 }
@@ -237,28 +247,80 @@ pub fn decode_reject(reader: &mut Reader<'_>) -> Result<RejectReason, Malformed>
     RejectReason::decode(reader)
 }
 
-/// A peer that sends no capabilities has none.
-pub(super) fn decode_reads(reader: &mut Reader<'_>) -> u8 {
-    reader.u8().unwrap_or(0)
+/// Appends the eight capabilities that version 0.1.0 knows.
+pub(super) fn encode_reads(reads: u64, writer: &mut Writer) {
+    writer.u8(reads as u8);
 }
 
-fn encode_provenance(provenance: Option<Provenance>, writer: &mut Writer) {
-    if let Some(provenance) = provenance {
-        provenance.encode(writer);
+/// A peer that sends no capabilities has none.
+pub(super) fn decode_reads(reader: &mut Reader<'_>) -> u64 {
+    reader.u8().map_or(0, u64::from)
+}
+
+/// Appends the later capabilities, if there are any.
+pub(super) fn encode_more_reads(reads: u64, writer: &mut Writer) {
+    if reads >> 8 != 0 {
+        writer.u64(reads >> 8);
     }
+}
+
+pub(super) fn decode_more_reads(reader: &mut Reader<'_>) -> u64 {
+    reader.u64().unwrap_or(0) << 8
+}
+
+/// Appends the fields that older programs leave out. They have no tags, so a field is sent only
+/// with all those before it.
+fn encode_tail(provenance: Option<Provenance>, segment_bytes: u64, reads: u64, out: &mut Writer) {
+    let Some(provenance) = provenance else { return };
+    provenance.encode(out);
+    if segment_bytes != 0 || reads >> 8 != 0 {
+        out.u64(segment_bytes);
+    }
+    encode_more_reads(reads, out);
 }
 
 fn decode_provenance(reader: &mut Reader<'_>) -> Result<Option<Provenance>, Malformed> {
     (reader.remaining() > 0).then(|| Provenance::decode(reader)).transpose()
 }
 
-/// The size follows the provenance, so a node that sends the size must also send the provenance.
-fn encode_segment(segment_bytes: u64, writer: &mut Writer) {
-    if segment_bytes != 0 {
-        writer.u64(segment_bytes);
-    }
-}
-
 fn decode_segment(reader: &mut Reader<'_>) -> u64 {
     reader.u64().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::AdminHello;
+
+    fn written(encode: impl Fn(&mut Writer)) -> Vec<u8> {
+        let mut writer = Writer::new();
+        encode(&mut writer);
+        writer.finish()
+    }
+
+    #[test]
+    fn each_of_64_capabilities_arrives_behind_the_bytes_that_version_0_1_reads() {
+        let (identity, epoch) = (Identity::new(1, 2), Epoch { counter: 3, bits: 4 });
+        let card = Card { identity, nonce: 5, cluster_id: 6, epoch, node_count: 3 };
+        let hello = |reads| Hello { reads, ..Hello::new(card, NodeId(0), Channel::Control) };
+        let welcome = |reads| {
+            let (version, provenance) = (VERSION, Some(Provenance::default()));
+            Welcome { version, card, connection_epoch: 7, reads, provenance, segment_bytes: 0 }
+        };
+        let admin = |reads| AdminHello { reads, ..AdminHello::default() };
+        let all = |reads| {
+            [
+                written(|writer| hello(reads).encode(writer)),
+                written(|writer| welcome(reads).encode(writer)),
+                written(|writer| admin(reads).encode(writer)),
+            ]
+        };
+        for reads in (0..64).map(|bit| 1 << bit | READS_LOSSES) {
+            let (new, old) = (all(reads), all(reads & 0xff));
+            assert!(new.iter().zip(&old).all(|(new, old)| new.starts_with(old)), "{reads:x}");
+            assert_eq!(Hello::decode(&mut Reader::new(&new[0])), Ok(hello(reads)));
+            assert_eq!(Welcome::decode(&mut Reader::new(&new[1])), Ok(welcome(reads)));
+            assert_eq!(AdminHello::decode(&mut Reader::new(&new[2])), Ok(admin(reads)));
+        }
+    }
 }

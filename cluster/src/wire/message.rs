@@ -34,7 +34,7 @@ pub fn encode(message: &PeerMessage, frame: &mut FrameWriter) {
 }
 
 /// As [`encode`], for a peer that announced the capabilities `reads` in its handshake.
-pub fn encode_for(reads: u8, message: &PeerMessage, frame: &mut FrameWriter) {
+pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
     match *message {
         PeerMessage::Refused { id, copy, term, reason } if reads & READS_LOSSES == 0 => {
             let reason = reason.for_first_release();

@@ -27,7 +27,7 @@ pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
 }
 
 /// As [`encode_admin_answer`], for a program that announced the capabilities `reads` in its hello.
-pub fn encode_admin_answer_for(reads: u8, answer: &AdminAnswer, writer: &mut Writer) {
+pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Writer) {
     match answer {
         AdminAnswer::Status(status) if reads & READS_SECRETS == 0 => {
             let mut status = status.clone();

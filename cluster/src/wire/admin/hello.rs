@@ -4,7 +4,9 @@ use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use crate::wire::frame::{VERSION, VERSION_MIN};
-use crate::wire::handshake::{READS, decode_reads};
+use crate::wire::handshake::{
+    READS, decode_more_reads, decode_reads, encode_more_reads, encode_reads,
+};
 use crate::wire::secret::{Offer, decode_offer, encode_offer};
 
 /// First bytes of every [`AdminHello`], "QUORADM1".
@@ -18,7 +20,7 @@ pub struct AdminHello {
     /// The newest protocol version that the program speaks.
     pub version_max: u16,
     /// The program's capabilities beyond the first release.
-    pub reads: u8,
+    pub reads: u64,
     /// Present if the program has a secret.
     pub offer: Option<Offer>,
 }
@@ -58,8 +60,9 @@ impl AdminHello {
         writer.u64(MAGIC);
         writer.u16(self.version_min);
         writer.u16(self.version_max);
-        writer.u8(self.reads);
+        encode_reads(self.reads, writer);
         encode_offer(self.offer, writer);
+        encode_more_reads(self.reads, writer);
     }
 
     /// Reads a hello. A later version may append fields, which stay unread.
@@ -68,8 +71,8 @@ impl AdminHello {
             return Err(reader.malformed("an admin hello starts with QUORADM1"));
         }
         let (version_min, version_max) = (reader.u16()?, reader.u16()?);
-        let reads = decode_reads(reader);
-        Ok(Self { version_min, version_max, reads, offer: decode_offer(reader)? })
+        let (reads, offer) = (decode_reads(reader), decode_offer(reader)?);
+        Ok(Self { version_min, version_max, reads: reads | decode_more_reads(reader), offer })
     }
 }
 
@@ -79,6 +82,17 @@ impl AdminWelcome {
         writer.u16(self.version);
         writer.u32(self.node.0);
         writer.u64(self.connection_epoch);
+    }
+
+    /// Appends the node's answer to a hello's wishes, such as `READS_GUESTS`, after the welcome.
+    pub(crate) fn encode_granted(granted: u64, writer: &mut Writer) {
+        encode_reads(granted, writer);
+        encode_more_reads(granted, writer);
+    }
+
+    /// Reads that answer; nothing is granted if it is missing.
+    pub(crate) fn decode_granted(reader: &mut Reader<'_>) -> u64 {
+        decode_reads(reader) | decode_more_reads(reader)
     }
 
     /// Reads a welcome.

@@ -150,7 +150,7 @@ fn old_hello(node: u32) -> Vec<u8> {
     let hello = Hello { provenance, ..Hello::new(card, NodeId(0), Channel::Control) };
     let mut bytes = written(&hello);
     bytes.pop();
-    assert_eq!(bytes.pop(), Some(READS));
+    assert_eq!(bytes.pop(), Some(READS as u8));
     [&bytes[..], &[1]].concat()
 }
 

@@ -41,6 +41,7 @@ proptest! {
         // A node that sends its segment's size also sends its provenance.
         let segment_bytes = provenance.map_or(0, |_| segment_bytes);
         let hello = Hello { provenance, segment_bytes, ..Hello::new(card, NodeId(to), channel) };
+        let hello = Hello { reads: provenance.map_or(READS_COMPRESSED, |_| hello.reads), ..hello };
         let mut writer = Writer::new();
         hello.encode(&mut writer);
         prop_assert_eq!(Hello::decode(&mut Reader::new(writer.as_slice())).unwrap(), hello);
