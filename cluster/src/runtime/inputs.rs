@@ -78,9 +78,8 @@ impl Runtime {
     }
 
     fn command(&mut self, now: Ticks, command: Command) {
-        match command {
-            Command::Submit(..) => self.linger.came_back(),
-            _ => self.lone.disturbed(),
+        if !matches!(command, Command::Submit(..)) {
+            self.lone.disturbed();
         }
         let input = match command {
             Command::Submit(submission, options, slot) => {

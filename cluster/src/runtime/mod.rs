@@ -12,29 +12,22 @@
 //!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
-//! answered. While the loop waits for sockets, a client can do a part of a turn; see [`idle`].
-//! Under load threads avoid waking each other; see [`linger`], [`lease`] and [`cohort`].
+//! answered. While the loop waits for sockets, a client can do a part of a turn; see [`wakeups`].
 //!
 //! The steps of a turn live in modules of their own: [`inputs`] feeds the replica, [`outputs`]
 //! carries out its outputs, and [`waiting`] answers the clients.
 
 mod admin;
-mod arrivals;
-mod backoff;
 mod callbacks;
 mod calls;
 mod checkups;
-mod cohort;
 mod command;
 mod delivery;
 mod ending;
 mod guests;
 mod headway;
-mod idle;
 mod inputs;
 mod keeper;
-mod lease;
-mod linger;
 mod memory;
 mod outputs;
 #[cfg(test)]
@@ -49,6 +42,7 @@ mod start;
 mod status;
 mod status_log;
 mod waiting;
+mod wakeups;
 mod whereabouts;
 mod worker;
 
@@ -67,7 +61,6 @@ use crate::event::NodeInfo;
 use crate::replica::{Input, Output, Replica};
 use crate::transport::Transport;
 use admin::AdminRequests;
-use arrivals::ArrivalBatcher;
 use callbacks::Question;
 use calls::Runner;
 use checkups::Checkups;
@@ -76,11 +69,12 @@ use delivery::Delivery;
 use ending::EndSlot;
 use guests::Guests;
 use keeper::Keeper;
-use lease::Lone;
-use linger::Linger;
 use preparer::Preparer;
 use status_log::StatusLog;
 use waiting::Waiting;
+use wakeups::arrivals::ArrivalBatcher;
+use wakeups::lease::Lone;
+use wakeups::linger::Linger;
 use worker::Worker;
 
 pub(crate) use settings::bind;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome};
 
-use super::cohort::Cohort;
+use super::wakeups::cohort::Cohort;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
 use crate::transport::Waker;
@@ -116,7 +116,7 @@ impl CommitTicket for CommitSlot {
 mod tests {
     use std::thread;
 
-    use super::super::cohort::Cohorts;
+    use super::super::wakeups::cohort::Cohorts;
     use super::*;
 
     #[test]

@@ -130,7 +130,6 @@ impl Runtime {
         }
         if let Some((_, first, _)) = commits.first() {
             self.lone.answered(commits.len() == 1 && !self.waiting.has_commits(), first.since, now);
-            self.linger.answered(commits.len());
             self.shared.complete(commits);
         }
         self.shared.complete_calls(calls);

@@ -58,8 +58,8 @@ pub const READS_GUESTS: u64 = 128;
 /// already.
 pub const READS_AUTOIDS: u64 = 1 << 8;
 
-/// Capability: the program reads a peer's word that it is at long work, and its view of the ranks.
-/// A peer without it is sent neither.
+/// Capability: the program reads that the leader is busy with a large item, and the ranks of a node
+/// without a leader. A peer without it is sent neither.
 pub const READS_WORKING: u64 = 1 << 9;
 
 /// The capabilities that this program has as a node and as an operator.

@@ -12,8 +12,8 @@ use quorate_engine::{
 };
 
 use super::super::command::Command;
-use super::super::lease::LoneTicket;
 use super::super::slot::{CommitResult, CommitSlot, Slot};
+use super::super::wakeups::lease::LoneTicket;
 use super::super::worker::STEP_US;
 use super::{Absent, Inbox, Shared, Stage};
 use crate::limits::WRITE_SET_BYTES_MAX;

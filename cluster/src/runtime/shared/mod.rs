@@ -26,10 +26,10 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_engine::CommitError;
 
 use super::admin::AdminReply;
-use super::cohort::Cohorts;
 use super::command::Command;
-use super::idle::IdleRuntime;
-use super::lease::Lease;
+use super::wakeups::cohort::Cohorts;
+use super::wakeups::idle::IdleRuntime;
+use super::wakeups::lease::Lease;
 use crate::admin::{AdminAnswer, AdminError};
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
@@ -265,11 +265,8 @@ impl Shared {
         inbox.cohorts.close();
     }
 
-    /// True if the inbox has this many commits and at least one, or any other command.
-    pub(super) fn has_commands(&self, commits: usize) -> bool {
-        let commands = &self.inbox.lock().commands;
-        let is_other = |command: &Command| !matches!(command, Command::Submit(..));
-        commands.len() >= commits.max(1) || commands.iter().any(is_other)
+    pub(super) fn has_commands(&self) -> bool {
+        !self.inbox.lock().commands.is_empty()
     }
 
     /// Makes the awake listener wait until `count` commands are there, or `limit` is over.

@@ -13,21 +13,25 @@ const MEMBERS_MAX: usize = 32;
 /// Where clients sleep. The locks are the standard library's, since its condition variable wakes
 /// all sleepers with one system call; that of `parking_lot` makes one call for each.
 #[derive(Debug, Default)]
-pub(super) struct Cohort {
+pub(in crate::runtime) struct Cohort {
     sleepers: Mutex<usize>,
     answered: Condvar,
 }
 
 /// The cohort that new requests join.
 #[derive(Debug, Default)]
-pub(super) struct Cohorts {
+pub(in crate::runtime) struct Cohorts {
     open: Option<Arc<Cohort>>,
     members: usize,
 }
 
 impl Cohort {
     /// Sleeps until `is_answered`, or for `limit`. [`Cohort::wake`] must follow each answer.
-    pub(super) fn sleep(&self, is_answered: impl Fn() -> bool, limit: Option<Duration>) {
+    pub(in crate::runtime) fn sleep(
+        &self,
+        is_answered: impl Fn() -> bool,
+        limit: Option<Duration>,
+    ) {
         // The answer is checked under the lock, which `wake` takes after the answer is there.
         let mut sleepers = self.sleepers();
         *sleepers += 1;
@@ -44,7 +48,7 @@ impl Cohort {
         *sleepers -= 1;
     }
 
-    pub(super) fn wake(&self) {
+    pub(in crate::runtime) fn wake(&self) {
         let has_sleepers = *self.sleepers() > 0;
         if has_sleepers {
             self.answered.notify_all();
@@ -58,7 +62,7 @@ impl Cohort {
 
 impl Cohorts {
     /// The cohort of a new request.
-    pub(super) fn join(&mut self) -> Arc<Cohort> {
+    pub(in crate::runtime) fn join(&mut self) -> Arc<Cohort> {
         if self.members >= MEMBERS_MAX {
             self.close();
         }
@@ -67,7 +71,7 @@ impl Cohorts {
     }
 
     /// Later requests belong to another cohort.
-    pub(super) fn close(&mut self) {
+    pub(in crate::runtime) fn close(&mut self) {
         *self = Self::default();
     }
 }

@@ -11,14 +11,14 @@
 //! answer goes to fewer clients, and that many are expected then. After each useless wait twice as
 //! many chances to wait are skipped, so that clients with other work in between hardly notice.
 //!
-//! A listener that [lingers](super::linger) has waited for them already, without a timer.
+//! A listener that [lingers](super::linger) does not wait here: it keeps the window open instead.
 
 use std::time::Duration;
 
 use quorate_consensus::Ticks;
 
-use super::Runtime;
-use super::command::Command;
+use crate::runtime::Runtime;
+use crate::runtime::command::Command;
 
 /// How long to wait for the others. Timers of operating systems are late by about as much again.
 const WAIT: Duration = Duration::from_micros(40);
@@ -28,13 +28,13 @@ const PASSED_OVER_MAX: u32 = 63;
 
 /// Predicts how many clients will return together.
 #[derive(Debug, Default)]
-pub(super) struct ArrivalBatcher {
+pub(in crate::runtime) struct ArrivalBatcher {
     /// How many clients were answered together last.
-    pub(super) answered: usize,
+    pub(in crate::runtime) answered: usize,
     /// How many chances to wait were skipped after the last useless wait.
     pause: u32,
     /// How many of them are left.
-    pub(super) left: u32,
+    pub(in crate::runtime) left: u32,
 }
 
 impl ArrivalBatcher {
@@ -57,7 +57,7 @@ impl ArrivalBatcher {
 
 impl Runtime {
     /// Waits briefly for the requests that are about to arrive, so that all are sent together.
-    pub(super) fn wait_for_batch(&mut self, now: Ticks) {
+    pub(in crate::runtime) fn wait_for_batch(&mut self, now: Ticks) {
         let asked = self.commands.len();
         if self.linger.is_on || !self.is_idle() || !self.arrivals.expects_more_than(asked) {
             return;

@@ -31,8 +31,8 @@ use parking_lot::{Condvar, Mutex};
 use quorate_engine::CommitTicket;
 
 use super::backoff::{Backoff, Rest};
-use super::slot::{CommitResult, CommitSlot};
-use super::{Runtime, Shared};
+use crate::runtime::slot::{CommitResult, CommitSlot};
+use crate::runtime::{Runtime, Shared};
 
 /// How many lone commits must follow each other before the sockets are lent.
 const STREAK: u32 = 8;
@@ -55,14 +55,14 @@ const SPIN: Duration = Duration::from_micros(100);
 
 /// Until when the sockets are lent, if they are.
 #[derive(Debug, Default)]
-pub(super) struct Lease {
+pub(in crate::runtime) struct Lease {
     until: Mutex<Option<Instant>>,
     recalled: Condvar,
 }
 
 /// The runtime's memory of its lone client.
 #[derive(Debug, Default)]
-pub(super) struct Lone {
+pub(in crate::runtime) struct Lone {
     /// How many lone commits followed each other, and when the last was answered.
     streak: u32,
     answered_at: Option<Instant>,
@@ -74,9 +74,9 @@ pub(super) struct Lone {
 }
 
 /// The ticket of a commit that was sent while the sockets were lent.
-pub(super) struct LoneTicket {
-    pub(super) slot: Arc<CommitSlot>,
-    pub(super) shared: Arc<Shared>,
+pub(in crate::runtime) struct LoneTicket {
+    pub(in crate::runtime) slot: Arc<CommitSlot>,
+    pub(in crate::runtime) shared: Arc<Shared>,
 }
 
 impl Lease {
@@ -84,7 +84,7 @@ impl Lease {
         *self.until.lock() = Some(Instant::now() + TERM);
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    pub(in crate::runtime) fn is_running(&self) -> bool {
         self.until.lock().is_some()
     }
 
@@ -96,14 +96,14 @@ impl Lease {
     }
 
     /// Ends the lease, if there is one.
-    pub(super) fn recall(&self) {
+    pub(in crate::runtime) fn recall(&self) {
         if self.until.lock().take().is_some() {
             self.recalled.notify_one();
         }
     }
 
     /// The listener sleeps until the lease has expired or is recalled.
-    pub(super) fn wait_for_end(&self) {
+    pub(in crate::runtime) fn wait_for_end(&self) {
         let mut until = self.until.lock();
         while let Some(end) = until.filter(|end| Instant::now() < *end) {
             self.recalled.wait_until(&mut until, end);
@@ -114,19 +114,19 @@ impl Lease {
 
 impl Lone {
     /// A commit that came at `since` is answered; `is_lone` if no other was under way with it.
-    pub(super) fn answered(&mut self, is_lone: bool, since: Instant, now: Instant) {
+    pub(in crate::runtime) fn answered(&mut self, is_lone: bool, since: Instant, now: Instant) {
         let follows = self.answered_at.replace(now).is_some_and(|last| since <= last + PAUSE_MAX)
             && now - since <= TERM / 2;
         self.streak = if is_lone && follows { self.streak.saturating_add(1) } else { 0 };
     }
 
     /// Ends the streak, because a command other than a commit arrived.
-    pub(super) fn disturbed(&mut self) {
+    pub(in crate::runtime) fn disturbed(&mut self) {
         self.streak = 0;
     }
 
     /// True if the listener is to lend the sockets now.
-    pub(super) fn begins_lease(&mut self) -> bool {
+    pub(in crate::runtime) fn begins_lease(&mut self) -> bool {
         if self.streak < STREAK {
             return false;
         }
@@ -137,7 +137,7 @@ impl Lone {
     }
 
     /// The lease ended at `ended_at`, and the listener has the runtime back `now`.
-    pub(super) fn lease_ended(&mut self, ended_at: Instant, now: Instant) {
+    pub(in crate::runtime) fn lease_ended(&mut self, ended_at: Instant, now: Instant) {
         self.rest.waited(ended_at, now, LATE);
         if let Some(served) = self.served.take() {
             self.leases.tried(served < SERVED_LEAST);
@@ -148,7 +148,7 @@ impl Lone {
 
 impl Runtime {
     /// Prepares the lease that [`Lone::begins_lease`] granted. The listener lends the runtime next.
-    pub(super) fn begin_lease(&mut self) {
+    pub(in crate::runtime) fn begin_lease(&mut self) {
         self.linger.is_on = false;
         // Before the listener counts as asleep: a thread that wakes it must find the lease.
         self.shared.lease.begin();
@@ -232,10 +232,10 @@ mod tests {
     use quorate_engine::Isolation;
     use quorate_schema::Value;
 
-    use super::super::command::Command;
-    use super::super::pair::Pair;
-    use super::super::slot::Slot;
     use super::*;
+    use crate::runtime::command::Command;
+    use crate::runtime::pair::Pair;
+    use crate::runtime::slot::Slot;
 
     /// How many leases `commits` lone commits get, with this pause before each. No lease is used.
     fn leases(lone: &mut Lone, commits: u32, pause: Duration) -> usize {

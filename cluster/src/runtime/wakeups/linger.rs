@@ -5,10 +5,9 @@
 //! clients. So it polls its sockets and its inbox for [`LIMIT`] at most, and yields the processor
 //! before each poll: clients, and other nodes on this machine, run first.
 //!
-//! An awake listener also needs no timer to wait for some microseconds. It leaves commits in the
-//! inbox until all clients that were answered together are back. As a leader it keeps a short
-//! window open until the clients of the last window are back, so that all of them share a round
-//! trip.
+//! An awake listener also needs no timer to wait for some microseconds. As a leader it keeps a
+//! short window open until the clients of the last window are back, so that all of them share a
+//! round trip.
 //!
 //! Three rules turn this off where it does not pay:
 //!
@@ -20,8 +19,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Runtime;
 use super::backoff::{Backoff, Rest};
+use crate::runtime::Runtime;
 
 /// How long the listener looks for work before it sleeps, and how long it keeps a window open.
 const LIMIT: Duration = Duration::from_micros(150);
@@ -37,12 +36,9 @@ const LATE: Duration = Duration::from_millis(1);
 
 /// Whether lingering pays. It reads no clock.
 #[derive(Debug, Default)]
-pub(super) struct Linger {
+pub(in crate::runtime) struct Linger {
     /// The listener itself does this turn, and may linger after it.
-    pub(super) is_on: bool,
-    /// How many clients got the answers to their commits last, and have not sent the next ones.
-    away: usize,
-    gathers: Backoff,
+    pub(in crate::runtime) is_on: bool,
     /// How many transactions were applied at the last look, and when that number last grew.
     applied: u64,
     applied_at: Option<Instant>,
@@ -56,7 +52,7 @@ pub(super) struct Linger {
 
 impl Linger {
     /// A turn begins, and `applied` transactions were applied before it.
-    pub(super) fn begin_turn(&mut self, applied: u64, now: Instant) {
+    pub(in crate::runtime) fn begin_turn(&mut self, applied: u64, now: Instant) {
         let is_warm = self.applied_at.is_some_and(|at| now - at <= WARM);
         if std::mem::replace(&mut self.applied, applied) != applied {
             self.applied_at = Some(now);
@@ -66,26 +62,6 @@ impl Linger {
             self.streak = 0;
         }
         self.is_on = self.streak >= STREAK && !self.rest.lasts_at(now) && self.waits.may_try();
-    }
-
-    /// This many commits were answered together.
-    pub(super) fn answered(&mut self, count: usize) {
-        self.away = if count > 1 && self.gathers.may_try() { count } else { 0 };
-    }
-
-    /// The listener has taken a commit.
-    pub(super) fn came_back(&mut self) {
-        self.away = self.away.saturating_sub(1);
-    }
-
-    /// The listener left commits in the inbox for others to join them.
-    fn gathered(&mut self, in_vain: bool) {
-        if self.away > 1 {
-            self.gathers.tried(in_vain);
-        }
-        if in_vain {
-            self.away = 0;
-        }
     }
 
     /// The listener lingered from `start` until `now`.
@@ -111,20 +87,20 @@ impl Linger {
 
 impl Runtime {
     /// Tells the replica whether to keep a short window open. Every turn calls this before its end.
-    pub(super) fn decide_on_window(&mut self) {
+    pub(in crate::runtime) fn decide_on_window(&mut self) {
         let is_short = self.replica.has_short_window();
         let is_kept = self.linger.keeps_window_open(is_short, Instant::now);
         self.replica.keep_window_open(is_kept);
     }
 
     /// True while a window is kept open: the listener must not sleep then.
-    pub(super) fn is_filling(&self) -> bool {
+    pub(in crate::runtime) fn is_filling(&self) -> bool {
         self.linger.filling_since.is_some()
     }
 
     /// Polls for work without sleeping, if that pays. True if there is work: the sockets have then
     /// been polled as by any wait.
-    pub(super) fn linger(&mut self) -> bool {
+    pub(in crate::runtime) fn linger(&mut self) -> bool {
         let is_on = std::mem::take(&mut self.linger.is_on);
         if !is_on || !self.outputs.is_empty() {
             return false;
@@ -132,20 +108,17 @@ impl Runtime {
         let start = Instant::now();
         let end = self.linger.filling_since.unwrap_or(start) + LIMIT;
         loop {
-            if !self.transport().is_busy() && !self.shared.has_commands(self.linger.away) {
+            if !self.transport().is_busy() && !self.shared.has_commands() {
                 thread::yield_now();
             }
             // If this wait fails, the next wait fails too, and reports it.
             if self.transport().wait(Some(Duration::ZERO)).is_err() {
                 return false;
             }
-            let (are_back, now) = (self.shared.has_commands(self.linger.away), Instant::now());
-            let has_work = are_back || self.transport().has_work();
+            let has_work = self.shared.has_commands() || self.transport().has_work();
+            let now = Instant::now();
             if has_work || now >= end {
-                if are_back || !has_work {
-                    self.linger.gathered(!are_back);
-                }
-                let has_work = has_work || self.is_filling() || self.shared.has_commands(1);
+                let has_work = has_work || self.is_filling();
                 self.linger.waited(start, now, !has_work);
                 return has_work;
             }
@@ -218,19 +191,6 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_do_not_come_back_together_are_seldom_waited_for() {
-        let mut linger = Linger::default();
-        let mut is_waited_for = || {
-            linger.answered(3);
-            let waits = linger.away == 3;
-            linger.gathered(true);
-            waits
-        };
-        assert!(is_waited_for());
-        assert!((0..10_000).filter(|_| is_waited_for()).count() < 25);
-    }
-
-    #[test]
     fn a_window_is_kept_open_for_a_bounded_time_and_only_by_a_lingering_listener() {
         let (mut linger, start) = (Linger::default(), Instant::now());
         assert!(!linger.keeps_window_open(true, || start));
@@ -257,7 +217,7 @@ mod tests {
             tx.commit_async(CommitOptions::default()).unwrap()
         };
         let finish = |runtime: &mut Runtime| {
-            while runtime.waiting.has_commits() || runtime.shared.has_commands(1) {
+            while runtime.waiting.has_commits() || runtime.shared.has_commands() {
                 runtime.turn(runtime.now() + 1).unwrap();
             }
         };

@@ -25,36 +25,36 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_consensus::Ticks;
 
-use super::{Input, Runtime, waiting_failed};
 use crate::error::ClusterError;
+use crate::runtime::{Input, Runtime, waiting_failed};
 
 /// See the module.
 ///
 /// Invariant: it is empty while the listener works, and locked while a client does.
 #[derive(Debug, Default)]
-pub(super) struct IdleRuntime(Mutex<Option<Box<Runtime>>>);
+pub(in crate::runtime) struct IdleRuntime(Mutex<Option<Box<Runtime>>>);
 
 impl IdleRuntime {
-    pub(super) fn put(&self, runtime: Box<Runtime>) {
+    pub(in crate::runtime) fn put(&self, runtime: Box<Runtime>) {
         let before = self.0.lock().replace(runtime);
         assert!(before.is_none(), "two listeners put a runtime here");
     }
 
     /// Takes the runtime, once no client has it. None if a client panicked with it.
-    pub(super) fn take_back(&self) -> Option<Box<Runtime>> {
+    pub(in crate::runtime) fn take_back(&self) -> Option<Box<Runtime>> {
         self.0.lock().take()
     }
 
     /// Handles the waiting commands in the listener's place. False if the listener has to be woken:
     /// the runtime is in use, or there is more work than a client does.
-    pub(super) fn run_for_listener(&self) -> bool {
+    pub(in crate::runtime) fn run_for_listener(&self) -> bool {
         // The first of several clients that return together leaves the work to the listener; see
         // `arrivals`.
         self.borrow(|runtime| runtime.arrivals.answered <= 1 && runtime.run_for_listener())
     }
 
     /// The result of `work` with the runtime; false if another thread has it.
-    pub(super) fn borrow(&self, work: impl FnOnce(&mut Runtime) -> bool) -> bool {
+    pub(in crate::runtime) fn borrow(&self, work: impl FnOnce(&mut Runtime) -> bool) -> bool {
         let Some(mut idle) = self.0.try_lock() else { return false };
         let Some(mut runtime) = idle.take() else { return false };
         let is_done = work(&mut runtime);
@@ -68,7 +68,7 @@ impl Runtime {
     ///
     /// # Errors
     /// [`ClusterError::Panicked`]: a client took it and did not bring it back.
-    pub(super) fn wait_idle(
+    pub(in crate::runtime) fn wait_idle(
         mut self: Box<Self>,
     ) -> Result<(Box<Self>, Result<(), ClusterError>), ClusterError> {
         if self.may_poll() && self.lone.begins_lease() {
@@ -122,20 +122,20 @@ impl Runtime {
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
-pub(super) mod tests {
+pub(in crate::runtime) mod tests {
     use std::thread;
 
     use quorate_consensus::NodeId;
     use quorate_engine::Isolation;
     use quorate_schema::{Dictionary, Value};
 
-    use super::super::command::Command;
-    use super::super::slot::Slot;
     use super::*;
+    use crate::runtime::command::Command;
+    use crate::runtime::slot::Slot;
     use crate::{ClusterNodeParams, ClusterParams, Connection, Database, Freshness};
 
     /// A cluster of one node, whose runtime no thread runs yet.
-    pub(in super::super) fn alone() -> (Database, tempfile::TempDir) {
+    pub(in crate::runtime) fn alone() -> (Database, tempfile::TempDir) {
         let folder = tempfile::tempdir().unwrap();
         let address = format!("unix:{}", folder.path().join("node").display());
         let ddl = "declare database b; class A { unsigned<4> x; list; };";

@@ -1,0 +1,19 @@
+//! The ways in which a busy node avoids waking threads, which costs more than a commit's work.
+//!
+//! | module | while | saves |
+//! | --- | --- | --- |
+//! | [`idle`] | one client is at work | waking the listener to send |
+//! | [`lease`] | one client commits again and again | waking the listener and the client |
+//! | [`linger`] | commits follow each other closely | the listener's sleep, and small windows |
+//! | [`arrivals`] | a few clients read or call together | a round trip for the first of them |
+//! | [`cohort`] | many commits are answered together | a system call for each client |
+//!
+//! None of them changes a result, and the simulator runs without them. `docs/scaling.md` has the
+//! gain of each, measured with the others on. A new one has to show a gain in the same way.
+
+pub(super) mod arrivals;
+mod backoff;
+pub(super) mod cohort;
+pub(super) mod idle;
+pub(super) mod lease;
+pub(super) mod linger;
