@@ -1,7 +1,8 @@
 //! Documented commands exist: the subcommands of `cargo xtask`, packages, binaries and examples
-//! that Markdown files, the help of `xtask` and its own calls of cargo name.
+//! that Markdown files and the calls of cargo in `xtask` name.
 //!
-//! No command is run. A subcommand exists if the file that dispatches it has it as a literal.
+//! No command is run. A subcommand exists if the file that dispatches it has it as a literal, or
+//! as a variant for clap.
 
 use crate::Finding;
 use crate::files::{Kind, Tree};
@@ -11,6 +12,7 @@ const XTASK: &str = "tests/xtask/src/main.rs";
 
 /// Commands whose next word is a subcommand too, and the file that dispatches that word.
 const DISPATCHED: &[(&[&str], &str)] = &[
+    (&[], XTASK),
     (&["bench"], "tests/xtask/src/bench.rs"),
     (&["bench", "engine"], "benches/engine/src/main.rs"),
     (&["bench", "disk"], "benches/src/bin/disk/main.rs"),
@@ -33,18 +35,14 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
         if !is_xtask && !file.path.ends_with(".md") {
             continue;
         }
-        let mut is_help = false;
         for (number, line) in text.lines().enumerate() {
-            is_help = is_xtask && (line == "COMMANDS" || is_help && line.starts_with(' '));
             let mut commands: Vec<String> = line.split("cargo ").skip(1).map(cut).collect();
-            if is_help {
-                commands.extend(line.strip_prefix("  ").map(|rest| format!("xtask {}", cut(rest))));
-            } else if is_xtask {
+            if is_xtask {
                 commands.push(line.split('"').skip(1).step_by(2).collect::<Vec<_>>().join(" "));
             }
             for command in &commands {
                 let missing = match command.split(' ').collect::<Vec<_>>().as_slice() {
-                    ["xtask", words @ ..] if is_help || line.contains("cargo xtask") => {
+                    ["xtask", words @ ..] if line.contains("cargo xtask") => {
                         missing_subcommand(tree, words)
                     }
                     words => missing_target(tree, words),
@@ -69,18 +67,21 @@ fn missing_subcommand(tree: &Tree, words: &[&str]) -> Option<String> {
             && word.chars().all(|c| c.is_ascii_lowercase() || c == '-')
     };
     let names: Vec<&str> = words.iter().copied().take_while(is_name).collect();
-    let has = |path, literal: String| tree.text(path).is_some_and(|text| text.contains(&literal));
     let exists = |at: &usize| {
-        let name = names[*at];
-        if *at == 0 {
-            return has(XTASK, format!("\"{name}\" =>")) || has(XTASK, format!("\"{name}\" |"));
-        }
-        let before = if WITH_LISTS.contains(&names[0]) { &names[..1] } else { &names[..*at] };
+        let before = &names[..if WITH_LISTS.contains(&names[0]) { 1.min(*at) } else { *at }];
         let dispatcher = DISPATCHED.iter().find(|(command, _)| *command == before);
-        dispatcher.is_none_or(|(_, path)| has(path, format!("\"{name}\"")))
+        dispatcher.is_none_or(|(_, path)| tree.text(path).is_some_and(|it| has(it, names[*at])))
     };
     let at = (0..names.len()).find(|at| !exists(at))?;
     Some(format!("command `cargo xtask {}`", names[..=at].join(" ")))
+}
+
+fn has(dispatcher: &str, subcommand: &str) -> bool {
+    let is_variant = |line: &str| {
+        let name = line.trim().split(['(', ',', ' ']).next().unwrap_or_default();
+        name.starts_with(char::is_uppercase) && name.to_lowercase() == subcommand.replace('-', "")
+    };
+    dispatcher.contains(&format!("\"{subcommand}\"")) || dispatcher.lines().any(is_variant)
 }
 
 /// A package, binary or example that the arguments of cargo name and the tree lacks.
@@ -117,8 +118,8 @@ fn missing_target(tree: &Tree, words: &[&str]) -> Option<String> {
 
 #[test]
 fn each_kind_of_command_that_does_not_exist_is_found() {
-    let xtask = "COMMANDS\n  test [PART...]   runs parts\n  gone             is listed only\n\";\n\
-                 \"test\" => test(),\n\"bench\" => run([\"--package\", \"lost\"], \"engine\"),\n";
+    let xtask = "enum Task {\n    Test { parts: Vec<String> },\n    Bench(Forwarded),\n}\n\
+                 run([\"--package\", \"lost\"]);\n";
     let page = "`cargo xtask test fmt` and `cargo xtask bench engine --quick` exist\n\
                 cargo run -p samples --bin one -- -p other   # --bin two\n\
                 `cargo xtask tets`\n`cargo xtask test fmt lint`\ncargo xtask bench motor\n\
@@ -133,8 +134,7 @@ fn each_kind_of_command_that_does_not_exist_is_found() {
     ]);
     let found: Vec<String> = check(&tree).iter().map(Finding::to_string).collect();
     let expected = [
-        "tests/xtask/src/main.rs:3: there is no command `cargo xtask gone`",
-        "tests/xtask/src/main.rs:6: there is no package `lost`",
+        "tests/xtask/src/main.rs:5: there is no package `lost`",
         "README.md:3: there is no command `cargo xtask tets`",
         "README.md:4: there is no command `cargo xtask test fmt lint`",
         "README.md:5: there is no command `cargo xtask bench motor`",

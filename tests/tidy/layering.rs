@@ -223,7 +223,7 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
-    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&["clap"]), words: &[] },
+    Layer { folder: "tests/xtask/", ours: &[], foreign: Some(&["clap", "serde_json"]), words: &[] },
     Layer {
         folder: "src/",
         ours: &[],

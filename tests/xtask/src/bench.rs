@@ -5,7 +5,7 @@ use crate::{engine, forward, process, soak, tools, zookeeper};
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     match args.split_first() {
         Some((first, rest)) if first == "failover" => {
-            tools::iproute2()?;
+            tools::IPROUTE2.want();
             forward(&["run", "--release", "--package", "quorate-faults", "--", "gaps"], rest)
         }
         Some((first, rest)) if first == "engine" => engine::run(rest),
@@ -22,9 +22,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 }
 
 fn leader(args: &[String]) -> Result<(), String> {
-    if !tools::valgrind() {
-        return Err("apt-get could not install valgrind".to_string());
-    }
+    tools::VALGRIND.require()?;
     let package = ["--package", "quorate-benches", "--bin", "leader", "--"];
     forward(&[&["run", "--profile", "shipped"][..], &package].concat(), args)
 }
@@ -35,13 +33,13 @@ fn cluster(args: &[String]) -> Result<(), String> {
     let run = ["run", "--profile", "shipped"];
     let mut command = process::cargo(&[&run[..], &package].concat());
     if args.first().is_none_or(|first| first != "scale") {
-        tools::redis();
-        tools::galera();
-        tools::zookeeper();
+        tools::REDIS.want();
+        tools::GALERA.want();
+        tools::ZOOKEEPER.want();
         command.env("PATH", tools::etcd()?);
     }
     if args.first().is_some_and(|first| first == "apart") {
-        tools::iproute2()?;
+        tools::IPROUTE2.want();
         // The relay of the fault tests adds the delay between the nodes.
         let build = ["build", "--profile", "shipped", "--package", "quorate-faults"];
         process::run(&mut process::cargo(&build))?;
@@ -55,7 +53,7 @@ fn disk(args: &[String]) -> Result<(), String> {
     let mut command = process::cargo(&[&["run", "--release"][..], &package].concat());
     let parts: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
     if parts.is_empty() || parts.iter().any(|part| *part == "cluster") {
-        tools::zookeeper();
+        tools::ZOOKEEPER.want();
         command.env("PATH", tools::etcd()?);
     }
     process::run(command.args(args))

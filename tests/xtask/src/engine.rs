@@ -10,12 +10,12 @@ const PEERS: [&str; 6] = ["fjall", "lmdb", "redb", "rocksdb", "sqlite", "surreal
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut command = process::cargo(&["run", "--release", "--locked"]);
     command.current_dir(process::root().join("benches/engine"));
-    if args.first().is_some_and(|first| first == "instructions") && !tools::valgrind() {
-        return Err("apt-get could not install valgrind".to_string());
+    if args.first().is_some_and(|first| first == "instructions") {
+        tools::VALGRIND.require()?;
     }
     let peers = peers_for(args);
     if peers.contains(&"rocksdb") {
-        tools::rocksdb()?;
+        tools::ROCKSDB.require()?;
     }
     if peers != PEERS {
         command.args(["--no-default-features", "--features", &peers.join(",")]);

@@ -11,7 +11,9 @@ mod engine;
 mod parts;
 mod process;
 mod python;
+mod quick;
 mod release;
+mod skipped;
 mod soak;
 mod store;
 mod tools;
@@ -20,105 +22,107 @@ mod zookeeper;
 use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
+use clap::Parser;
 use parts::Selection;
 
-const HELP: &str = "\
-cargo xtask <COMMAND> [ARGS]
+/// The commands that developers and CI run. Each exits with 0 only if nothing that it ran failed.
+#[derive(Parser)]
+#[command(bin_name = "cargo xtask")]
+enum Task {
+    /// The tests of the changed crates and their dependants, for three minutes; installs nothing
+    Quick(quick::Options),
+    /// Installs missing tools, runs every part or those named, and sums up
+    Test {
+        parts: Vec<String>,
+        /// Only name the parts, with their time budgets and system packages
+        #[arg(long, conflicts_with = "parts")]
+        list: bool,
+    },
+    /// Formatting, lints and the house rules
+    Check,
+    /// The house rules: layering, banned calls, lock files, documented paths and commands
+    Tidy,
+    /// The cluster simulator, optimised
+    Sim(Forwarded),
+    /// Every order of events of small clusters; with --full larger ones, for hours
+    Model(Forwarded),
+    /// [CASES] [FILTER]: property tests with CASES cases each (default 20000), optimised
+    Fuzz(Forwarded),
+    /// Random SQL on classes and on SQLite's own tables, with new seeds for an hour
+    Sql {
+        /// The first seed; without --minutes it is replayed alone, and its statements are printed
+        #[arg(long)]
+        seed: Option<u32>,
+        #[arg(long)]
+        minutes: Option<u32>,
+    },
+    /// The store's unsafe code under loom, AddressSanitizer and valgrind
+    Store {
+        /// loom, asan, valgrind; only by name: stress, and miri and tsan, which need nightly
+        tools: Vec<String>,
+    },
+    /// [NAME]: three nodes under mpirun run all scenarios, or the one named; installs OpenMPI
+    Mpi(Forwarded),
+    /// [shipped | newest | bench [NAME] [--quick] | pytest's ARGS]: the Python package's tests,
+    /// types and style. `shipped` tests the optimised build, `newest` takes the newest Python with
+    /// and without its global lock, and NAME is objects, recipes or sql
+    Python(Forwarded),
+    /// [kazoo] [pytest's ARGS]: `quorate zookeeper` under kazoo's own suite and tests/zookeeper;
+    /// QUORATE_BIN names another build
+    Zookeeper(Forwarded),
+    /// Real processes under real faults; needs root
+    Faults(Forwarded),
+    /// Databases on a real disk whose processes are killed and whose power goes. `kills prove`
+    /// plants mistakes; `kills beside COMMIT` has half of the nodes run an older release
+    Kills(Forwarded),
+    /// Three processes with 1 GB on disk, through slow disks, pauses, kills and schema changes.
+    /// `soak upgrade COMMIT` is a rolling upgrade from that release
+    Soak(Forwarded),
+    /// [NAME]: a measurement, optimised. benches/README.md describes them: engine, cluster, disk,
+    /// zookeeper, leader, stalls, failover and more
+    Bench(Forwarded),
+    /// Licences, sources and banned crates, by cargo-deny
+    Deny {
+        /// Also known vulnerabilities, which needs GitHub
+        #[arg(long)]
+        advisories: bool,
+    },
+}
 
-The commands that developers and CI run. Each exits with 0 only if all it ran passed.
-
-COMMANDS
-  test [PART...]        install missing tools, run every part (or those named), sum up;
-                        a failing part does not keep the others from running
-  test --list           name the parts, with their time budgets
-  check                 the quick ones: formatting, lints, tidy
-  tidy                  the house rules: sizes, banned calls, layering, licences, lock files,
-                        documented commands
-  sim [ARGS]            the cluster simulator, optimised; `cargo xtask sim --help` for ARGS
-  model [--full]        every order of events of small clusters, optimised; with --full larger ones,
-                        for hours; `cargo xtask model --help` for more
-  fuzz [CASES] [FILTER] property tests with CASES cases each (default 20000), optimised
-  sql [--seed N] [--minutes M]
-                        random SQL on classes and on SQLite's own tables, with new seeds for an hour
-                        or for M minutes; --seed alone replays one seed and prints its statements
-  store [TOOL...]       the store, which holds all unsafe code, under loom, AddressSanitizer and
-                        valgrind; by name also miri, tsan (both need nightly) and stress
-  mpi [NAME]            a cluster over MPI: three processes under mpirun run its scenarios, or only
-                        the one that is named; installs OpenMPI
-  python [shipped | newest | bench [NAME] [--quick] | ARGS]
-                        the Python package: its tests, types and style; with ARGS only pytest with
-                        these; `shipped` tests it as users have it, which takes minutes to build;
-                        `newest` has the tests run by the newest Python, with a global lock and
-                        without; `bench` puts it beside sqlite3, py-lmdb, redis-py and Rust;
-                        NAME is objects (beside Pyro5), recipes (beside kazoo) or sql
-  zookeeper [kazoo] [ARGS]
-                        `quorate zookeeper` under kazoo's own suite and tests/zookeeper; with ARGS
-                        only pytest with these, on one of the two; QUORATE_BIN names another build
-  faults [--seed N] [--minutes M]
-                        real processes under real faults, then a random mix for M minutes with one
-                        seed after the other; needs root; `cargo xtask faults --help` for more
-  kills [--cycles N] [--seed S]
-                        databases on a real disk whose processes are killed and whose power goes;
-                        `kills prove` plants mistakes; `kills beside COMMIT` has half of the nodes
-                        run an older release; `cargo xtask kills --help` for more
-  soak [--short] [--rounds N] [--only EVENT,...]
-                        three processes with 1 GB on disk, through slow disks, pauses, kills and
-                        schema changes; `cargo xtask soak --help` for more
-  soak upgrade COMMIT   a rolling upgrade from that release, with guests and SQL tables
-  bench [--quick]       the measurements of benches/, optimised
-  bench engine [--quick]
-                        Quorate beside LMDB, redb, SQLite, RocksDB, fjall, SurrealMX and a map:
-                        one table, into benches/results; `cargo xtask bench engine --help` for more
-  bench engine instructions
-                        instructions of single operations, by callgrind: figures for CI
-  bench disk [cluster|checkpoints|recovery]... [--quick]
-                        commits of three nodes on disk beside etcd and ZooKeeper, the cost of a
-                        checkpoint, the time to recover: into benches/results
-  bench zookeeper [ARGS]
-                        `quorate zookeeper` beside ZooKeeper; --help names the parts
-  bench cluster [scale | apart MS] [--quick]
-                        three nodes in memory beside Redis, ZooKeeper, etcd and MariaDB Galera,
-                        into benches/results; `scale` 1 to 7 nodes; `--only`, `--workload` and
-                        `--clients` choose a part
-  bench leader [COMMITS]
-                        the leader's instructions for a commit, by stage, counted by callgrind
-  bench stalls [at COMMIT] [--records N] [--only EVENT,...]
-                        elections, waits and memory under schema changes, large transactions and
-                        slow disks; loading and restart; `at` measures an older release
-  bench failover        write gaps after faults of real processes; needs root
-  deny [--advisories]   licences, sources and banned crates by cargo-deny (installed if missing);
-                        with --advisories also known vulnerabilities, which needs GitHub
-  help                  this text
-";
+/// Arguments of another program, which also answers `--help`.
+#[derive(clap::Args)]
+#[command(disable_help_flag = true)]
+struct Forwarded {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    args: Vec<String>,
+}
 
 fn main() -> ExitCode {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    let (command, rest) = match args.split_first() {
-        Some((command, rest)) => (command.as_str(), rest),
-        None => ("help", &[][..]),
-    };
-    let result = match command {
-        "test" => test(rest),
-        "check" => no_arguments(rest).and_then(|()| parts::run(Selection::Quick)),
-        "tidy" => no_arguments(rest).and_then(|()| parts::run(Selection::Named(&["tidy"]))),
-        "sim" => sim(rest),
-        "faults" => faults(rest),
-        "kills" => kills(rest),
-        "soak" => soak::run(rest),
-        "mpi" => mpi(rest),
-        "python" => python::run(rest),
-        "zookeeper" => zookeeper::run(rest),
-        "bench" => bench::run(rest),
-        "model" => forward(&["run", "--release", "--package", "quorate-model", "--"], rest),
-        "fuzz" => fuzz(rest),
-        "sql" => sql(rest),
-        "store" => store::run(rest),
-        "deny" => deny(rest),
-        "help" | "--help" | "-h" => {
-            print!("{HELP}");
+    let result = match Task::parse() {
+        Task::Quick(options) => quick::run(&options),
+        Task::Test { list: true, .. } => {
+            print!("{}", parts::list());
             Ok(())
         }
-        other => Err(format!("no command `{other}`; `cargo xtask help` lists them")),
+        Task::Test { parts, .. } if parts.is_empty() => parts::run(Selection::All),
+        Task::Test { parts, .. } => parts::run(Selection::Named(&parts)),
+        Task::Check => parts::run(Selection::Checks),
+        Task::Tidy => parts::run(Selection::Named(&["tidy".to_owned()])),
+        Task::Sim(rest) => sim(&rest.args),
+        Task::Faults(rest) => faults(&rest.args),
+        Task::Kills(rest) => kills(&rest.args),
+        Task::Soak(rest) => soak::run(&rest.args),
+        Task::Mpi(rest) => mpi(&rest.args),
+        Task::Python(rest) => python::run(&rest.args),
+        Task::Zookeeper(rest) => zookeeper::run(&rest.args),
+        Task::Bench(rest) => bench::run(&rest.args),
+        Task::Model(rest) => {
+            forward(&["run", "--release", "--package", "quorate-model", "--"], &rest.args)
+        }
+        Task::Fuzz(rest) => fuzz(&rest.args),
+        Task::Sql { seed, minutes } => sql(seed, minutes),
+        Task::Store { tools } => store::run(&tools),
+        Task::Deny { advisories } => deny(advisories),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -142,7 +146,7 @@ fn sim(args: &[String]) -> Result<(), String> {
 
 /// The scenarios, or another command of the fault tests if one is named.
 fn faults(args: &[String]) -> Result<(), String> {
-    tools::iproute2()?;
+    tools::IPROUTE2.want();
     let mut command = vec!["run", "--release", "--package", "quorate-faults", "--"];
     let own = ["run", "prove", "gaps", "list", "help", "--help"];
     if args.first().is_none_or(|first| !own.contains(&first.as_str())) {
@@ -153,9 +157,8 @@ fn faults(args: &[String]) -> Result<(), String> {
 
 /// Lints the code that is compiled only with MPI, and has mpirun start three copies of its test.
 fn mpi(args: &[String]) -> Result<(), String> {
-    if !tools::openmpi() {
-        println!("skipped: OpenMPI or clang is missing, and apt-get could not install them");
-        return Ok(());
+    if let Err(reason) = tools::OPENMPI.require() {
+        return skipped::note(&reason);
     }
     // As the whole workspace, so that few dependencies are compiled again with other features.
     let what = ["--workspace", "--features", "quorate-cluster/mpi", "--test", "mpi", "--locked"];
@@ -194,18 +197,6 @@ fn kills_beside(commit: &str, args: &[String]) -> Result<(), String> {
     forward(&[&run[..], &["--beside", &other]].concat(), args)
 }
 
-fn test(args: &[String]) -> Result<(), String> {
-    let names: Vec<&str> = args.iter().map(String::as_str).collect();
-    match names.as_slice() {
-        [] => parts::run(Selection::All),
-        ["--list"] => {
-            print!("{}", parts::list());
-            Ok(())
-        }
-        _ => parts::run(Selection::Named(&names)),
-    }
-}
-
 /// Property tests read the number of cases from `PROPTEST_CASES`; a test without a property runs
 /// as always.
 fn fuzz(args: &[String]) -> Result<(), String> {
@@ -224,16 +215,7 @@ fn fuzz(args: &[String]) -> Result<(), String> {
 }
 
 /// The differential test of SQL, which reads its first seed and its duration from the environment.
-fn sql(args: &[String]) -> Result<(), String> {
-    let (mut seed, mut minutes) = (None, None);
-    for pair in args.chunks(2) {
-        let number = pair.get(1).and_then(|text| text.parse::<u32>().ok());
-        match (pair[0].as_str(), number) {
-            ("--seed", Some(_)) => seed = number,
-            ("--minutes", Some(_)) => minutes = number,
-            _ => return Err("sql takes `--seed N` and `--minutes M`".to_string()),
-        }
-    }
+fn sql(seed: Option<u32>, minutes: Option<u32>) -> Result<(), String> {
     let test = ["test", "--profile", "checked", "--package", "quorate-sql", "--test", "it"];
     let mut command = process::cargo(&[&test[..], &["--", "--nocapture", "random::"]].concat());
     if seed.is_none() || minutes.is_some() {
@@ -244,24 +226,11 @@ fn sql(args: &[String]) -> Result<(), String> {
     process::run(command.env("QUORATE_SQL_SEED", seed.unwrap_or_else(new_seed).to_string()))
 }
 
-fn deny(args: &[String]) -> Result<(), String> {
-    let mut checks = tools::DENY_CHECKS.to_vec();
-    match args.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
-        [] => {}
-        ["--advisories"] => checks.push("advisories"),
-        _ => return Err("deny takes `--advisories` or nothing".to_string()),
-    }
+fn deny(advisories: bool) -> Result<(), String> {
     tools::deny()?;
-    process::run(&mut process::cargo(&checks))
+    process::run(process::cargo(tools::DENY_CHECKS).args(advisories.then_some("advisories")))
 }
 
 fn forward(fixed: &[&str], args: &[String]) -> Result<(), String> {
     process::run(process::cargo(fixed).args(args))
-}
-
-fn no_arguments(args: &[String]) -> Result<(), String> {
-    match args.first() {
-        None => Ok(()),
-        Some(extra) => Err(format!("this command takes no arguments, got `{extra}`")),
-    }
 }

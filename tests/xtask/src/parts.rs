@@ -5,9 +5,13 @@
 //! row. The budgets are for two cores and no build cache; they add up to CI's time, and a part
 //! that takes [`KILL_FACTOR`] times its budget is killed as hanging.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
+use crate::skipped::{self, Skipped};
+use crate::tools::Tool;
 use crate::{process, tools};
 
 /// CI's time for everything, in minutes, from a fresh clone on two cores.
@@ -22,7 +26,9 @@ struct Part {
     what: &'static str,
     budget_minutes: u64,
     /// Run by `cargo xtask check` too.
-    quick: bool,
+    is_check: bool,
+    /// Without these the part leaves tests out.
+    system: &'static [Tool],
     install: fn() -> Result<(), String>,
     /// Arguments of cargo, one list per command; all are run.
     commands: &'static [&'static [&'static str]],
@@ -36,21 +42,32 @@ pub(crate) const PLANTED: &str = "--features=quorate-consensus/planted-bugs,\
     quorate-log/planted-bugs,quorate-durable/planted-bugs,quorate-kills/planted-bugs,\
     quorate-simulation/planted-bugs";
 
+const USUAL: Part = Part {
+    name: "",
+    what: "",
+    budget_minutes: 1,
+    is_check: false,
+    system: &[],
+    install: || Ok(()),
+    commands: &[],
+    variables: &[],
+};
+
 const PARTS: &[Part] = &[
     Part {
         name: "fmt",
         what: "formatting",
         budget_minutes: 1,
-        quick: true,
+        is_check: true,
         install: tools::components,
         commands: &[&["fmt", "--all", "--check"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "clippy",
         what: "lints, warnings denied",
         budget_minutes: 3,
-        quick: true,
+        is_check: true,
         install: tools::components,
         commands: &[&[
             "clippy",
@@ -62,32 +79,30 @@ const PARTS: &[Part] = &[
             "--deny",
             "warnings",
         ]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "doc",
         what: "documentation, warnings denied",
         budget_minutes: 1,
-        quick: false,
-        install: nothing,
         commands: &[&["doc", "--workspace", "--no-deps", "--locked", "--keep-going"]],
         variables: &[("RUSTDOCFLAGS", "--deny warnings")],
+        ..USUAL
     },
     Part {
         name: "tidy",
         what: "house rules, layering, licences",
         budget_minutes: 1,
-        quick: true,
-        install: nothing,
+        is_check: true,
         commands: &[&["test", "--package", "quorate-tidy", "--locked"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "tests",
         what: "unit, property, golden and process tests",
         budget_minutes: 10,
-        quick: false,
-        install: tools::tests,
+        system: &[tools::MKFS, tools::CHROMIUM],
+        install: tools::nextest,
         // With planted bugs, so that nothing is compiled twice. The simulator's, fault, Python and
         // demo parts run the product without them.
         commands: &[&[
@@ -99,44 +114,37 @@ const PARTS: &[Part] = &[
             "--no-fail-fast",
             "--test-threads=4", // many wait for clusters more than they compute
         ]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "doctests",
         what: "examples in the documentation and the README",
         budget_minutes: 1,
-        quick: false,
-        install: nothing,
         commands: &[&["test", "--workspace", "--doc", PLANTED, "--locked"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "store",
         what: "unsafe code under loom, AddressSanitizer and valgrind",
         budget_minutes: 2,
-        quick: false,
-        install: nothing,
+        system: &[tools::VALGRIND],
         commands: &[&["xtask", "store"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "simulator",
         what: "clusters on a simulated network, from seeds, without disks and with them",
         budget_minutes: 4,
-        quick: false,
-        install: nothing,
         commands: &[
             &["xtask", "sim", "--seeds", "1000"],
             &["xtask", "sim", "--seeds", "1000", "--disks"],
         ],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "model",
         what: "every order of events of small clusters, and that planted bugs show there",
         budget_minutes: 1,
-        quick: false,
-        install: nothing,
         commands: &[
             &["run", "--release", "--package", "quorate-model", "--locked"],
             &[
@@ -151,82 +159,79 @@ const PARTS: &[Part] = &[
                 "planted",
             ],
         ],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "planted",
         what: "planted bugs, each found by the simulator within its budget of seeds",
         budget_minutes: 3,
-        quick: false,
-        install: nothing,
         commands: &[&["xtask", "sim", "--planted"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "faults",
         what: "real processes under real faults, and nodes that lie, which must be found",
         budget_minutes: 3,
-        quick: false,
-        install: tools::iproute2,
+        system: &[tools::IPROUTE2],
         commands: &[
             &["run", "--release", "--package", "quorate-faults", "--locked", "--", "run"],
             &["run", "--release", "--package", "quorate-faults", "--locked", "--", "prove"],
         ],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "mpi",
         what: "three processes under mpirun, each a node",
         budget_minutes: 1,
-        quick: false,
         install: tools::components,
+        system: &[tools::OPENMPI],
         commands: &[&["xtask", "mpi"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "python",
         what: "the Python package: tests, types, style",
         budget_minutes: 7,
-        quick: false,
-        install: nothing,
+        system: &[tools::PYTHON_VENV],
         commands: &[&["xtask", "python"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "pythons",
         what: "the same tests by the newest Python, with a global lock and without",
         budget_minutes: 8,
-        quick: false,
-        install: nothing,
+        system: &[tools::PYTHON_VENV],
         commands: &[&["xtask", "python", "newest"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "demo",
         what: "the main job, as the README says it",
         budget_minutes: 1,
-        quick: false,
-        install: nothing,
         commands: &[&["run", "--release", "--locked", "--", "demo", "--seconds", "6"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "zookeeper",
         what: "kazoo's own suite, and ensembles beside ZooKeeper and under faults",
         budget_minutes: 5,
-        quick: false,
-        install: nothing,
+        system: &[
+            tools::PYTHON_VENV,
+            tools::PYTHON_DEV,
+            tools::ZOOKEEPER,
+            tools::IPROUTE2,
+            tools::FAKETIME,
+        ],
         commands: &[&["xtask", "zookeeper"]],
-        variables: &[],
+        ..USUAL
     },
     Part {
         name: "deny",
         what: "licences, sources and banned crates of the dependency tree",
         budget_minutes: 1,
-        quick: false,
         install: tools::deny,
         commands: &[tools::DENY_CHECKS],
-        variables: &[],
+        ..USUAL
     },
 ];
 
@@ -242,27 +247,32 @@ const _: () = {
 /// Which parts to run.
 pub(crate) enum Selection<'a> {
     All,
-    Quick,
-    Named(&'a [&'a str]),
+    Checks,
+    Named(&'a [String]),
 }
 
 /// Runs the selected parts in table order and sums up. An error if any failed.
 pub(crate) fn run(selection: Selection<'_>) -> Result<(), String> {
     let parts = select(PARTS, selection)?;
+    let tools = parts.iter().flat_map(|part| part.system);
+    let missing = packages(tools.filter(|tool| !tool.is_there()));
+    if !missing.is_empty() {
+        println!("This run will install these system packages with apt-get: {missing}");
+        if std::io::stdin().is_terminal() {
+            println!("It begins in ten seconds; Ctrl-C ends it. `cargo xtask quick` needs none.");
+            std::thread::sleep(Duration::from_secs(10));
+        }
+    }
     let mut reports = Vec::new();
     for part in parts {
         println!("\n==== {}: {} ====", part.name, part.what);
-        let start = Instant::now();
-        let result = run_part(part);
-        let elapsed = start.elapsed();
-        let seconds = elapsed.as_secs_f64();
-        match &result {
-            Ok(()) => println!("==== {}: passed in {seconds:.1} s ====", part.name),
-            Err(message) => {
-                println!("==== {}: FAILED in {seconds:.1} s: {message} ====", part.name);
-            }
-        }
-        reports.push(Report { part, elapsed, result });
+        let (start, skipped) = (Instant::now(), Skipped::new(part.name));
+        let result = run_part(part, &skipped);
+        let report = Report { part, elapsed: start.elapsed(), result, skipped: skipped.lines() };
+        let (verdict, seconds) = (report.verdict(), report.elapsed.as_secs_f64());
+        let error = report.result.as_ref().err().map_or(String::new(), |text| format!(": {text}"));
+        println!("==== {}: {verdict} in {seconds:.1} s{error} ====", part.name);
+        reports.push(report);
     }
     print!("\n{}", summary(&reports));
     let failed: Vec<&str> =
@@ -273,8 +283,11 @@ pub(crate) fn run(selection: Selection<'_>) -> Result<(), String> {
 /// The parts with their budgets, one a line.
 pub(crate) fn list() -> String {
     let mut text = String::new();
-    for Part { name, what, budget_minutes, .. } in PARTS {
+    for Part { name, what, budget_minutes, system, .. } in PARTS {
         writeln!(text, "{name:<10} {budget_minutes:>2} min  {what}").expect("writes to a string");
+        if !system.is_empty() {
+            writeln!(text, "{:19}needs {}", "", packages(system.iter())).expect("a string");
+        }
     }
     writeln!(text, "{:<10} {TOTAL_BUDGET_MINUTES:>2} min  at most", "all").expect("a string");
     text
@@ -284,35 +297,52 @@ struct Report {
     part: &'static Part,
     elapsed: Duration,
     result: Result<(), String>,
+    /// The tests that could not run here, each with the reason.
+    skipped: Vec<String>,
 }
 
-fn nothing() -> Result<(), String> {
-    Ok(())
+impl Report {
+    /// A part has passed only if all of it ran.
+    fn verdict(&self) -> &'static str {
+        match (&self.result, self.skipped.is_empty()) {
+            (Err(_), _) => "FAILED",
+            (Ok(()), false) => "skipped",
+            (Ok(()), true) => "passed",
+        }
+    }
+}
+
+fn packages<'t>(tools: impl Iterator<Item = &'t Tool>) -> String {
+    let names: BTreeSet<&str> = tools.flat_map(|tool| tool.packages).copied().collect();
+    Vec::from_iter(names).join(", ")
 }
 
 fn select(parts: &'static [Part], selection: Selection<'_>) -> Result<Vec<&'static Part>, String> {
     match selection {
         Selection::All => Ok(parts.iter().collect()),
-        Selection::Quick => Ok(parts.iter().filter(|part| part.quick).collect()),
+        Selection::Checks => Ok(parts.iter().filter(|part| part.is_check).collect()),
         Selection::Named(names) => {
             if let Some(unknown) = names.iter().find(|name| parts.iter().all(|p| p.name != **name))
             {
                 let known: Vec<&str> = parts.iter().map(|part| part.name).collect();
                 return Err(format!("no part `{unknown}`; there are {}", known.join(", ")));
             }
-            Ok(parts.iter().filter(|part| names.contains(&part.name)).collect())
+            Ok(parts.iter().filter(|part| names.iter().any(|name| name == part.name)).collect())
         }
     }
 }
 
 /// All commands of the part, also after a failure; the first failure is the result.
-fn run_part(part: &Part) -> Result<(), String> {
+fn run_part(part: &Part, skipped: &Skipped) -> Result<(), String> {
+    for tool in part.system {
+        tool.want();
+    }
     (part.install)()?;
     let limit = Duration::from_secs(60 * part.budget_minutes * KILL_FACTOR);
     let mut result = Ok(());
     for arguments in part.commands {
         let mut command = process::cargo(arguments);
-        command.envs(part.variables.iter().copied());
+        command.envs(part.variables.iter().copied()).env(skipped::VARIABLE, &skipped.path);
         result = result.and(process::run_within(&mut command, limit));
     }
     result
@@ -320,21 +350,25 @@ fn run_part(part: &Part) -> Result<(), String> {
 
 fn summary(reports: &[Report]) -> String {
     let mut text = String::from("part        result   seconds  budget\n");
-    for Report { part, elapsed, result } in reports {
-        let verdict = if result.is_ok() { "passed" } else { "FAILED" };
+    for report @ Report { part, elapsed, .. } in reports {
+        let verdict = report.verdict();
         let (name, seconds, minutes) = (part.name, elapsed.as_secs_f64(), part.budget_minutes);
-        writeln!(text, "{name:<10}  {verdict}  {seconds:>8.1}  {minutes:>2} min")
+        writeln!(text, "{name:<10}  {verdict:<7} {seconds:>8.1}  {minutes:>2} min")
             .expect("writes to a string");
     }
     let total: Duration = reports.iter().map(|report| report.elapsed).sum();
     let seconds = total.as_secs_f64();
     writeln!(text, "{:<10}          {seconds:>8.1}", "all").expect("writes to a string");
+    for report in reports {
+        for line in &report.skipped {
+            writeln!(text, "skipped in {}: {line}", report.part.name).expect("writes to a string");
+        }
+    }
     text
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
     use std::ffi::OsStr;
     use std::fs;
 
@@ -349,7 +383,8 @@ mod tests {
 
     #[test]
     fn an_unknown_part_is_refused_before_anything_runs() {
-        let error = select(PARTS, Selection::Named(&["tidy", "nosuch"])).err().expect("refused");
+        let names = ["tidy", "nosuch"].map(String::from);
+        let error = select(PARTS, Selection::Named(&names)).err().expect("refused");
         assert!(error.contains("`nosuch`") && error.contains("tidy"), "{error}");
     }
 
@@ -375,25 +410,24 @@ mod tests {
 
     #[test]
     fn a_failure_does_not_hide_behind_a_later_success() {
-        const PART: Part = Part {
-            name: "twice",
-            what: "first fails, then passes",
-            budget_minutes: 1,
-            quick: false,
-            install: nothing,
-            commands: &[&["no-such-subcommand-at-all"], &["--version"]],
-            variables: &[],
-        };
-        assert!(run_part(&PART).is_err());
+        const PART: Part =
+            Part { commands: &[&["no-such-subcommand-at-all"], &["--version"]], ..USUAL };
+        assert!(run_part(&PART, &Skipped::new("twice")).is_err());
     }
 
     #[test]
-    fn the_summary_shows_each_part_with_its_verdict() {
-        let reports = [
-            Report { part: &PARTS[0], elapsed: Duration::from_secs(2), result: Ok(()) },
-            Report { part: &PARTS[1], elapsed: Duration::from_secs(3), result: Err("x".into()) },
-        ];
-        let text = summary(&reports);
-        assert!(text.contains("passed") && text.contains("FAILED") && text.contains("5.0"));
+    fn the_summary_calls_a_part_passed_only_if_all_of_it_ran() {
+        let report = |at: usize, result, skipped: &[&str]| {
+            let skipped = skipped.iter().map(|line| line.to_string()).collect();
+            Report { part: &PARTS[at], elapsed: Duration::from_secs(2), result, skipped }
+        };
+        let text = summary(&[
+            report(0, Ok(()), &[]),
+            report(1, Err("x".into()), &["no root"]),
+            report(2, Ok(()), &["no valgrind"]),
+        ]);
+        let verdicts = text.lines().skip(1).take(3).flat_map(|row| row.split_whitespace().nth(1));
+        assert_eq!(Vec::from_iter(verdicts), ["passed", "FAILED", "skipped"]);
+        assert!(text.contains("skipped in doc: no valgrind") && text.contains("6.0"), "{text}");
     }
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// `cargo ARGS`, to be run in the root of the workspace by the cargo that runs this program.
 pub(crate) fn cargo(args: &[&str]) -> Command {
@@ -44,6 +44,11 @@ pub(crate) fn root() -> PathBuf {
     folder
 }
 
+/// The folder that cargo builds in.
+pub(crate) fn target() -> PathBuf {
+    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
+}
+
 /// Runs to the end. Blocks without a limit.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let shown = describe(command);
@@ -55,15 +60,19 @@ pub(crate) fn run(command: &mut Command) -> Result<(), String> {
 pub(crate) fn run_within(command: &mut Command, limit: Duration) -> Result<(), String> {
     let shown = describe(command);
     let mut child = command.spawn().map_err(|e| format!("cannot start `{shown}`: {e}"))?;
-    match wait_until(&mut child, Instant::now() + limit) {
+    match wait_or_kill(&mut child, Instant::now() + limit) {
         Ok(Some(status)) => judge(&shown, status),
-        Ok(None) => {
-            let ended = child.kill().and_then(|()| child.wait());
-            let how = ended.map_or_else(|e| e.to_string(), |status| status.to_string());
-            Err(format!("`{shown}` was killed after {} s ({how})", limit.as_secs()))
-        }
+        Ok(None) => Err(format!("`{shown}` was killed after {} s", limit.as_secs())),
         Err(e) => Err(format!("cannot wait for `{shown}`: {e}")),
     }
+}
+
+/// Runs to the end, and returns the standard output.
+pub(crate) fn output(command: &mut Command) -> Result<String, String> {
+    let shown = describe(command);
+    let ended = command.stderr(Stdio::inherit()).output();
+    let ended = ended.map_err(|e| format!("cannot start `{shown}`: {e}"))?;
+    judge(&shown, ended.status).map(|()| String::from_utf8_lossy(&ended.stdout).into_owned())
 }
 
 /// True if the command can be run and ends with 0. Its output is dropped.
@@ -72,13 +81,17 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
     quiet.status().is_ok_and(|status| status.success())
 }
 
-fn wait_until(child: &mut Child, deadline: Instant) -> std::io::Result<Option<ExitStatus>> {
+/// The end of the child; `None` if it had to be killed at the deadline.
+pub(crate) fn wait_or_kill(
+    child: &mut Child,
+    deadline: Instant,
+) -> std::io::Result<Option<ExitStatus>> {
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
         }
         if Instant::now() >= deadline {
-            return Ok(None);
+            return child.kill().and_then(|()| child.wait()).map(|_| None);
         }
         thread::sleep(POLL_INTERVAL);
     }

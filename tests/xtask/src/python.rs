@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{process, tools};
+use crate::{process, skipped, tools};
 
 /// The newest Python, and the same without a global lock: packages of conda-forge, and the programs
 /// in them.
@@ -32,7 +32,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         && OWN_BENCHES.contains(&name.as_str())
     {
         if name == "recipes" {
-            crate::tools::zookeeper();
+            crate::tools::ZOOKEEPER.want();
         }
         let program = format!("benches/{name}.py");
         let rest = rest.iter().map(String::as_str);
@@ -40,7 +40,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             .run("python", &[program.as_str()].into_iter().chain(rest).collect::<Vec<_>>());
     }
     if let Some((_, rest)) = bench {
-        crate::tools::redis();
+        crate::tools::REDIS.want();
         tools.run("pip", &["install", "--quiet", "lmdb", "redis"])?;
         let rest: Vec<&str> = rest.iter().map(String::as_str).collect();
         tools.run("python", &[&["benches/compare.py"], &rest[..]].concat())?;
@@ -73,7 +73,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 fn newest(oldest: &Environment) -> Result<(), String> {
     for (package, program) in NEWEST {
         let Some(python) = tools::from_conda(package, program) else {
-            println!("skipped: there is neither {program} nor micromamba, which would install it");
+            skipped::note(&format!("there is neither {program} nor micromamba, to install it"))?;
             continue;
         };
         let tools = Environment::make(&python)?;
@@ -105,7 +105,7 @@ pub(crate) fn make_environment(python: &str, folder: &Path) -> Result<(), String
             process::succeeds(command.args(["-m", "venv", "--clear"]).arg(folder))
         };
         // Debian has `venv` in a package of its own.
-        let is_made = make() || tools::from_system(&["python3-venv"]) && make();
+        let is_made = make() || tools::PYTHON_VENV.want() && make();
         if !is_made {
             return Err(format!("{python} makes no virtual environment: install Python 3.11"));
         }

@@ -1,4 +1,4 @@
-//! `cargo xtask store`: the tests of the store, which holds all unsafe code, under tools that see
+//! `cargo xtask store`: the tests of the store's unsafe code, under tools that see
 //! mistakes a test alone would survive.
 //!
 //! Each tool compiles for itself, in a folder of its own below `target/`, except valgrind, which
@@ -6,7 +6,7 @@
 
 use std::process::Command;
 
-use crate::{process, tools};
+use crate::{process, skipped, tools};
 
 /// The tests of the store under one tool.
 struct Check {
@@ -60,7 +60,7 @@ const CHECKS: &[Check] = &[
         name: "valgrind",
         what: "memcheck: no use of uninitialised memory, and no invalid access",
         is_usual: true,
-        install: tools::valgrind,
+        install: || tools::VALGRIND.want(),
         cargo: process::cargo,
         commands: &[&["--test=misuse", "--test=model", "--test=threads", VALGRIND]],
         variables: &[("PROPTEST_CASES", "4")],
@@ -126,7 +126,7 @@ pub(crate) fn run(names: &[String]) -> Result<(), String> {
         if (check.install)() {
             result = result.and(run_check(check));
         } else {
-            println!("-- {}: SKIPPED, not to be had on this machine", check.name);
+            skipped::note(&format!("{} is not to be had on this machine", check.name))?;
         }
     }
     result

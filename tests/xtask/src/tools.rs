@@ -1,9 +1,8 @@
-//! The tools that checks need beyond a Rust toolchain: each is probed by running it and installed
-//! only if missing. Nothing is installed that no check uses.
+//! The tools that checks need beyond a Rust toolchain: each is probed and installed only if it is
+//! missing. Nothing is installed that no check uses.
 
 use std::ffi::OsString;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use crate::process;
@@ -12,6 +11,88 @@ use crate::process;
 /// every CI reaches; `cargo xtask deny --advisories` adds them.
 pub(crate) const DENY_CHECKS: &[&str] =
     &["deny", "--workspace", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"];
+
+/// A tool that comes as packages of the system. None of these packages starts a server.
+pub(crate) struct Tool {
+    pub(crate) packages: &'static [&'static str],
+    /// A shell command that succeeds if the tool is there.
+    probe: &'static str,
+}
+
+/// The makers of the file systems on which databases are tested.
+pub(crate) const MKFS: Tool =
+    Tool { packages: &["btrfs-progs", "e2fsprogs"], probe: "mkfs.btrfs -V && mkfs.ext4 -V" };
+
+/// The browser for the status page.
+pub(crate) const CHROMIUM: Tool = Tool { packages: &["chromium"], probe: "chromium --version" };
+
+/// `ip` and `tc`, which wire the networks of the fault tests.
+pub(crate) const IPROUTE2: Tool = Tool { packages: &["iproute2"], probe: "ip -V && tc -V" };
+
+pub(crate) const VALGRIND: Tool = Tool { packages: &["valgrind"], probe: "valgrind --version" };
+
+/// With clang's library, which reads MPI's headers.
+pub(crate) const OPENMPI: Tool = Tool {
+    packages: &["openmpi-bin", "libopenmpi-dev", "clang", "libclang-dev"],
+    probe: "mpirun --version && mpicc --version && clang --version",
+};
+
+/// Debian has `venv` in a package of its own.
+pub(crate) const PYTHON_VENV: Tool =
+    Tool { packages: &["python3-venv"], probe: "python3 -c 'import ensurepip'" };
+
+/// Python's headers, for a package that pip compiles.
+pub(crate) const PYTHON_DEV: Tool =
+    Tool { packages: &["python3-dev"], probe: "python3-config --includes" };
+
+pub(crate) const FAKETIME: Tool =
+    Tool { packages: &["libfaketime"], probe: "dpkg --status libfaketime" };
+
+/// With a Java that runs it.
+pub(crate) const ZOOKEEPER: Tool =
+    Tool { packages: &["zookeeper"], probe: "test -e /usr/share/java/zookeeper.jar" };
+
+/// With clang's library, which reads its header. Built from source it takes an hour.
+pub(crate) const ROCKSDB: Tool = Tool {
+    packages: &["librocksdb-dev", "clang", "libclang-dev"],
+    probe: "test -e /usr/include/rocksdb/c.h && clang --version",
+};
+
+/// The tools' package has the server's program too, under another name.
+pub(crate) const REDIS: Tool =
+    Tool { packages: &["redis-tools"], probe: "test -e /usr/bin/redis-check-rdb" };
+
+pub(crate) const GALERA: Tool = Tool {
+    packages: &["mariadb-server-core", "galera-4"],
+    probe: "test -e /usr/sbin/mariadbd -a -e /usr/lib/galera/libgalera_smm.so",
+};
+
+impl Tool {
+    pub(crate) fn is_there(&self) -> bool {
+        process::succeeds(Command::new("sh").args(["-c", self.probe]))
+    }
+
+    /// Installs the tool unless it is there, and says so first.
+    pub(crate) fn require(&self) -> Result<(), String> {
+        if self.is_there() {
+            return Ok(());
+        }
+        let names = self.packages.join(", ");
+        println!("installing with apt-get: {names}");
+        let apt_get = |words: &[&str]| process::succeeds(Command::new("apt-get").args(words));
+        let install = [&["install", "--yes", "--no-install-recommends"], self.packages].concat();
+        // A new machine may have no lists of packages, or old ones.
+        if apt_get(&install) || apt_get(&["update"]) && apt_get(&install) {
+            return Ok(());
+        }
+        Err(format!("apt-get could not install {names}; it needs root"))
+    }
+
+    /// As [`Tool::require`], for a program that goes on without the tool and names what it omits.
+    pub(crate) fn want(&self) -> bool {
+        self.require().inspect_err(|message| println!("{message}")).is_ok()
+    }
+}
 
 /// rustfmt and clippy; a minimal toolchain comes without them.
 pub(crate) fn components() -> Result<(), String> {
@@ -24,22 +105,6 @@ pub(crate) fn components() -> Result<(), String> {
     Ok(())
 }
 
-/// The test runner, the makers of the file systems on which databases are tested, and the browser
-/// for the status page. Where these cannot be installed their tests say that they were skipped.
-pub(crate) fn tests() -> Result<(), String> {
-    nextest()?;
-    let is_there = |program: &str| process::succeeds(Command::new(program).arg("-V"));
-    let are_there = ["mkfs.btrfs", "mkfs.ext4"].into_iter().all(is_there);
-    if !are_there && !from_system(&["btrfs-progs", "e2fsprogs"]) {
-        println!("mkfs.btrfs or mkfs.ext4 is missing, and apt-get could not install it");
-    }
-    if !process::succeeds(Command::new("chromium").arg("--version")) && !from_system(&["chromium"])
-    {
-        println!("chromium is missing, and apt-get could not install it");
-    }
-    Ok(())
-}
-
 /// cargo-nextest, the test runner: each test in its own process, with a time limit.
 pub(crate) fn nextest() -> Result<(), String> {
     installed("nextest", "cargo-nextest")
@@ -48,36 +113,6 @@ pub(crate) fn nextest() -> Result<(), String> {
 /// cargo-deny.
 pub(crate) fn deny() -> Result<(), String> {
     installed("deny", "cargo-deny")
-}
-
-/// `ip` and `tc`, which wire the networks of the fault tests. Where they cannot be installed those
-/// tests say that they were skipped.
-pub(crate) fn iproute2() -> Result<(), String> {
-    let is_there = |program: &str| process::succeeds(Command::new(program).arg("-V"));
-    if is_there("ip") && is_there("tc") {
-        return Ok(());
-    }
-    if !from_system(&["iproute2"]) {
-        println!("iproute2 is missing, and apt-get could not install it: install it by hand");
-    }
-    Ok(())
-}
-
-/// RocksDB's library, and clang's, which reads its header: built from source it takes an hour.
-pub(crate) fn rocksdb() -> Result<(), String> {
-    let is_there = Path::new("/usr/include/rocksdb/c.h").exists()
-        && process::succeeds(Command::new("clang").arg("--version"));
-    if is_there || from_system(&["librocksdb-dev", "clang", "libclang-dev"]) {
-        return Ok(());
-    }
-    Err("apt-get could not install librocksdb-dev, clang and libclang-dev".to_string())
-}
-
-/// ZooKeeper and a Java that runs it. Installing it starts no server.
-pub(crate) fn zookeeper() {
-    if !Path::new("/usr/share/java/zookeeper.jar").exists() && !from_system(&["zookeeper"]) {
-        println!("ZooKeeper is missing, and apt-get could not install it");
-    }
 }
 
 /// Gets etcd if possible, and returns a `PATH` that includes it. Debian's package would start a
@@ -101,36 +136,6 @@ pub(crate) fn etcd() -> Result<OsString, String> {
     std::env::join_paths(folders).map_err(|e| format!("the PATH: {e}"))
 }
 
-/// Redis. The server's package would start a server, and the tools' package has the program too.
-pub(crate) fn redis() {
-    if !Path::new("/usr/bin/redis-check-rdb").exists() && !from_system(&["redis-tools"]) {
-        println!("Redis is missing, and apt-get could not install it");
-    }
-}
-
-/// MariaDB with Galera: the programs alone, without the package that starts a server.
-pub(crate) fn galera() {
-    let files = ["/usr/sbin/mariadbd", "/usr/lib/galera/libgalera_smm.so"];
-    let is_there = files.iter().all(|file| Path::new(file).exists());
-    if !is_there && !from_system(&["mariadb-server-core", "galera-4"]) {
-        println!("MariaDB or Galera is missing, and apt-get could not install it");
-    }
-}
-
-/// OpenMPI, and clang's library, which reads its headers; false if they are not there and could not
-/// be installed.
-pub(crate) fn openmpi() -> bool {
-    let is_there = |program: &str| process::succeeds(Command::new(program).arg("--version"));
-    let packages = ["openmpi-bin", "libopenmpi-dev", "clang", "libclang-dev"];
-    ["mpirun", "mpicc", "clang"].into_iter().all(is_there) || from_system(&packages)
-}
-
-/// Valgrind; false if it is not there and could not be installed.
-pub(crate) fn valgrind() -> bool {
-    let is_there = process::succeeds(Command::new("valgrind").arg("--version"));
-    is_there || from_system(&["valgrind"])
-}
-
 /// The path of a program, which is installed from a conda-forge package unless the system has it;
 /// `None` if that fails. micromamba is optional: it is used if it is there.
 pub(crate) fn from_conda(package: &str, program: &str) -> Option<String> {
@@ -146,15 +151,6 @@ pub(crate) fn from_conda(package: &str, program: &str) -> Option<String> {
         process::succeeds(micromamba.args(install).arg("--prefix").arg(&folder));
     }
     installed.exists().then(|| installed.display().to_string())
-}
-
-/// Installs packages of the system. True if they are there now.
-pub(crate) fn from_system(packages: &[&str]) -> bool {
-    println!("installing {}", packages.join(", "));
-    let install = ["install", "--yes", "--no-install-recommends"];
-    let install = || process::succeeds(Command::new("apt-get").args(install).args(packages));
-    // A new machine may have no lists of packages, or old ones.
-    install() || process::succeeds(Command::new("apt-get").arg("update")) && install()
 }
 
 fn installed(subcommand: &str, package: &str) -> Result<(), String> {

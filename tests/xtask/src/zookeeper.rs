@@ -38,7 +38,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 
 /// Measures beside ZooKeeper. The arguments are those of `measure.py`.
 pub(crate) fn bench(args: &[String]) -> Result<(), String> {
-    tools::zookeeper();
+    tools::ZOOKEEPER.want();
     let mut measure = Command::new("python3");
     measure.arg(process::root().join("benches/zookeeper/measure.py"));
     measure.arg("--load").arg(built("quorate-benches", "zkload")?);
@@ -53,19 +53,15 @@ struct Suites {
 
 impl Suites {
     fn install() -> Result<Self, String> {
-        tools::zookeeper();
-        tools::iproute2()?;
-        if !process::succeeds(Command::new("dpkg").args(["--status", "libfaketime"])) {
-            tools::from_system(&["libfaketime"]);
-        }
+        tools::ZOOKEEPER.want();
+        tools::IPROUTE2.want();
+        tools::FAKETIME.want();
         let suites = Self { folder: process::root().join("target/zookeeper"), quorate: command()? };
         python::make_environment("python3", &suites.folder)?;
         let lists = ["-r", "requirements.txt", "-r", "kazoo_suite/requirements.txt"];
         let install = || process::run(suites.tool("pip").args(["install", "--quiet"]).args(lists));
         // One package is compiled, and Debian has Python's headers in a package of their own.
-        install().or_else(|error| {
-            if tools::from_system(&["python3-dev"]) { install() } else { Err(error) }
-        })?;
+        install().or_else(|error| if tools::PYTHON_DEV.want() { install() } else { Err(error) })?;
         if !suites.sources().exists() {
             let mut download = suites.tool("pip");
             download.args(["download", "--quiet", "--no-deps", "--no-binary", "kazoo"]);
@@ -156,6 +152,5 @@ fn command() -> Result<PathBuf, String> {
 fn built(package: &str, program: &str) -> Result<PathBuf, String> {
     let build = ["build", "--release", "--locked", "--package", package, "--bin", program];
     process::run(&mut process::cargo(&build))?;
-    let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    Ok(process::root().join(target).join("release").join(program))
+    Ok(process::target().join("release").join(program))
 }

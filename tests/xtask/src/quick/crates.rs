@@ -1,0 +1,111 @@
+//! The crates that a change touches: those with changed files, and those that depend on them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::process;
+
+/// A crate of the workspace.
+pub(super) struct Crate {
+    pub(super) name: String,
+    /// From the root of the workspace; empty for the crate `quorate`.
+    pub(super) folder: PathBuf,
+    uses: Vec<String>,
+    uses_in_tests: Vec<String>,
+}
+
+pub(super) fn all() -> Result<Vec<Crate>, String> {
+    let listed = process::output(&mut process::cargo(&["metadata", "--no-deps", FORMAT]))?;
+    let listed: Value = serde_json::from_str(&listed).map_err(|e| format!("cargo's list: {e}"))?;
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let root = text(&listed["workspace_root"]);
+    let read = |package: &Value| {
+        let uses = |in_tests: bool| {
+            let all = package["dependencies"].as_array().into_iter().flatten();
+            let of_kind = all.filter(|one| (one["kind"] == "dev") == in_tests);
+            of_kind.map(|one| text(&one["name"])).collect()
+        };
+        let manifest = PathBuf::from(text(&package["manifest_path"]));
+        let folder = manifest.parent()?.strip_prefix(&root).ok()?.to_owned();
+        let name = text(&package["name"]);
+        Some(Crate { name, folder, uses: uses(false), uses_in_tests: uses(true) })
+    };
+    Ok(listed["packages"].as_array().into_iter().flatten().filter_map(read).collect())
+}
+
+const FORMAT: &str = "--format-version=1";
+
+/// The files that differ from `since`. Without it: those that are not committed, or if there are
+/// none those of the last commit.
+pub(super) fn changed_files(since: Option<&str>) -> Result<Vec<String>, String> {
+    let git = |args: &[&str]| {
+        let listed = process::output(Command::new("git").args(args).current_dir(process::root()))?;
+        Ok::<Vec<_>, String>(listed.split_terminator('\0').map(str::to_owned).collect())
+    };
+    let differ = |commit| git(&["diff", "-z", "--name-only", "--no-renames", commit, "--"]);
+    let mut files = differ(since.unwrap_or("HEAD"))?;
+    files.extend(git(&["ls-files", "-z", "--others", "--exclude-standard"])?);
+    if files.is_empty() && since.is_none() { differ("HEAD~") } else { Ok(files) }
+}
+
+/// The crates that these files belong to. The workspace's own manifest belongs to all.
+pub(super) fn owners<'c>(crates: &'c [Crate], files: &[String]) -> BTreeSet<&'c str> {
+    let owns = |one: &Crate, file: &String| {
+        // The root's crate would own every page otherwise.
+        let is_root = one.folder.as_os_str().is_empty();
+        Path::new(file).starts_with(if is_root { Path::new("src") } else { &one.folder })
+    };
+    let mut owners = BTreeSet::new();
+    for file in files {
+        if ["Cargo.toml", "Cargo.lock"].contains(&file.as_str()) {
+            owners.extend(crates.iter().map(|one| one.name.as_str()));
+        }
+        let around = crates.iter().filter(|one| owns(one, file));
+        owners.extend(around.max_by_key(|one| &one.folder).map(|one| one.name.as_str()));
+    }
+    owners
+}
+
+/// The other crates that contain the code of `changed`, or whose tests call it directly.
+pub(super) fn dependants<'c>(
+    crates: &'c [Crate],
+    changed: &BTreeSet<&'c str>,
+) -> BTreeSet<&'c str> {
+    let is_in = |names: &[String], set: &BTreeSet<&str>| names.iter().any(|n| set.contains(&**n));
+    let mut found = changed.clone();
+    while let Some(next) =
+        crates.iter().find(|one| !found.contains(&*one.name) && is_in(&one.uses, &found))
+    {
+        found.insert(&next.name);
+    }
+    let testers = crates.iter().filter(|one| is_in(&one.uses_in_tests, changed));
+    found.extend(testers.map(|one| one.name.as_str()));
+    &found - changed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_belongs_to_the_innermost_crate_around_it() {
+        let crates = all().unwrap();
+        let of = |file: &str| Vec::from_iter(owners(&crates, &[file.to_owned()]));
+        assert_eq!(of("engine/store/src/pins.rs"), ["quorate-store"]);
+        assert_eq!(of("engine/src/store/mod.rs"), ["quorate-engine"]);
+        assert_eq!(of("src/lib.rs"), ["quorate"]);
+        assert_eq!(of("docs/sql.md"), [""; 0]);
+        assert_eq!(of("Cargo.lock").len(), crates.len());
+    }
+
+    #[test]
+    fn dependants_are_found_through_other_crates_and_never_below() {
+        let crates = all().unwrap();
+        let found = dependants(&crates, &BTreeSet::from(["quorate-consensus"]));
+        assert!(found.contains("quorate-cluster") && found.contains("quorate-cli"), "{found:?}");
+        assert!(!found.contains("quorate-store") && !found.contains("quorate-consensus"));
+    }
+}
