@@ -8,11 +8,11 @@ use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use quorate::{Event, EventKind, Interest, Lagged, Subscription};
 
-use crate::bells::Bell;
 use crate::database::Database;
 use crate::errors::error;
 use crate::row::{Found, Row};
 use crate::waiting::{PATIENCE, let_go};
+use crate::wakeups::ReadyQueue;
 
 const INSERT: &str = "insert";
 const UPDATE: &str = "update";
@@ -126,11 +126,11 @@ impl Events {
         self.wait(py, timeout)
     }
 
-    /// The next change, if one is queued. Otherwise `bell` rings for `number` once a change arrives
-    /// or the feed ends.
-    fn poll(&self, py: Python<'_>, bell: &Bell, number: u64) -> PyResult<Option<Change>> {
+    /// The next change, if one is queued. Otherwise `queue` gets `token` once a change arrives or
+    /// the feed ends.
+    fn poll(&self, py: Python<'_>, queue: &ReadyQueue, token: u64) -> PyResult<Option<Change>> {
         self.database.get().process.check(py)?;
-        let waker = bell.waker(number);
+        let waker = queue.waker(token);
         let polled = {
             let mut subscription = self.subscription.lock();
             subscription.as_mut().map(|own| own.poll_next(&mut Context::from_waker(&waker)))

@@ -11,7 +11,6 @@
 
 mod arrow;
 mod backups;
-mod bells;
 mod callbacks;
 mod command;
 mod commits;
@@ -36,6 +35,7 @@ mod table;
 mod transaction;
 mod values;
 mod waiting;
+mod wakeups;
 mod zookeeper;
 
 use pyo3::prelude::*;
@@ -48,8 +48,6 @@ mod _native {
 
     #[pymodule_export]
     use super::backups::{backup_head, backup_into, fill_new_file};
-    #[pymodule_export]
-    use super::bells::Bell;
     #[pymodule_export]
     use super::command::command;
     #[pymodule_export]
@@ -83,5 +81,7 @@ mod _native {
     #[pymodule_export]
     use super::waiting::{PyCanceller, forked, interpreter_ends};
     #[pymodule_export]
-    use super::zookeeper::{Chime, Lease, Server, Session, Watch, ask_tree, digest};
+    use super::wakeups::ReadyQueue;
+    #[pymodule_export]
+    use super::zookeeper::{Lease, Server, Session, Watch, ask_tree, digest};
 }

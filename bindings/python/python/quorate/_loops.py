@@ -24,7 +24,7 @@ from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 from . import _forks
-from ._native import Bell, Change, Events, Transaction
+from ._native import Change, Events, ReadyQueue, Transaction
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -114,7 +114,7 @@ class Loop:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._bell = Bell(partial(_ring, weakref.ref(self)))
+        self._ready = ReadyQueue(partial(_notify, weakref.ref(self)))
         self._numbers = itertools.count()
         #: Tasks that wait for a change, by their numbers.
         self._listening: dict[int, asyncio.Future[None]] = {}
@@ -160,31 +160,31 @@ class Loop:
         """The next change, or None at the end of the feed. Cancelling loses no change."""
         number = next(self._numbers)
         while True:
-            change = events.poll(self._bell, number)
+            change = events.poll(self._ready, number)
             if change is not None or events.is_ended:
                 return change
-            rung = self._listening[number] = self._loop.create_future()
+            woken = self._listening[number] = self._loop.create_future()
             try:
-                await rung
+                await woken
             finally:
                 del self._listening[number]
 
-    def ring(self) -> None:
+    def notify(self) -> None:
         """Makes the loop wake the tasks that have a change. Any thread may call this."""
         with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
             self._loop.call_soon_threadsafe(self._wake)
 
     def _wake(self) -> None:
-        for number in self._bell.called():
-            rung = self._listening.get(number)
-            if rung is not None and not rung.done():
-                rung.set_result(None)
+        for number in self._ready.drain():
+            woken = self._listening.get(number)
+            if woken is not None and not woken.done():
+                woken.set_result(None)
 
 
-def _ring(of: weakref.ref[Loop]) -> None:
+def _notify(of: weakref.ref[Loop]) -> None:
     loop = of()
     if loop is not None:
-        loop.ring()
+        loop.notify()
 
 
 def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:

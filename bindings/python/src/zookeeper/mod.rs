@@ -15,7 +15,7 @@ use quorate_coordination::{self as tree, Coordination, Error};
 pub(crate) use self::options::tree_options;
 pub(crate) use self::requests::{ask_tree, digest};
 pub(crate) use self::session::{Lease, Session};
-pub(crate) use self::watch::{Chime, Watch};
+pub(crate) use self::watch::Watch;
 use crate::database::{Database, closed};
 use crate::errors::{OrRaise, Raise, error};
 use crate::waiting::{let_go, patiently};

@@ -1,15 +1,14 @@
-//! Watches, and the chime by which one thread of Python waits for many of them.
+//! The events of watches, and the states of sessions.
 
-use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
+use std::task::Context;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender};
 use pyo3::prelude::*;
 use quorate_coordination::{self as tree, Error, SessionState, WatchEvent};
 
 use crate::errors::OrRaise;
 use crate::waiting::{PATIENCE, Process, let_go, limit_of};
+use crate::wakeups::ReadyQueue;
 
 pub(super) enum Source {
     Events(tree::Watch),
@@ -79,9 +78,9 @@ impl Watch {
         }
     }
 
-    /// Lets the chime give `number` once, as soon as `next` would not wait.
-    fn ring_when_ready(&self, py: Python<'_>, chime: &Chime, number: u64) -> PyResult<()> {
-        let waker = Waker::from(Arc::new(Stroke(chime.sender.clone(), number)));
+    /// Puts `token` into `queue` once, as soon as `next` would not wait.
+    fn wake_when_ready(&self, py: Python<'_>, queue: &ReadyQueue, token: u64) -> PyResult<()> {
+        let waker = queue.waker(token);
         let context = &mut Context::from_waker(&waker);
         if either!(self.get(py)?, it => it.poll_ready(context)).is_ready() {
             waker.wake();
@@ -114,35 +113,5 @@ impl Watch {
 impl Drop for Watch {
     fn drop(&mut self) {
         let_go(self.source.take(), self.process);
-    }
-}
-
-/// The numbers of the watches that have become ready, in that order. Unlike a `Bell` it runs no
-/// Python, because a session wakes it under its lock.
-#[pyclass(frozen, module = "quorate._native")]
-pub(crate) struct Chime {
-    sender: Sender<u64>,
-    receiver: Receiver<u64>,
-}
-
-#[pymethods]
-impl Chime {
-    #[new]
-    fn new() -> Self {
-        let (sender, receiver) = crossbeam_channel::unbounded();
-        Self { sender, receiver }
-    }
-
-    /// Ignores Ctrl-C, so the main thread never calls it.
-    fn wait(&self, py: Python<'_>) -> u64 {
-        py.detach(|| self.receiver.recv().expect("the sender is here"))
-    }
-}
-
-struct Stroke(Sender<u64>, u64);
-
-impl Wake for Stroke {
-    fn wake(self: Arc<Self>) {
-        let _ = self.0.send(self.1); // the chime may have been collected
     }
 }

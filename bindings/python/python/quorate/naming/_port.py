@@ -92,14 +92,14 @@ class Loop:
         sock.setblocking(False)
         _sockets.add(sock)
         self._sock, self._ready = sock, ready
-        self._bell, self._rope = socket.socketpair()
+        self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._thread = threading.Thread(target=self._run, name="quorate-pyro-port", daemon=True)
         self._thread.start()
 
     def _run(self) -> None:
         with selectors.PollSelector() as selector:
             selector.register(self._sock, selectors.EVENT_READ)
-            selector.register(self._bell, selectors.EVENT_READ)
+            selector.register(self._wakeup_reader, selectors.EVENT_READ)
             while all(key.fileobj is self._sock for key, _ in selector.select()):
                 try:
                     self._ready()
@@ -109,9 +109,9 @@ class Loop:
 
     def close(self) -> None:
         """Ends the thread and closes the socket."""
-        send_all(self._rope, b".")
+        send_all(self._wakeup_writer, b".")
         self._thread.join()
-        for sock in (self._sock, self._bell, self._rope):
+        for sock in (self._sock, self._wakeup_reader, self._wakeup_writer):
             sock.close()
 
 

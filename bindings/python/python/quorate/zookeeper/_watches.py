@@ -74,7 +74,7 @@ class Callbacks:
     """Runs callbacks one at a time. Its thread exists while a callback is registered."""
 
     def __init__(self) -> None:
-        self._chime = _native.Chime()
+        self._ready = _native.ReadyQueue()
         self._lock = threading.RLock()
         self._numbers = itertools.count()
         self._entries: dict[int, _Entry] = {}
@@ -98,7 +98,7 @@ class Callbacks:
             number = next(self._numbers)
             self._entries[number] = _Entry(key, watch, call, once, owner)
             self._newest[key] = watch
-            watch.ring_when_ready(self._chime, number)
+            watch.wake_when_ready(self._ready, number)
             if not self._is_running:
                 threading.Thread(target=self._run, name="quorate-watches", daemon=True).start()
                 self._is_running = True
@@ -110,7 +110,7 @@ class Callbacks:
 
     def _run(self) -> None:
         while True:
-            self._serve(self._chime.wait())
+            self._serve(self._ready.wait())
             with self._lock:
                 if not self._entries:
                     self._is_running = False
@@ -129,7 +129,7 @@ class Callbacks:
                 if is_newest:
                     del self._newest[key]
             else:
-                watch.ring_when_ready(self._chime, number)
+                watch.wake_when_ready(self._ready, number)
         try:
             if once or is_newest:
                 call(item)
