@@ -19,13 +19,20 @@ is refused by its name, and the error names the alternative. Errors are those of
 
 from __future__ import annotations
 
+import logging
 import os
+import threading
+import weakref
+from collections import deque, namedtuple
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from functools import cache, partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, NoReturn
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Never, NoReturn
 
-from . import _forks, _native
-from ._database import Callbacks
+from . import _forks, _moments, _native
+from ._database import Callbacks, Cluster, open_native
 from ._errors import (
     BusyError,
     ClosedError,
@@ -33,16 +40,29 @@ from ._errors import (
     Error,
     GoneError,
     NoQuorumError,
+    OpenError,
     ParameterError,
     StoppedError,
     UnknownNameError,
     UsageError,
 )
-from ._exdb import backups, opening, restoring, runtime, statements, statistics, transactions
+from ._exdb import backups, opening, runtime, statistics
 from ._exdb.backups import Backup, BackupInfo
-from ._exdb.cluster import DEBUG_OUTPUT, EARLY_DATA_SEND, cluster_of, copied, translate
-from ._exdb.connection import ConnectionBase, one_of
+from ._exdb.cluster import (
+    SIZES,
+    ClusterNodeParams,
+    ClusterWindow,
+    NodeInfo,
+    copied,
+    is_local,
+    network_options,
+    notifier,
+    reword,
+    size_options,
+)
 from ._exdb.constants import (
+    DEBUG_OUTPUT,
+    EARLY_DATA_SEND,
     MCO_CLUSTER_MODE_DEBUG_OUTPUT,
     MCO_CLUSTER_MODE_EARLY_DATA_SEND,
     MCO_EQ,
@@ -62,15 +82,16 @@ from ._exdb.constants import (
     Comparison,
     Operation,
     Transaction,
+    operation_of,
 )
-from ._exdb.cursor import EQUALS, CursorBase, operation_of
-from ._exdb.database import DatabaseBase
-from ._exdb.dictionary import Class, DictionaryBase, Index, read_schema, refuse_files
-from ._exdb.nodes import ClusterNodeParams, ClusterWindow, NodeInfo
-from ._exdb.objects import PLAIN, ObjectBase, row_of
-from ._exdb.turns import Elsewhere
-from ._sharing import Shared
-from ._statements import Fetched, Parameters
+from ._exdb.dictionary import Class, Index, index_of, read_schema, refuse_files
+from ._exdb.keys import WaitingKeys
+from ._exdb.ranges import whole
+from ._exdb.scan import Scan
+from ._exdb.statements import MIXED, SqlTransaction, with_naive_times
+from ._exdb.turns import Elsewhere, Together
+from ._sharing import Owner, Shared
+from ._statements import Description, Fetched, Parameters, Statements
 
 __all__ = [
     "Backup", "BackupInfo", "BusyError", "Class", "ClosedError", "ClusterNodeParams",
@@ -84,6 +105,16 @@ __all__ = [
     "MCO_SSL_VERIFY_CLIENT_ONCE", "MCO_SSL_VERIFY_FAIL_IF_NO_PEER_CERT", "MCO_SSL_VERIFY_NONE",
     "MCO_SSL_VERIFY_PEER",
 ]  # fmt: skip
+
+#: Types of values that fields take and give as they are.
+_PLAIN = frozenset({bool, int, float, str, bytes, type(None)})
+
+_EQUALS = Operation.Equals  # looking up an enum member is slow
+
+#: eXtremeDB's default.
+_PAGE_SIZE = 256
+
+_log = logging.getLogger("quorate")
 
 
 def init_runtime(
@@ -117,12 +148,40 @@ def init_runtime(
     runtime.choose(is_disk, tmgr, is_shm, cluster, ha, options)
 
 
-class Dictionary(DictionaryBase):
+class Dictionary:
     """The schema of a database: ``classes`` by name; ``indexes`` by name and by ``Class.index``."""
 
     def __init__(self, native: _native.Dictionary, persistent: bool) -> None:
-        super().__init__(native)
+        self._native = native
         self._persistent = persistent
+        self.name = native.name
+        self.classes: dict[str, Class] = {}
+        self.indexes: dict[str, Index] = {}
+        self._events: dict[str, tuple[str, bool, str]] = {}
+        for described in native.describe():
+            indexes = {
+                name: Index(name, kind, unique, tuple(fields))
+                for name, kind, unique, fields in described["indexes"]
+            }
+            fields = {name: kind for name, kind, _ in described["fields"]}
+            name = described["name"]
+            self.classes[name] = Class(name, fields, indexes)
+            for index in indexes.values():
+                self.indexes.setdefault(index.name, index)
+                self.indexes[f"{name}.{index.name}"] = index
+            for event, is_field, kind in described["events"]:
+                self._events[event] = (name, is_field, kind)
+
+    def _find_index(self, index: Any) -> tuple[Class, Index]:
+        """An index by itself or by its name, and its class."""
+        found = index if isinstance(index, Index) else self.indexes.get(index)
+        for cls in self.classes.values():
+            if found is not None and cls.indexes.get(found.name) is found:
+                return cls, found
+        raise UnknownNameError(f"there is no index {index!r}; there are {', '.join(self.indexes)}")
+
+    def __repr__(self) -> str:
+        return f"<exdb.Dictionary {self.name}: {', '.join(self.classes)}>"
 
 
 def load_dictionary(
@@ -190,10 +249,34 @@ class ClusterParams:
         self.sync_msg_objects, self.sync_msg_size = sync_msg_objects, sync_msg_size
         self.notifyCallback, self.quorumCallback = notifyCallback, quorumCallback
         self.clusterSendBuf, self.clusterRecvBuf = clusterSendBuf, clusterRecvBuf
-        translate(self)  # refuses a mistake at the line that makes it
+        self._translate()  # refuses a mistake at the line that makes it
+
+    def _translate(self) -> tuple[Cluster, list[str]]:
+        """The library's parameters, and a note for each value that was adjusted."""
+        notes: list[str] = []
+        nwtype = str(self.nwtype).upper()
+        if self.MPICluster and nwtype != "MPI":
+            raise ParameterError(f"MPICluster goes with nwtype='MPI', not {self.nwtype!r}")
+        if whole("mode_mask", self.mode_mask) & ~(EARLY_DATA_SEND | DEBUG_OUTPUT):
+            raise ParameterError(
+                f"mode_mask is {self.mode_mask:#x}: there are MCO_CLUSTER_MODE_EARLY_DATA_SEND and "
+                "MCO_CLUSTER_MODE_DEBUG_OUTPUT"
+            )
+        options = network_options(self.nwparams or {}, notes)
+        options |= size_options({name: getattr(self, name) for name in SIZES}, self.window, notes)
+        options |= {"nw_type": nwtype, "debug_output": bool(self.mode_mask & DEBUG_OUTPUT)}
+        options["quorum_callback"] = self.quorumCallback
+        if self.notifyCallback is not None:
+            options["notify_callback"] = notifier(self.notifyCallback)
+        nodes = [(node.addr, node.qrank) for node in self.nodes]
+        if options.get("tls", {}).get("verify_mode") == 0:
+            # Loopback needs no TLS at all, so it needs no permission for a weak one.
+            addresses = [addr for addr, _ in nodes] + [options.get("listen")]
+            options.setdefault("insecure", all(is_local(addr) for addr in addresses if addr))
+        return Cluster(self.nodeId, nodes, **options), notes
 
     def __repr__(self) -> str:
-        return f"<exdb.ClusterParams {translate(self)[0]!r}>"
+        return f"<exdb.ClusterParams {self._translate()[0]!r}>"
 
 
 def open_database(
@@ -230,21 +313,49 @@ def open_database(
     """
     del cache_segment_size, disk_page_size, file_extension_quantum, max_indexes, max_classes
     del backup_map_size, backup_min_pages, backup_max_passes, backup_map_filename
-    cluster = cluster_of(clusterParams) if clusterParams else None
+    cluster, notes = clusterParams._translate() if clusterParams else (None, [])
+    for note in notes:
+        _log.warning("%s", note)
     chosen = opening.check(dbname, is_disk, cluster, db_log_type, iot_agent_id)
     size = opening.segment_size(db_segment_size, disk_max_database_size if is_disk else None)
     folder = (disk_path or opening.folder_of(dbname)) if is_disk else None
-    plan = opening.Plan(chosen, cluster, folder, size, mem_page_size, db_max_connections)
-    return plan.open(Database, dbname, dictionary)
+    # One connection is the listener's in eXtremeDB, and needs none here.
+    options = {"segment_size_bytes": size, "max_connections": db_max_connections + 1}
+    if cluster is None:
+        options["transaction_limit_ms"] = 0  # programs load all their data in one transaction
+    owner = Owner(dbname) if chosen.is_shm else None
+    try:
+        opens = partial(_native.Database.open, dbname, dictionary._native)
+        # Objects read by name, and fetched rows have the order of the program's own schema.
+        native = open_native(opens, cluster, folder, dict(options, fields_by_name=True))
+    except BaseException as error:
+        if cluster is not None and isinstance(error, ParameterError | OpenError):
+            reword(error)
+        if owner is not None:
+            owner.close()
+        raise
+    database = Database(dbname, dictionary, *native, db_max_connections)
+    database._page_size = mem_page_size or _PAGE_SIZE
+    database._folder = None if folder is None else Path(folder).absolute()
+    database._together = Together(chosen.takes_turns)
+    database._options = options if cluster is None and folder is None else None
+    if owner is not None:
+        owner.start(dictionary._native, database._native, database.connect, database._together)
+        database._owner = owner
+    with runtime.lock:
+        runtime.opened[dbname] = database
+    return database
 
 
-def connect(dbname: str, port: int | None = None, **options: Any) -> Connection:
+def connect(dbname: str, port: int | None = None, **options: Never) -> Connection:
     """A connection to a database that this process has open, or with ``init_runtime(is_shm=True)``
-    another one of this machine. Other machines are refused: there is no server."""
+    another one of this machine. Other machines are refused: there is no server, so a ``port`` or
+    any other option raises ``ParameterError``."""
     opening.refuse_server(port, options)
     _forks.notice()
     with runtime.lock:
-        database, chosen = runtime.opened.get(dbname), runtime.chosen
+        database: Database | None = runtime.opened.get(dbname)
+        chosen = runtime.chosen
     if database is None and chosen is not None and chosen.is_shm:
         database = _Attached(dbname)
     if database is None:
@@ -252,18 +363,93 @@ def connect(dbname: str, port: int | None = None, **options: Any) -> Connection:
     return database.connect()
 
 
-class Database(DatabaseBase):
+class Database:
     """An open database. Threads may share it."""
+
+    def __init__(
+        self,
+        name: str,
+        dictionary: Dictionary,
+        native: _native.Database,
+        callbacks: Callbacks,
+        max_connections: int,
+    ) -> None:
+        self.name = name
+        self.dictionary = dictionary
+        self._native = native
+        self._callbacks = callbacks
+        self._max_connections = max_connections
+        self._connections: weakref.WeakSet[Connection] = weakref.WeakSet()
+        self._lock = threading.Lock()
+        self._owner: Owner | None = None
+        self._together = Together(takes_turns=False)
+        self._page_size = _PAGE_SIZE
+        #: The database's folder, if it is durable.
+        self._folder: Path | None = None
+        #: The options it was opened with, if it is in memory and has no cluster.
+        self._options: dict[str, int] | None = None
 
     def connect(self) -> Connection:
         """A new connection, for one thread."""
         connection = Connection(self)
-        self._admit(connection)
+        with self._lock:
+            if not self._native.is_open:
+                raise ClosedError(f"{self.name!r} is closed; open it again")
+            if len(self._connections) >= self._max_connections:
+                raise BusyError(
+                    f"all {self._max_connections} connections are in use; close one, or open the "
+                    "database with a greater db_max_connections"
+                )
+            self._connections.add(connection)
         return connection
 
     def close(self) -> None:
         """Closes the database; refused while connections are open."""
-        self._close()
+        with self._lock:
+            if self._connections:
+                raise BusyError(f"{len(self._connections)} connections are open; close them first")
+            self._native.close()
+        if self._owner is not None:
+            self._owner.close()
+        with runtime.lock:
+            if runtime.opened.get(self.name) is self:
+                del runtime.opened[self.name]
+
+    def GetRunTimeInfo(self) -> dict[str, Any]:
+        """The release of the package, and the arguments of ``init_runtime``."""
+        chosen = runtime.chosen
+        return {"version": _native.VERSION} | ({} if chosen is None else vars(chosen))
+
+    def _reopen(self, connection: Connection, file: str, options: dict[str, int]) -> None:
+        """Opens the database anew with a backup, or empty again if that fails."""
+        with self._lock:
+            if len(self._connections) > 1:
+                raise BusyError(
+                    "other connections are open; close them before a backup is restored"
+                )
+            connection._events.clear()
+            self._native.close()
+            try:
+                opens = partial(_native.Database.restore, self.name, [file])
+                opened = open_native(opens, None, None, dict(options))
+            except BaseException:
+                opens = partial(_native.Database.open, self.name, self.dictionary._native)
+                self._take(*open_native(opens, None, None, dict(options)))
+                raise
+            self._take(*opened)
+
+    def _take(self, native: _native.Database, callbacks: Callbacks) -> None:
+        """Switches to a native database that was opened in place of the current one."""
+        self._native, self._callbacks = native, callbacks
+        if self._owner is not None:
+            self._owner.take(native)
+
+    def _leave(self, connection: Connection) -> None:
+        with self._lock:
+            self._connections.discard(connection)
+
+    def __repr__(self) -> str:
+        return f"<exdb.Database {self.name!r}, {len(self._connections)} connections>"
 
 
 class _Attached(Database):
@@ -274,18 +460,24 @@ class _Attached(Database):
         super().__init__(name, Dictionary(shared.dictionary, False), shared, Callbacks({}), 1)
         self._together = Elsewhere(shared)
 
-    def _leave(self, connection: ConnectionBase) -> None:
+    def _leave(self, connection: Connection) -> None:
         super()._leave(connection)
         self._native.close()
 
 
-class Object(ObjectBase):
+class Object:
     """A record, with a field for each attribute. Assigned values are written by its transaction.
 
     The object shows the record as the connection's current transaction sees it.
     """
 
-    __slots__ = ()
+    # A field of a schema is very unlikely to have this name.
+    __slots__ = ("__known__",)
+
+    __known__: _Known
+
+    def __init__(self, connection: Connection, kind: Class, row: Any = None) -> None:
+        object.__setattr__(self, "__known__", _Known(connection, kind, row))
 
     def __getattr__(self, name: str) -> Any:
         if name == "__known__":
@@ -302,7 +494,7 @@ class Object(ObjectBase):
             if known.kind.fields.get(name) != "autoid":
                 raise
             return known.read(name)
-        return value if type(value) in PLAIN else known.given(name, value)
+        return value if type(value) in _PLAIN else known.given(name, value)
 
     def __setattr__(self, name: str, value: Any) -> None:
         known = self.__known__
@@ -311,32 +503,161 @@ class Object(ObjectBase):
         if known.fields is not None:
             known.fields[name] = value
         else:
-            if type(value) not in PLAIN:
+            if type(value) not in _PLAIN:
                 value = known.connection._stored(value, known.field(name))
             tx = known.connection._writable(known, (name,))
             known.connection._waiting.assign(tx, known.row, name, value)
 
+    def __dir__(self) -> list[str]:
+        return list(self.__known__.kind.fields)
 
-class Connection(ConnectionBase):
+    def __repr__(self) -> str:
+        known = self.__known__
+        if known.fields is None:
+            return repr(known.now())
+        fields = ", ".join(f"{name}={value!r}" for name, value in known.fields.items())
+        return f"{known.kind.name}({fields})"
+
+
+class _Known:
+    """The state of an object, apart from its methods, so that its fields may have any name."""
+
+    __slots__ = ("connection", "kind", "fields", "row", "transaction", "is_written", "past")
+
+    def __init__(self, connection: Connection, kind: Class, row: Any) -> None:
+        self.connection = connection
+        self.kind = kind
+        #: The values that were assigned before the record was inserted; then None.
+        self.fields: dict[str, Any] | None = {} if row is None else None
+        self.show(row)
+
+    def show(self, row: Any, past: tuple[Any, set[str]] | None = None) -> None:
+        self.row = row
+        #: The transaction in which the object was last used.
+        self.transaction = self.connection._tx
+        #: True if the object was written in that transaction.
+        self.is_written = False
+        #: The object's row in the previous transaction, which the program may have relied on, and
+        #: the fields that the program has read or written since.
+        self.past = past
+
+    def now(self) -> Any:
+        """The object's row, in the open transaction if there is one."""
+        if self.row is None:
+            raise GoneError("the record was never inserted: its transaction was rolled back")
+        connection = self.connection
+        if connection._tx is not self.transaction and connection._tx is not None:
+            found = connection._transaction().get(self.row)
+            # Values written by a transaction that did not commit never existed.
+            is_void = self.is_written and self.transaction in connection._void
+            past = None if found is None or is_void else (self.row, set[str]())
+            self.show(found or self.row, past)
+        return self.row
+
+    def read(self, name: str) -> Any:
+        """The value of a field, wherever the record is by now."""
+        if name not in self.kind.fields:
+            raise UnknownNameError(f"class {self.kind.name} has no field {name}")
+        if self.fields is not None:
+            if name in self.fields:
+                return self.fields[name]
+            # Later objects may not have their unique keys yet.
+            self.connection._insert_new(self if self.kind.fields[name] == "autoid" else None)
+        row = self.now()
+        if self.past is not None:
+            self.past[1].add(name)
+        if self.connection._waiting:
+            tx = self.connection._transaction()
+            waiting = self.connection._waiting.values_of(tx, row)
+            if name in waiting:
+                value = waiting[name]
+                return tx.handle(value) if type(value) is type(row) else self.given(name, value)
+        try:
+            return self.given(name, row[name])
+        except UsageError:
+            if self.kind.fields[name] != "autoid" or self.transaction is not self.connection._tx:
+                raise
+        return self.connection._transaction().autoid(row)
+
+    def given(self, name: str, value: Any) -> Any:
+        """The value of a field as the program gave it."""
+        return value if type(value) in _PLAIN else _moments.given(value, self.field(name))
+
+    def field(self, name: str) -> _moments.Field:
+        return self.connection.database.name, self.kind.name, name
+
+
+class Connection:
     """One thread's way to work with a database. As a context manager it is closed at the end."""
 
     def __init__(self, database: Database) -> None:
-        super().__init__()
         self.database = database
+        self._is_open = True
+        self._tx: _native.Transaction | None = None
+        self._may_write = self._has_used_objects = False
+        #: The open transaction, in place of ``_tx``, once it has run an SQL statement.
+        self._sql: SqlTransaction | None = None
+        self._statements: Statements | None = None
+        #: The transaction's tables that were used so far, by class and index.
+        self._tables: dict[tuple[str, str | None], _native.Table] = {}
+        #: The error that its commit will raise, if that is known already.
+        self._conflict: ConflictError | None = None
+        #: Transactions that were rolled back or lost a conflict.
+        self._void = weakref.WeakSet[Any]()
+        #: New objects that are not inserted yet: their fields are still being assigned.
+        self._new: deque[Object] = deque()
+        self._inserting: list[Object] = []
+        self._waiting = WaitingKeys()
+        self._events: dict[str, _native.Events] = {}
+        self._releases = 0
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
         commits, or take turns (see ``init_runtime``). All types but ``MCO_READ_ONLY`` may write."""
         del priority
-        transactions.begin(self, type != MCO_READ_ONLY)
+        self._check()
+        if self._sql is not None and self._sql.is_idle:
+            self.rollback()  # the program never began it
+        if self._tx is not None or self._sql is not None:
+            raise UsageError("a transaction is open; commit it or roll it back first")
+        database, may_write = self.database, type != MCO_READ_ONLY
+        self._may_write, self._has_used_objects = may_write, False
+        self._tx = database._together.begin(database._native.begin, may_write)
 
     def commit(self) -> None:
-        """Commits. After a ``ConflictError`` nothing was written: begin again."""
-        transactions.commit(self)
+        """Inserts the new objects and commits. The transaction ends even if that fails. After a
+        ``ConflictError`` nothing was written: begin again."""
+        if self._end_sql("COMMIT"):
+            return
+        tx = self._transaction()
+        try:
+            self.flush()
+            if self._conflict is not None:
+                raise self._conflict
+            self._tx = None
+            self._tables.clear()
+            tx.commit()
+        except BaseException as error:
+            if self._tx is not None:
+                self.rollback()
+            if isinstance(error, ConflictError):
+                self._void.add(tx)
+            raise
+        finally:
+            self.database._together.ended()
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
-        transactions.rollback(self)
+        if self._end_sql("ROLLBACK"):
+            return
+        tx = self._transaction()
+        self._tx = self._conflict = None
+        self._tables.clear()
+        self._new.clear()
+        self._waiting.clear()
+        self._void.add(tx)
+        tx.rollback()
+        self.database._together.ended()
 
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
@@ -393,8 +714,21 @@ class Connection(ConnectionBase):
         """Waits for an event of the schema and returns its record, or None after
         ``releaseAllEvents``. From the first call on no event is lost between two calls."""
         self._check()
-        found = self._wait(id)
-        return None if found is None else Object(self, *found)
+        declared = self.database.dictionary._events
+        if id not in declared:
+            raise UnknownNameError(f"there is no event {id!r}; there are {sorted(declared)}")
+        cls, is_field, kind = declared[id]
+        if id not in self._events:
+            self._events[id] = self.database._native.subscribe(cls)
+        together = self.database._together
+        releases = self._releases, together.count_releases()
+        while releases == (self._releases, together.count_releases()):
+            change = self._events[id].next(0.1)
+            if change is None:
+                continue
+            if kind in change.changed if is_field else kind == change.kind:
+                return Object(self, self._class(cls), change.after or change.before)
+        return None
 
     def releaseAllEvents(self) -> None:
         """Ends every ``waitEvent`` that waits now for the database, on whichever connection."""
@@ -416,7 +750,7 @@ class Connection(ConnectionBase):
         ``label`` it is also kept as ``FILE.LABEL``."""
         del compression_level
         self._check()
-        file = one_of("createBackup", path, filename)
+        file = _one_of("createBackup", path, filename)
         return backups.create(self.database._native.backup, file, label, type, cipher)
 
     def restoreBackup(
@@ -430,10 +764,29 @@ class Connection(ConnectionBase):
         """Loads a backup into this database, which must be in memory, empty, and without other
         connections. A ``label`` selects the backup that was made with that label."""
         self._check()
-        file = os.path.realpath(one_of("restoreBackup", path, filename))
+        file = os.path.realpath(_one_of("restoreBackup", path, filename))
         if cipher:
             raise ParameterError("cipher: backups are not encrypted; decrypt the file before")
-        restoring.restore(self, backups.labelled(file, label) if label else file)
+        file = backups.labelled(file, label) if label else file
+        database = self.database
+        options = database._options
+        if options is None:
+            raise backups.refused(file, "only a database in memory takes a backup while it is open")
+        if self._tx is not None or self._sql is not None:
+            raise backups.refused(file, "a transaction is open")
+        if any(database._native.statistics()["records"].values()):
+            raise backups.refused(file, "the database has its data")
+        try:
+            _, schema, _ = _native.backup_head(file)
+        except FileNotFoundError:
+            raise backups.refused(file, "there is no backup with this name") from None
+        if _native.Dictionary(schema).describe() != database.dictionary._native.describe():
+            raise backups.refused(file, "the backup has another schema")
+        database._reopen(self, file, options)
+
+    def listBackup(self, filename: str | os.PathLike[str]) -> list[BackupInfo]:
+        """The backup in this file and the labelled backups beside it, the oldest first."""
+        return backups.listed(filename)
 
     def getStats(self) -> dict[str, Any]:
         """The database's counters and sizes, under the keys of ``quorate.Database.statistics`` and
@@ -459,7 +812,19 @@ class Connection(ConnectionBase):
         """The kind of an index and its number of entries, one for each record. Pass the index
         alone, by its name or as ``Class.index``, or after its class. The result also has
         eXtremeDB's keys if the index is passed alone, or in a transaction."""
-        return self._index_stats(cls, index, idx)
+        dictionary = self.database.dictionary
+        is_alone = index is None
+        if index is None:
+            owner, found = dictionary._find_index(_one_of("getIndexStats", cls, idx))
+        else:
+            owner = self._class(cls)
+            found = index_of(owner, index)
+        records = self._records(owner)
+        told = {"kind": found.kind, "unique": found.unique, "entries": records}
+        if is_alone or self._tx is not None:
+            code = [*dictionary.classes].index(owner.name) + 1
+            told |= statistics.of_index(owner, code, found, records)
+        return told
 
     def close(self) -> None:
         """Closes the connection. An open transaction is rolled back."""
@@ -478,13 +843,167 @@ class Connection(ConnectionBase):
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def __repr__(self) -> str:
+        is_idle = self._tx is None and self._sql is None
+        state = "closed" if not self._is_open else "idle" if is_idle else "in a transaction"
+        return f"<exdb.Connection to {self.database.name!r}, {state}>"
 
-class Cursor(CursorBase):
+    def _insert_new(self, last: _Known | None = None) -> None:
+        """Inserts the new objects in their order: all of them, or up to ``last``."""
+        while self._new and (last is None or last.fields is not None):
+            self._insert(self._new[0])
+
+    def _insert(self, made: Object) -> None:
+        self._inserting.append(made)
+        known = made.__known__
+        try:
+            fields = {
+                name: value if type(value) in _PLAIN else self._stored(value, known.field(name))
+                for name, value in (known.fields or {}).items()
+            }
+            row = self._transaction().table(known.kind.name).insert(**fields)
+        finally:
+            self._inserting.pop()
+        known.show(row)
+        known.fields = None
+        self._new.remove(made)
+
+    def _stored(self, value: Any, field: _moments.Field | None = None) -> Any:
+        """The value as a field or a key stores it. An object becomes its record, which is inserted
+        first."""
+        if isinstance(value, datetime):
+            return _moments.stored(value, field)
+        if isinstance(value, list | tuple):
+            return tuple(self._stored(item, field) for item in value)
+        if isinstance(value, dict):
+            return {name: self._stored(item, field) for name, item in value.items()}
+        if not isinstance(value, Object):
+            return value
+        if value in self._inserting:
+            raise UsageError("new records refer to each other in a circle: flush() one before")
+        if value.__known__.fields is not None and value in self._new:
+            self._insert(value)
+        return value.__known__.now()
+
+    def _writable(self, obj: _Known, fields: Iterable[str]) -> _native.Transaction:
+        """Returns the open transaction, before these fields of an object are written in it.
+
+        The object may come from an earlier transaction. If the program has not read a field again,
+        it may overwrite a value that was committed since. That is a conflict, which the commit
+        raises."""
+        row = obj.now()
+        if obj.past is not None:
+            past, known = obj.past
+            for name in [name for name in fields if name not in known]:
+                known.add(name)
+                if _shown(past, name) != _shown(row, name):
+                    self._conflict = ConflictError(
+                        f"{obj.kind.name}.{name} was changed since this object showed it; "
+                        "nothing was written, begin again"
+                    )
+        obj.is_written = True
+        return self._transaction()
+
+    def _records(self, cls: Class) -> int:
+        self._check()
+        records: int = self.database._native.statistics()["records"][cls.name]
+        return records
+
+    def _check(self) -> None:
+        if not self._is_open:
+            raise ClosedError("the connection is closed; make another one")
+
+    def _transaction(self) -> _native.Transaction:
+        self._check()
+        if self._tx is None:
+            if self._sql is not None:
+                raise UsageError(MIXED.format("SQL"))
+            raise UsageError("no transaction is open; call startTransaction first")
+        self._has_used_objects = True
+        return self._tx
+
+    def _enter_sql(self, sql: str) -> Statements:
+        """Turns the open transaction into an SQL transaction, or begins one."""
+        self._check()
+        database = self.database
+        if not isinstance(database._native, _native.Database):
+            raise UsageError(
+                "SQL is for the process that has the database; nothing was run, use find, search "
+                "and the cursor's steps here"
+            )
+        if self._statements is None or self._statements.database is not database._native:
+            self._statements = Statements(database._native, None)
+        statements, tx = self._statements, self._tx
+        if tx is not None and self._has_used_objects:
+            raise UsageError(MIXED.format("objects"))
+        kind = statements.session.kind(sql)  # a wrong statement begins nothing
+        if self._sql is None:
+            if tx is not None:
+                # The transaction has neither read nor written, so replacing it has no effect.
+                self._tx = None
+                tx.rollback()
+                database._together.ended()
+            self._sql = database._together.begin(
+                lambda write: SqlTransaction(statements, write, is_implicit=tx is None),
+                tx is None or self._may_write,
+            )
+        assert self._sql is not None
+        if kind == "schema" and not self._sql.may_write:
+            raise UsageError("the transaction is MCO_READ_ONLY, so it cannot change the schema")
+        return statements
+
+    def _end_sql(self, statement: str) -> bool:
+        """Ends an SQL transaction with COMMIT or ROLLBACK; False if none is open."""
+        transaction, self._sql = self._sql, None
+        if transaction is None:
+            return False
+        try:
+            transaction.end(statement)
+        finally:
+            self.database._together.ended()
+        return True
+
+    def _class(self, name: str | Class | Index | None) -> Class:
+        if isinstance(name, Class):
+            return name
+        classes = self.database.dictionary.classes
+        if not isinstance(name, str) or name not in classes:
+            raise UnknownNameError(f"there is no class {name!r}; there are {', '.join(classes)}")
+        return classes[name]
+
+
+class Cursor:
     """A position in the order of an index. Each move returns its record, or None at an end."""
+
+    #: The default number of rows for ``fetchmany``.
+    arraysize = 100
+
+    def __init__(
+        self, connection: Connection, cls: str | Class | None, index: str | Index | None
+    ) -> None:
+        self._connection = connection
+        self._class: Class | None = None
+        self._index: Index | None = None
+        self._native: Any = None
+        #: The result of the last SQL statement, until the cursor moves to a record again.
+        self._fetched: Fetched | None = None
+        if cls is not None:
+            self._choose(cls, index)
+
+    @property
+    def rowcount(self) -> int:
+        """How many rows the last SQL statement wrote or found; -1 without one."""
+        return -1 if self._fetched is None else self._fetched.rowcount
+
+    @property
+    def description(self) -> Description | None:
+        """The name and declared type of each column of the last SQL statement, as PEP 249 has them;
+        None if it gives no rows."""
+        return None if self._fetched is None else self._fetched.description
 
     def find(self, cls: str | Class, idx: str | Index, value: Any) -> Object | None:
         """Moves to the first record with this key."""
-        return self._object(self._search(cls, idx, EQUALS, value))
+        return self._object(self._search(cls, idx, _EQUALS, value))
 
     def search(self, cls: str | Class, idx: str | Index, op: int, value: Any) -> Object | None:
         """Moves to the first record with a key ``==``, ``>`` or ``>=`` ``value``, or to the last
@@ -551,32 +1070,33 @@ class Cursor(CursorBase):
         if self._fetched is not None:
             return next(iter(self._rows(1)), None)
         found = self.next()
-        return None if found is None else row_of(found)
+        return None if found is None else _row_of(found)
 
     def fetchmany(self, size: int | None = None) -> list[tuple[Any, ...]]:
         """The next ``size`` rows or records, by default ``arraysize``."""
         size = self.arraysize if size is None else size
         if self._fetched is not None:
             return self._rows(size)
-        return [row_of(found) for found in islice(self, size)]
+        return [_row_of(found) for found in islice(self, size)]
 
     def fetchall(self) -> list[tuple[Any, ...]]:
         """All rows or records that are left."""
         if self._fetched is not None:
             return self._rows(None)
-        return [row_of(found) for found in self]
+        return [_row_of(found) for found in self]
 
     def execute(self, sql: str, args: Parameters = ()) -> Cursor:
         """Runs an SQL statement in the open transaction, or in one that it begins and that
         ``commit`` ends. A transaction uses either SQL or objects."""
         self._fetched = Fetched()  # after an error there are no rows, neither old ones nor records
-        self._fetched = statements.execute(self._connection, sql, args)
+        self._fetched = self._connection._enter_sql(sql).execute(sql, self._stored(args))
         return self
 
     def execute_many(self, sql: str, args: Iterable[Parameters] = ()) -> Cursor:
         """As ``execute``, once for each set of parameters."""
         self._fetched = Fetched()
-        self._fetched = statements.execute_many(self._connection, sql, args)
+        stored = map(self._stored, args)
+        self._fetched = self._connection._enter_sql(sql).execute_many(sql, stored)
         return self
 
     executemany = execute_many
@@ -600,11 +1120,95 @@ class Cursor(CursorBase):
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def _search(self, cls: str | Class, idx: str | Index, operation: Operation, value: Any) -> Any:
+        """Moves to the row that the operation finds, and gives it or None."""
+        self._choose(cls, idx)
+        native, index = self._at(), self._index
+        if type(value) not in _PLAIN:
+            value = self._connection._stored(value)
+        assert index is not None
+        if operation is _EQUALS:
+            row = None if index.kind == "hash" else native.seek(value, equal=True)
+            if row is None:
+                self._native = self._table().cursor(value)
+                row = self._native.next() if index.kind == "hash" else None
+            return row
+        if index.kind == "hash":
+            raise UsageError(f"index {index.name} is by hash: it finds equal keys only")
+        if operation in (Operation.GreaterOrEquals, Operation.GreaterThan):
+            return native.seek(value, after=operation is Operation.GreaterThan)
+        native.seek(value, after=operation is Operation.LessOrEquals)
+        return native.prev()
+
+    def _rows(self, count: int | None) -> list[Any]:
+        """The next rows of its statement; with None all that are left."""
+        assert self._fetched is not None
+        return [
+            row if _PLAIN.issuperset(map(type, row)) else with_naive_times(row)
+            for row in self._fetched.take(count)
+        ]
+
+    def _choose(self, cls: str | Class, index: str | Index | None) -> None:
+        self._class = self._connection._class(cls)
+        if index is not None:
+            self._index = index_of(self._class, index)
+        else:
+            self._index = next(iter(self._class.indexes.values()), None)
+        self._native = None
+
+    def _table(self) -> _native.Table:
+        if self._class is None:
+            raise UsageError("the cursor has no class: give one to cursor(), find() or search()")
+        index = None if self._index is None else self._index.name
+        tables, name = self._connection._tables, (self._class.name, index)
+        if name not in tables:
+            table = self._connection._transaction().table(self._class.name)
+            tables[name] = table if index is None else table.index(index)
+        return tables[name]
+
+    def _at(self) -> Any:
+        self._connection._insert_new()
+        self._fetched = None
+        if self._native is None:
+            table = self._table()
+            self._native = Scan(table) if self._index is None else table.cursor()
+        return self._native
+
+    def _stored(self, args: Any) -> Any:
+        return self._connection._stored(dict(args) if isinstance(args, Mapping) else args)
+
     def _object(self, row: Any) -> Object | None:
         if row is None:
             return None
         assert self._class is not None
         return Object(self._connection, self._class, row)
+
+
+def _row_of(obj: Object) -> tuple[Any, ...]:
+    """The values of an object in the order of its fields."""
+    fields = tuple(obj.__known__.kind.fields)
+    row: tuple[Any, ...] = _row_type(fields)(*(getattr(obj, name) for name in fields))
+    return row
+
+
+@cache
+def _row_type(fields: tuple[str, ...]) -> Any:
+    return namedtuple("Row", fields, rename=True)  # a field's name may be a Python keyword
+
+
+def _one_of(method: str, given: Any, named: Any) -> Any:
+    """An argument that has two names."""
+    if given is None and named is None:
+        raise TypeError(f"{method}() wants an argument")
+    return named if given is None else given
+
+
+def _shown(row: Any, name: str) -> str:
+    """The value of a field as text, to compare it: a NaN is equal to nothing, not even itself."""
+    try:
+        return repr(row[name])
+    except Error as error:
+        return str(error)
 
 
 # Programs know these classes by this module's name: in messages, in `help` and in pickles.

@@ -1,1 +1,1 @@
-"""The machinery of ``quorate.exdb``. Its modules import that module for type checking only."""
+"""The parts of ``quorate.exdb`` that need none of its classes. They never import it."""

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from urllib.parse import quote, unquote
 
 from .. import _native
-from .._errors import ParameterError
+from .._errors import ParameterError, UsageError
 from .._sharing import sync_names
 
-#: The first bytes of a backup (see docs/formats.md).
+#: The first bytes of a backup.
 _MAGIC = b"QuorBak\n"
 
 
@@ -171,3 +171,11 @@ def _told(file: str, label: str) -> tuple[int, BackupInfo]:
         File=file,
     )
     return about.st_mtime_ns, info
+
+
+def refused(file: str, why: str) -> UsageError:
+    """The error for a backup that an open database cannot take."""
+    return UsageError(
+        f"{why}: restore it into a new database, `quorate snapshot restore {file} --into FOLDER`, "
+        "then open_database(..., is_disk=True, disk_path=FOLDER)"
+    )

@@ -3,29 +3,19 @@
 from __future__ import annotations
 
 import ipaddress
-import logging
 import re
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass
+from typing import Any
 
-from .._database import Cluster
-from .._errors import Error, ParameterError
-from .constants import MCO_CLUSTER_MODE_DEBUG_OUTPUT, MCO_CLUSTER_MODE_EARLY_DATA_SEND
-from .nodes import NodeInfo
+from .._errors import Error
 from .ranges import Range, whole
 from .tls import known, tls_options
-
-if TYPE_CHECKING:
-    from ..exdb import ClusterParams
-
-EARLY_DATA_SEND, DEBUG_OUTPUT = MCO_CLUSTER_MODE_EARLY_DATA_SEND, MCO_CLUSTER_MODE_DEBUG_OUTPUT
-
-_log = logging.getLogger("quorate")
 
 _DAY_MS = 86_400_000
 
 #: The numbers among the attributes of ``ClusterParams``, of its ``window`` and in ``nwparams``.
-_SIZES = {
+SIZES = {
     "conn_pool_factor": Range("conn_pool_factor", 1, 100),
     "sync_msg_objects": Range("sync_msg_objects", 1, 1 << 24),
     "sync_msg_size": Range("sync_msg_size_bytes", 1 << 10, 64 << 20),
@@ -66,7 +56,7 @@ _SEND_BYTES, _WINDOW_BYTES, _PIECE_BYTES = 64 << 20, 1 << 20, 256 << 10
 
 #: The program's word for each name that the library's errors use.
 _WORDS = {
-    **{it.option: name for name, it in (_SIZES | _SOCKETS).items()},
+    **{it.option: name for name, it in (SIZES | _SOCKETS).items()},
     **{it.option: f"window.{name}" for name, it in _WINDOW.items()},
     "cluster parameter tls": "nwparams['ssl_params']",
     "cluster parameter insecure": "nwparams['insecure']",
@@ -82,41 +72,36 @@ _WORDS = {
 }
 
 
+@dataclass(frozen=True)
+class ClusterNodeParams:
+    """A node: its address, ``host:port``, and its weight in a quorum."""
+
+    addr: str
+    qrank: int = 1
+
+
+@dataclass(frozen=True)
+class ClusterWindow:
+    """Limits for batching transactions: a batch is sent at ``bsize`` bytes, at ``length``
+    transactions, or after ``timeout`` ms. 0 chooses the library's default."""
+
+    bsize: int = 0
+    length: int = 0
+    timeout: int = 1
+
+
+@dataclass(frozen=True)
+class NodeInfo:
+    """A node that an event is about."""
+
+    addr: str
+    qrank: int
+    nodeId: int
+
+
 def copied(nwparams: Mapping[str, Any]) -> dict[str, Any]:
     """A program may fill one dict anew for each node."""
     return {key: dict(it) if isinstance(it, Mapping) else it for key, it in nwparams.items()}
-
-
-def cluster_of(params: ClusterParams) -> Cluster:
-    """The cluster to open. Logs how it differs from the one that the program asked for."""
-    cluster, notes = translate(params)
-    for note in notes:
-        _log.warning("%s", note)
-    return cluster
-
-
-def translate(params: ClusterParams) -> tuple[Cluster, list[str]]:
-    """The library's parameters, and a note for each value that was adjusted."""
-    notes: list[str] = []
-    nwtype = str(params.nwtype).upper()
-    if params.MPICluster and nwtype != "MPI":
-        raise ParameterError(f"MPICluster goes with nwtype='MPI', not {params.nwtype!r}")
-    if whole("mode_mask", params.mode_mask) & ~(EARLY_DATA_SEND | DEBUG_OUTPUT):
-        raise ParameterError(
-            f"mode_mask is {params.mode_mask:#x}: there are MCO_CLUSTER_MODE_EARLY_DATA_SEND and "
-            "MCO_CLUSTER_MODE_DEBUG_OUTPUT"
-        )
-    options = _network_options(params.nwparams or {}, notes) | _size_options(params, notes)
-    options |= {"nw_type": nwtype, "debug_output": bool(params.mode_mask & DEBUG_OUTPUT)}
-    options["quorum_callback"] = params.quorumCallback
-    if params.notifyCallback is not None:
-        options["notify_callback"] = _notifier(params.notifyCallback)
-    nodes = [(node.addr, node.qrank) for node in params.nodes]
-    if options.get("tls", {}).get("verify_mode") == 0:
-        # Loopback needs no TLS at all, so it needs no permission for a weak one.
-        addresses = [addr for addr, _ in nodes] + [options.get("listen")]
-        options.setdefault("insecure", all(_is_local(addr) for addr in addresses if addr))
-    return Cluster(params.nodeId, nodes, **options), notes
 
 
 def reword(error: Error) -> None:
@@ -125,7 +110,8 @@ def reword(error: Error) -> None:
     error.args = (re.sub(names, lambda found: _WORDS[found[1]], str(error)), *error.args[1:])
 
 
-def _network_options(nwparams: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
+def network_options(nwparams: Mapping[str, Any], notes: list[str]) -> dict[str, Any]:
+    """The library's options for ``nwparams``. ``notes`` gets the adjustments."""
     options: dict[str, Any] = {}
     for key, value in nwparams.items():
         known([*_SOCKETS, *_NETWORK], "nwparams", key)
@@ -142,27 +128,31 @@ def _network_options(nwparams: Mapping[str, Any], notes: list[str]) -> dict[str,
     return options
 
 
-def _size_options(params: ClusterParams, notes: list[str]) -> dict[str, Any]:
+def size_options(
+    sizes: Mapping[str, Any], window: ClusterWindow | None, notes: list[str]
+) -> dict[str, Any]:
+    """The library's options for the values of ``SIZES`` and for the window."""
     options: dict[str, Any] = {}
-    for name, size in _SIZES.items():
-        options |= size.fitted(name, getattr(params, name), notes)
-    if params.window is not None:
+    for name, size in SIZES.items():
+        options |= size.fitted(name, sizes[name], notes)
+    if window is not None:
         for name, size in _WINDOW.items():
-            options |= size.fitted(f"window.{name}", getattr(params.window, name), notes)
-    window = options.get("window_bytes", _WINDOW_BYTES)
-    least = max(8 * window, 8 * options.get("sync_msg_size_bytes", _PIECE_BYTES), 1 << 16)
+            options |= size.fitted(f"window.{name}", getattr(window, name), notes)
+    window_bytes = options.get("window_bytes", _WINDOW_BYTES)
+    least = max(8 * window_bytes, 8 * options.get("sync_msg_size_bytes", _PIECE_BYTES), 1 << 16)
     if options.get("cluster_send_buf_bytes", _SEND_BYTES) < least:
         # Here the size is a limit, and takes no memory until data waits.
         options["cluster_send_buf_bytes"] = used = max(least, _SEND_BYTES)
-        if params.clusterSendBuf:
+        if asked := sizes["clusterSendBuf"]:
             notes.append(
-                f"clusterSendBuf is {params.clusterSendBuf}, too small for eight windows or "
+                f"clusterSendBuf is {asked}, too small for eight windows or "
                 f"messages of a synchronization; {used} is used"
             )
     return options
 
 
-def _is_local(addr: object) -> bool:
+def is_local(addr: object) -> bool:
+    """True if only this machine can reach the address."""
     host = str(addr).rpartition(":")[0].strip("[]")
     try:
         return ipaddress.ip_address(host).is_loopback
@@ -170,7 +160,7 @@ def _is_local(addr: object) -> bool:
         return host == "localhost" or str(addr).startswith("unix:")
 
 
-def _notifier(callback: Callable[[int, NodeInfo], object]) -> Callable[..., None]:
+def notifier(callback: Callable[[int, NodeInfo], object]) -> Callable[..., None]:
     """A ``notifyCallback`` as the library calls it."""
     codes = {"connected": 0, "disconnected": 1}
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from enum import IntEnum
 
+from .._errors import ParameterError
+
 
 class Transaction:
     """Types and priorities for ``startTransaction``."""
@@ -49,6 +51,20 @@ class Comparison(int):
         return Operation(self + 1)
 
 
+def operation_of(op: int) -> Operation:
+    """The comparison that has this number in eXtremeDB."""
+    try:
+        operation = Operation(op or Operation.LessThan)  # 0 is also accepted for LessThan
+    except ValueError:
+        operation = Operation.Overlaps
+    if operation > Operation.GreaterThan:
+        raise ParameterError(
+            f"op is {op}; there are Operation.LessThan, LessOrEquals, Equals, GreaterOrEquals "
+            "and GreaterThan"
+        )
+    return operation
+
+
 MCO_READ_ONLY, MCO_READ_WRITE = Transaction.MCO_READ_ONLY, Transaction.MCO_READ_WRITE
 MCO_UPDATE, MCO_EXCLUSIVE = Transaction.MCO_UPDATE, Transaction.MCO_EXCLUSIVE
 
@@ -58,6 +74,7 @@ MCO_LT, MCO_LE, MCO_EQ, MCO_GE, MCO_GT = map(Comparison, range(5))
 MCO_CLUSTER_MODE_EARLY_DATA_SEND = 1
 #: Traces every message between nodes.
 MCO_CLUSTER_MODE_DEBUG_OUTPUT = 2
+EARLY_DATA_SEND, DEBUG_OUTPUT = MCO_CLUSTER_MODE_EARLY_DATA_SEND, MCO_CLUSTER_MODE_DEBUG_OUTPUT
 
 #: The bits of ``verify_mode``, as in OpenSSL. With any of them both sides are verified.
 MCO_SSL_VERIFY_NONE, MCO_SSL_VERIFY_PEER = 0, 1

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass
-from typing import Any
+from pathlib import Path
 
 from .. import _native, _schema
 from .._errors import ParameterError, UnknownNameError
-from .includes import with_includes
+
+_INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]+["<]([^">\n]+)[">][^\n]*$', re.MULTILINE)
+
+#: How deep files may include each other, and how many lines may do so.
+_DEPTH_MAX, _LINES_MAX = 16, 1000
 
 
 @dataclass(frozen=True)
@@ -28,41 +33,6 @@ class Class:
     name: str
     fields: dict[str, str]
     indexes: dict[str, Index]
-
-
-class DictionaryBase:
-    """The classes, indexes and events of an ``exdb.Dictionary``."""
-
-    def __init__(self, native: _native.Dictionary) -> None:
-        self._native = native
-        self.name = native.name
-        self.classes: dict[str, Class] = {}
-        self.indexes: dict[str, Index] = {}
-        self._events: dict[str, tuple[str, bool, str]] = {}
-        for described in native.describe():
-            indexes = {
-                name: Index(name, kind, unique, tuple(fields))
-                for name, kind, unique, fields in described["indexes"]
-            }
-            fields = {name: kind for name, kind, _ in described["fields"]}
-            name = described["name"]
-            self.classes[name] = Class(name, fields, indexes)
-            for index in indexes.values():
-                self.indexes.setdefault(index.name, index)
-                self.indexes[f"{name}.{index.name}"] = index
-            for event, is_field, kind in described["events"]:
-                self._events[event] = (name, is_field, kind)
-
-    def _find_index(self, index: Any) -> tuple[Class, Index]:
-        """An index by itself or by its name, and its class."""
-        found = index if isinstance(index, Index) else self.indexes.get(index)
-        for cls in self.classes.values():
-            if found is not None and cls.indexes.get(found.name) is found:
-                return cls, found
-        raise UnknownNameError(f"there is no index {index!r}; there are {', '.join(self.indexes)}")
-
-    def __repr__(self) -> str:
-        return f"<exdb.Dictionary {self.name}: {', '.join(self.classes)}>"
 
 
 #: Arguments of ``load_dictionary`` that want files for other languages.
@@ -95,4 +65,26 @@ def read_schema(schema: str | os.PathLike[str], include_dir: str) -> _native.Dic
     """Parses schema text or a file, with the files that it includes."""
     if isinstance(schema, os.PathLike):
         schema = _schema.text_of(schema)
-    return _native.Dictionary(with_includes(schema, include_dir))
+    return _native.Dictionary(_with_includes(schema, include_dir))
+
+
+def _with_includes(schema: str, folder: str | os.PathLike[str]) -> str:
+    """The schema with the text of a file of this folder in place of each ``#include "file"``. A
+    line stays as it is if there is no such file: it may be inside a comment."""
+    lines = 0
+    top = Path(folder).resolve()
+
+    def replaced(text: str, depth: int) -> str:
+        def included(line: re.Match[str]) -> str:
+            nonlocal lines
+            lines += 1
+            if depth == _DEPTH_MAX or lines > _LINES_MAX:
+                raise ParameterError(f"{line[1]} is included too often; do its files include it?")
+            path = (top / line[1]).resolve()
+            if not path.is_relative_to(top) or not path.is_file():
+                return line[0]
+            return replaced(_schema.text_of(path), depth + 1)
+
+        return _INCLUDE.sub(included, text)
+
+    return replaced(schema, 0)

@@ -1,75 +1,19 @@
-"""The steps of ``open_database``: its checks, and its arguments as the library takes them."""
+"""Checks the arguments of ``open_database`` and ``connect``, and converts them for the library."""
 
 from __future__ import annotations
 
-import os
-from dataclasses import dataclass
-from functools import partial
-from pathlib import Path
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
 
-from .. import _forks, _native
-from .._database import Cluster, open_native
-from .._errors import OpenError, ParameterError, UsageError
-from .._sharing import Owner
+from .. import _forks
+from .._database import Cluster
+from .._errors import ParameterError, UsageError
 from . import runtime
-from .cluster import reword
-from .database import PAGE_SIZE
-from .turns import Together
-
-if TYPE_CHECKING:
-    from ..exdb import Database, Dictionary
 
 #: The largest ``segment_size_bytes``. Room that is not used takes no memory.
 _SEGMENT_MAX = 32 << 30
 
 #: The percentage of the segment that records and indexes may fill.
 _SHARE_OF_DATA = 65
-
-
-@dataclass(frozen=True)
-class Plan:
-    """How a database is to be opened. Sizes are in bytes."""
-
-    chosen: runtime.Runtime
-    cluster: Cluster | None
-    folder: str | os.PathLike[str] | None
-    segment_size: int
-    page_size: int
-    max_connections: int
-
-    def open(self, kind: type[Database], dbname: str, dictionary: Dictionary) -> Database:
-        """Opens the database, and lets ``connect`` find it."""
-        cluster, durable = self.cluster, self.folder
-        # One connection is the listener's in eXtremeDB, and needs none here.
-        options = {
-            "segment_size_bytes": self.segment_size,
-            "max_connections": self.max_connections + 1,
-        }
-        if cluster is None:
-            options["transaction_limit_ms"] = 0  # programs load all their data in one transaction
-        owner = Owner(dbname) if self.chosen.is_shm else None
-        try:
-            opens = partial(_native.Database.open, dbname, dictionary._native)
-            # Objects read by name, and fetched rows have the order of the program's own schema.
-            native = open_native(opens, cluster, durable, dict(options, fields_by_name=True))
-        except BaseException as error:
-            if cluster is not None and isinstance(error, ParameterError | OpenError):
-                reword(error)
-            if owner is not None:
-                owner.close()
-            raise
-        database = kind(dbname, dictionary, *native, self.max_connections)
-        database._page_size = self.page_size or PAGE_SIZE
-        database._folder = None if durable is None else Path(durable).absolute()
-        database._together = Together(self.chosen.takes_turns)
-        database._options = options if cluster is None and durable is None else None
-        if owner is not None:
-            owner.start(dictionary._native, database._native, database.connect, database._together)
-            database._owner = owner
-        with runtime.lock:
-            runtime.opened[dbname] = database
-        return database
 
 
 def check(
@@ -115,7 +59,7 @@ def folder_of(dbname: str) -> str:
     return f"{dbname}.quorate"
 
 
-def refuse_server(port: int | None, options: dict[str, object]) -> None:
+def refuse_server(port: int | None, options: Iterable[str]) -> None:
     """Refuses the arguments of ``connect`` that name another machine."""
     if port is not None or options:
         words = ", ".join([*(["port"] if port is not None else []), *options])

@@ -5,13 +5,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Any
 
 from .. import _forks
 from .._errors import ParameterError, UsageError
-
-if TYPE_CHECKING:
-    from ..exdb import Database
 
 
 @dataclass(frozen=True)
@@ -26,8 +23,8 @@ class Runtime:
 
 #: The arguments of the last call that was accepted.
 chosen: Runtime | None = None
-#: The databases that this process has open, by name.
-opened: dict[str, Database] = {}
+#: Each ``exdb.Database`` that this process has open, by name.
+opened: dict[str, Any] = {}
 #: Guards both. ``_forks.notice`` comes first.
 lock = threading.Lock()
 

@@ -3,16 +3,10 @@ transaction in the engine, which would not see the objects' writes."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from .. import _native
-from .._errors import UsageError
-from .._statements import Fetched, Parameters, Statements
-
-if TYPE_CHECKING:
-    from .connection import ConnectionBase
+from .._statements import Statements
 
 MIXED = (
     "this transaction has used {}, and SQL and objects cannot share one; nothing was done, commit "
@@ -41,58 +35,12 @@ class SqlTransaction:
             self.is_open = False
 
 
-def execute(connection: ConnectionBase, sql: str, args: Parameters | None) -> Fetched:
-    return _enter(connection, sql).execute(sql, _stored(connection, args))
-
-
-def execute_many(connection: ConnectionBase, sql: str, each: Iterable[Parameters]) -> Fetched:
-    stored = (_stored(connection, args) for args in each)
-    return _enter(connection, sql).execute_many(sql, stored)
-
-
-def given(value: Any) -> Any:
+def with_naive_times(value: Any) -> Any:
     """A row's value as eXtremeDB programs expect it, with naive datetimes."""
     if isinstance(value, datetime):
         return value.replace(tzinfo=None)
     if isinstance(value, tuple):
-        return type(value)(map(given, value))
+        return type(value)(map(with_naive_times, value))
     if isinstance(value, dict):
-        return {name: given(item) for name, item in value.items()}
+        return {name: with_naive_times(item) for name, item in value.items()}
     return value
-
-
-def _stored(connection: ConnectionBase, args: Any) -> Any:
-    if isinstance(args, Mapping):
-        args = dict(args)
-    return connection._stored(args)
-
-
-def _enter(connection: ConnectionBase, sql: str) -> Statements:
-    """Turns the connection's transaction into an SQL transaction, or begins one."""
-    connection._check()
-    database = connection.database
-    if not isinstance(database._native, _native.Database):
-        raise UsageError(
-            "SQL is for the process that has the database; nothing was run, use find, search and "
-            "the cursor's steps here"
-        )
-    if connection._statements is None or connection._statements.database is not database._native:
-        connection._statements = Statements(database._native, None)
-    statements, tx = connection._statements, connection._tx
-    if tx is not None and connection._has_used_objects:
-        raise UsageError(MIXED.format("objects"))
-    kind = statements.session.kind(sql)  # a wrong statement begins nothing
-    if connection._sql is None:
-        if tx is not None:
-            # The transaction has neither read nor written, so replacing it has no effect.
-            connection._tx = None
-            tx.rollback()
-            database._together.ended()
-        connection._sql = database._together.begin(
-            lambda write: SqlTransaction(statements, write, is_implicit=tx is None),
-            tx is None or connection._may_write,
-        )
-    assert connection._sql is not None
-    if kind == "schema" and not connection._sql.may_write:
-        raise UsageError("the transaction is MCO_READ_ONLY, so it cannot change the schema")
-    return statements
