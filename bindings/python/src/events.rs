@@ -126,11 +126,11 @@ impl Events {
         self.wait(py, timeout)
     }
 
-    /// The next change, if one is queued. Otherwise `queue` gets `token` once a change arrives or
-    /// the feed ends.
-    fn poll(&self, py: Python<'_>, queue: &ReadyQueue, token: u64) -> PyResult<Option<Change>> {
+    /// The next change, if one is queued. Otherwise the queue `bell` gets the token `number` once a
+    /// change arrives or the feed ends. This is for `quorate.aio`.
+    fn poll(&self, py: Python<'_>, bell: &ReadyQueue, number: u64) -> PyResult<Option<Change>> {
         self.database.get().process.check(py)?;
-        let waker = queue.waker(token);
+        let waker = bell.waker(number);
         let polled = {
             let mut subscription = self.subscription.lock();
             subscription.as_mut().map(|own| own.poll_next(&mut Context::from_waker(&waker)))

@@ -27,11 +27,21 @@ const AT_ONCE: usize = 512;
 /// meanwhile, so they cannot enter it.
 const SCANNED_AT_ONCE: usize = 1 << 12;
 
-/// A class in a transaction: `tx.Airport`. Keys are those of its first unique index; an index is an
-/// attribute, `tx.Airport.by_city`.
+/// The records of a class in a transaction, as `Row`s: `tx.Airport`. Keys are those of its first
+/// unique index; another index is an attribute, `tx.Airport.by_city`.
 ///
 /// `table[key]`, `key in table`, `del table[key]`; a slice of keys is a range, in the order of the
-/// index; a key of several parts is a tuple.
+/// index; a key of several parts is a tuple. Iterating gives all records.
+///
+///     >>> import quorate
+///     >>> schema = "declare database d; class City { string name; unique tree<name> by_name; };"
+///     >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+///     ...     tx.City.insert_many(["name"], [["Vienna"], ["Graz"], ["Linz"]])
+///     ...     tx.City["Graz"], tx.City.get("Rome")
+///     ...     [city.name for city in tx.City["H":]]
+///     3
+///     (City(name='Graz'), None)
+///     ['Linz', 'Vienna']
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Table {
     transaction: Py<Transaction>,
@@ -159,7 +169,14 @@ impl Table {
         Ok(self.range(key.py, Range::Prefix(key.values), false)?.into())
     }
 
-    /// Inserts a record. Fields that are not named get their default.
+    /// Inserts a record, and returns its row. Fields that are not named get their default. Raises
+    /// `UniqueViolation` if another record has one of its unique keys.
+    ///
+    ///     >>> import quorate
+    ///     >>> schema = "declare database d; class Item { string name; int4 stock; };"
+    ///     >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+    ///     ...     tx.Item.insert(name="tea")
+    ///     Item(name='tea', stock=0)
     #[pyo3(signature = (**fields))]
     fn insert<'py>(
         &self,
@@ -189,6 +206,12 @@ impl Table {
     /// `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
     /// streams, for the fields of the same names. After an error some of its first rows may be
     /// inserted.
+    ///
+    ///     >>> import quorate
+    ///     >>> schema = "declare database d; class Item { string name; int4 stock; };"
+    ///     >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+    ///     ...     tx.Item.insert_many(["name", "stock"], [("tea", 3), ("milk", 1)])
+    ///     2
     #[pyo3(signature = (fields, rows=None))]
     fn insert_many<'py>(
         &self,

@@ -44,8 +44,17 @@ enum State {
 
 /// A view of the database at one moment, and changes that are made all together or not at all.
 ///
-/// Classes are attributes: `tx.Airport["LOWW"]`. As a context manager it commits at the end of the
-/// block, and rolls back if that ends with an exception.
+/// `Database.transaction` begins one. Each class of the schema is an attribute, a `Table`. As a
+/// context manager it commits at the end of the block, and rolls back if that ends with an
+/// exception. A commit that raises `ConflictError` wrote nothing; `Database.run` tries again.
+///
+///     >>> import quorate
+///     >>> db = quorate.open("demo", "declare database demo; class Note { string text; };")
+///     >>> with db.transaction() as tx:
+///     ...     note = tx.Note.insert(text="hello")
+///     >>> tx.committed.index
+///     1
+///     >>> db.close()
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Transaction {
     pub(crate) database: Py<Database>,

@@ -19,7 +19,7 @@ cluster. Programs written for eXtremeDB use ``quorate.exdb``.
 
 from __future__ import annotations
 
-from . import dbapi, recipes, zookeeper
+from . import dbapi, options, recipes, status, zookeeper
 from ._database import Cluster, Database, open, restore, visit
 from ._errors import (
     AnswerLostError,
@@ -135,12 +135,14 @@ __all__ = [
     "dbapi",
     "fields",
     "open",
+    "options",
     "reads",
     "recipes",
     "record",
     "restore",
     "schema",
     "shared",
+    "status",
     "value",
     "visit",
     "zookeeper",

@@ -13,13 +13,23 @@ import weakref
 from collections.abc import Callable, Iterable
 from functools import partial
 from types import TracebackType
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, ParamSpec, TypeVar, Unpack, cast
 
-from . import _forks, _native, _objects, _procedures, _schema
+from . import _forks, _logs, _native, _objects, _procedures, _schema
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
+from .options import (
+    ClusterTuning,
+    MemoryOptions,
+    OpenOptions,
+    ServerOptions,
+    SessionOptions,
+    TlsOptions,
+    TreeOptions,
+)
+from .status import GuestStatus, Health, Recovery, Statistics, Status
 from .zookeeper import Server, Session
 
 T = TypeVar("T")
@@ -41,19 +51,33 @@ class Cluster:
     ``secret`` is text that a node or operator has to know; without it and ``tls`` every user of the
     machine can take part. ``secret=True`` uses a secret that all programs of this user share.
     ``listen`` is the address to bind if the other nodes reach this node at another one, as in a
-    container. ``notify_callback(event, details, node)`` is called for every cluster event.
-    ``canceller``, a ``quorate.Canceller``, lets another thread end an ``open`` that is waiting for
-    the cluster.
+    container. ``quorate.options.ClusterTuning`` has the other options, such as callbacks and
+    timeouts.
+
+    ``nodes`` lists every node's address, or pairs of address and weight in a quorum; ``node_id`` is
+    this node's position in it. Each node's program gives the same list:
+
+    >>> Cluster(0, ["127.0.0.1:2010", "127.0.0.1:2011", "127.0.0.1:2012"], secret=True)
+    <quorate.Cluster node 0 of 3>
     """
 
     def __init__(
-        self, node_id: int, nodes: Iterable[str | tuple[str, int]], **options: Any
+        self,
+        node_id: int,
+        nodes: Iterable[str | tuple[str, int]],
+        *,
+        secret: str | bytes | bool | None = None,
+        tls: TlsOptions | None = None,
+        listen: str | None = None,
+        **options: Unpack[ClusterTuning],
     ) -> None:
         if isinstance(nodes, str):
             raise ParameterError(f"nodes is {nodes!r}; give a list with every node's address")
         ranked = [(node, 1) if isinstance(node, str) else node for node in nodes]
-        self._options = {"node_id": node_id, "nodes": ranked, **options}
-        self._options.setdefault("connect_timeout_ms", 60_000)  # people start nodes by hand
+        options.setdefault("connect_timeout_ms", 60_000)  # people start nodes by hand
+        self._options: dict[str, Any] = dict(
+            node_id=node_id, nodes=ranked, secret=secret, tls=tls, listen=listen, **options
+        )
 
     def _cancellable(self, canceller: Canceller) -> tuple[Canceller, Cluster]:
         """The canceller in effect, and a copy that uses ``canceller`` unless it has its own."""
@@ -126,6 +150,13 @@ class Database:
         exception leaves it. ``serializable`` also protects the records that were only read.
         ``freshness`` may be ``"linearizable"``, to see every commit that any node has acknowledged,
         or the log index of a commit; the call may then wait for other nodes.
+
+        >>> with open("demo", "declare database demo; class Note { string text; };") as db:
+        ...     with db.transaction() as tx:
+        ...         note = tx.Note.insert(text="hello")
+        ...     with db.transaction(write=False) as tx:
+        ...         len(tx.Note)
+        1
         """
         return self._native.begin(write=write, serializable=serializable, freshness=freshness)
 
@@ -135,6 +166,10 @@ class Database:
         """Runs ``body(tx)``, commits, and returns the body's result. Retries after a conflict.
 
         So ``body`` may run many times, and should have no other effects.
+
+        >>> with open("demo", "declare database demo; class Note { string text; };") as db:
+        ...     db.run(lambda tx: tx.Note.insert(text="hello"))
+        Note(text='hello')
         """
         for attempt in range(attempts):
             try:
@@ -179,6 +214,13 @@ class Database:
         ``run_limit`` is how many seconds the procedure may take, one by default. It cannot be
         interrupted, but its writes are refused if it took longer. ``limit`` is how many seconds to
         wait for the other nodes.
+
+        >>> def note(tx, text):
+        ...     return tx.Note.insert(text=text.upper()).text
+        >>> schema = "declare database demo; class Note { string text; };"
+        >>> with open("demo", schema, procedures=[note]) as db:
+        ...     db.call("note", "hello")
+        'HELLO'
         """
         given = _procedures.encode(arguments)
         return json.loads(self._native.call(procedure, given, limit=limit, run_limit=run_limit))
@@ -193,24 +235,35 @@ class Database:
 
         ``kinds`` selects among "insert", "update" and "delete". ``fields`` leaves out the updates
         that change none of these fields.
+
+        >>> with open("demo", "declare database demo; class Note { string text; };") as db:
+        ...     changes = db.subscribe("Note")
+        ...     note = db.run(lambda tx: tx.Note.insert(text="hello"))
+        ...     next(changes).after
+        Note(text='hello')
         """
         return self._native.subscribe(*classes, kinds=_names(kinds), fields=_names(fields))
 
-    def session(self, **options: Any) -> Session:
+    def session(self, **options: Unpack[SessionOptions]) -> Session:
         """Opens a ZooKeeper session within the process. It needs ``coordination=True``.
 
-        The options are ``timeout`` (10 s of silence end the session), ``request_limit`` (an
-        operation waits for 15 s), ``watch_queue_bytes`` (16 MiB) and ``auth_data``, a list of
-        ``("digest", "user:password")``.
+        ``quorate.options.SessionOptions`` has the options, such as ``timeout`` and ``auth_data``.
+
+        >>> with open("demo", "declare database demo;", coordination=True) as db:
+        ...     with db.session(timeout=30) as session, session.Lock("/locks/orders"):
+        ...         session.create("/config", b"on")
+        '/config'
         """
         return Session(_native.Session.open(self._native, options), self)
 
-    def serve_zookeeper(self, address: str = "127.0.0.1:2181", **options: Any) -> Server:
+    def serve_zookeeper(
+        self, address: str = "127.0.0.1:2181", **options: Unpack[ServerOptions]
+    ) -> Server:
         """Serves ZooKeeper's clients until the server or the database is closed. It needs
         ``coordination=True`` and returns at once.
 
         Beyond loopback it needs ``tls``, a dict with ``key_store`` and ``trust_store``, or
-        ``insecure=True``. docs/coordination.md lists the other options.
+        ``insecure=True``. ``quorate.options.ServerOptions`` has the other options.
         """
         return Server(_native.Server(self._native, address, options))
 
@@ -245,20 +298,20 @@ class Database:
         other nodes."""
         return self._native.outcome(transaction_id)
 
-    def status(self) -> dict[str, Any] | None:
+    def status(self) -> Status | None:
         """The cluster's state as this node sees it; None without a cluster.
 
         ``can_lose`` is how many more nodes may fail, None if commits cannot go on now. ``problems``
         lists all that is wrong. Each of the ``members`` has its ``health``, its ``lag`` in
-        transactions and its ``round_trip`` in seconds. docs/python-sql.md lists all keys.
+        transactions and its ``round_trip`` in seconds. ``quorate.status.Status`` has all keys.
         """
         return self._native.status()
 
-    def health(self) -> dict[str, Any]:
+    def health(self) -> Health:
         """Role, storage, memory, commits and ``problems`` of this node or database alone."""
         return self._native.health()
 
-    def guest_status(self) -> dict[str, Any] | None:
+    def guest_status(self) -> GuestStatus | None:
         """The node that a guest follows, the ``age`` of its data in seconds, and its ``problem``,
         which is None while all is well. None if the database is no guest."""
         return self._native.guest_status()
@@ -278,7 +331,7 @@ class Database:
         """
         return _native.serve_status(self._native, address, insecure, _names(host_names) or [])
 
-    def statistics(self) -> dict[str, Any]:
+    def statistics(self) -> Statistics:
         """The database's counters and sizes."""
         return self._native.statistics()
 
@@ -318,7 +371,7 @@ class Database:
         """Makes another node the leader."""
         _native.transfer_leadership(self._native, to)
 
-    def recover(self) -> dict[str, Any]:
+    def recover(self) -> Recovery:
         """Forms the cluster again from this node alone, because the majority is lost for good.
 
         Choose the survivor with the greatest ``index``. Later commits that only the other nodes had
@@ -372,20 +425,18 @@ def open(
     cluster: Cluster | None = None,
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
-    coordination: bool | dict[str, Any] = False,
-    **options: Any,
+    coordination: bool | TreeOptions = False,
+    **options: Unpack[OpenOptions],
 ) -> Database:
     """Opens a database in memory, alone or as a node of a ``cluster``, which it waits for.
 
     ``name`` identifies the database in messages; it is not a file name. ``schema`` is the schema's
-    text, or a ``Path`` to a file that holds it. With ``fields_by_name=True`` an older schema also
-    opens a folder after a schema change that reordered a row's values. ``durable`` is a folder to
-    keep the data in; with a pair of folder and milliseconds, a power cut may lose the commits of
-    that many milliseconds. Checkpoints come in proportion to the data, or with ``checkpoint_bytes``
-    whenever the log has grown by that much. ``procedures`` are functions that take a transaction
-    and further arguments. Every node can ``call`` them by name while this node leads, so give every
-    node the same ones. The other options are the fields of the library's ``DatabaseParams``, such
-    as ``segment_size_bytes``.
+    text, or a ``Path`` to a file that holds it. ``durable`` is a folder to keep the data in;
+    with a pair of folder and milliseconds, a power cut may lose the commits of that many
+    milliseconds. ``procedures`` are functions that take a transaction and further arguments. Every
+    node can ``call`` them by name while this node leads, so give every node the same ones.
+    ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects.
+    ``quorate.options.OpenOptions`` has the other options, such as ``segment_size_bytes``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
     >>> with db.transaction() as tx:
@@ -398,10 +449,8 @@ def open(
     """
     dictionary = _schema.read(schema)
     _check_name(name, is_kept=durable is not None or cluster is not None)
-    options["coordination"] = _tree_options(coordination)
-    return _open(
-        partial(_native.Database.open, name, dictionary), cluster, durable, procedures, options
-    )
+    opens = partial(_native.Database.open, name, dictionary)
+    return _open(opens, cluster, durable, procedures, coordination, options)
 
 
 def restore(
@@ -411,8 +460,8 @@ def restore(
     cluster: Cluster | None = None,
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
-    coordination: bool | dict[str, Any] = False,
-    **options: Any,
+    coordination: bool | TreeOptions = False,
+    **options: Unpack[OpenOptions],
 ) -> Database:
     """Opens a database from files that ``Database.backup`` wrote: a full backup, then the
     increments made with ``since``, in order. The schema is the backup's; the other arguments are as
@@ -422,11 +471,8 @@ def restore(
     ``cluster`` from a backup, one node restores it and the others open without data.
     """
     _check_name(name, is_kept=durable is not None or cluster is not None)
-    options["coordination"] = _tree_options(coordination)
-    paths = [backup, *increments]
-    return _open(
-        partial(_native.Database.restore, name, paths), cluster, durable, procedures, options
-    )
+    opens = partial(_native.Database.restore, name, [backup, *increments])
+    return _open(opens, cluster, durable, procedures, coordination, options)
 
 
 def visit(
@@ -434,12 +480,12 @@ def visit(
     *,
     classes: str | Iterable[str] | None = None,
     secret: str | bytes | bool | None = None,
-    tls: dict[str, Any] | None = None,
+    tls: TlsOptions | None = None,
     read_only: bool = False,
     timeout: float = 10.0,
     addresses: str | Iterable[str] | None = None,
     canceller: Canceller | None = None,
-    **options: Any,
+    **options: Unpack[MemoryOptions],
 ) -> Database:
     """Opens a copy of a running cluster's database, as a guest of the node at ``"host:port"``.
 
@@ -455,16 +501,10 @@ def visit(
     own = dict(classes=_names(classes), addresses=_names(addresses), secret=secret, tls=tls)
     given: dict[str, Any] = dict(own, read_only=read_only, timeout=timeout)
     options.setdefault("max_connections", _CONNECTIONS)
-    _native.forward_logs(min(_log.getEffectiveLevel(), 255))
+    _logs.forward()
     native = _native.Database.visit(address, given, options, canceller or Canceller())
     link = _objects.Link(native, _objects.Runner(), is_alone=False)
     return Database(native, Callbacks({}), _objects.Directory(link))
-
-
-def _tree_options(coordination: bool | dict[str, Any]) -> dict[str, Any] | None:
-    if isinstance(coordination, bool):
-        return {} if coordination else None
-    return coordination
 
 
 def _check_name(name: str, *, is_kept: bool) -> None:
@@ -491,13 +531,15 @@ def _open(
     cluster: Cluster | None,
     durable: Any,
     procedures: Iterable[Callable[..., Any]],
-    options: dict[str, Any],
+    coordination: bool | TreeOptions,
+    options: OpenOptions,
 ) -> Database:
     named = _procedures.by_name(procedures)
     options.setdefault("max_connections", _CONNECTIONS)
-    native, callbacks = open_native(opens, cluster, durable, options)
+    tree = ({} if coordination else None) if isinstance(coordination, bool) else coordination
+    native, callbacks = open_native(opens, cluster, durable, {**options, "coordination": tree})
     runner = _objects.Runner()
-    has_tree = options["coordination"] is not None
+    has_tree = tree is not None
     _procedures.register(native, named, {_objects.PROCEDURE: runner.serve} if has_tree else {})
     if cluster is not None:
         native.start()
@@ -512,7 +554,7 @@ def open_native(
     """As ``open``, but the caller runs a cluster's listener. The callbacks are called as long as
     the caller keeps them alive."""
     _forks.notice()
-    _native.forward_logs(min(_log.getEffectiveLevel(), 255))
+    _logs.forward()
     given = dict(options, durable=durable)
     callbacks = Callbacks({} if cluster is None else cluster._options)
     given["cluster"] = None if cluster is None else {**cluster._options, **callbacks.weak()}

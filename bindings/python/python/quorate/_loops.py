@@ -114,7 +114,7 @@ class Loop:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._ready = ReadyQueue(partial(_notify, weakref.ref(self)))
+        self._ready = ReadyQueue(partial(_ring, weakref.ref(self)))
         self._numbers = itertools.count()
         #: Tasks that wait for a change, by their numbers.
         self._listening: dict[int, asyncio.Future[None]] = {}
@@ -163,28 +163,28 @@ class Loop:
             change = events.poll(self._ready, number)
             if change is not None or events.is_ended:
                 return change
-            woken = self._listening[number] = self._loop.create_future()
+            rung = self._listening[number] = self._loop.create_future()
             try:
-                await woken
+                await rung
             finally:
                 del self._listening[number]
 
-    def notify(self) -> None:
+    def ring(self) -> None:
         """Makes the loop wake the tasks that have a change. Any thread may call this."""
         with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
             self._loop.call_soon_threadsafe(self._wake)
 
     def _wake(self) -> None:
         for number in self._ready.drain():
-            woken = self._listening.get(number)
-            if woken is not None and not woken.done():
-                woken.set_result(None)
+            rung = self._listening.get(number)
+            if rung is not None and not rung.done():
+                rung.set_result(None)
 
 
-def _notify(of: weakref.ref[Loop]) -> None:
+def _ring(of: weakref.ref[Loop]) -> None:
     loop = of()
     if loop is not None:
-        loop.notify()
+        loop.ring()
 
 
 def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:

@@ -1,4 +1,8 @@
-"""Types of the extension module. Its classes are documented where ``quorate`` exports them."""
+"""Types of the extension module.
+
+The docstrings of public classes are copies of the comments in Rust, for editors. Change them there,
+build, and run ``python tests/stub_docs.py``.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
@@ -6,6 +10,8 @@ from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, Protocol, TypeAlias, final, overload, type_check_only
 
+from .options import MemoryOptions, ServerOptions, SessionOptions
+from .status import GuestStatus, Health, Recovery, Statistics, Status
 from .zookeeper._znodes import Request, Tree
 
 VERSION: str
@@ -23,24 +29,31 @@ class _ArrowStream(Protocol):
 
 @final
 class Dictionary:
+    """A database's schema, parsed from schema text."""
     def __new__(cls, text: str) -> Dictionary: ...
     @property
-    def name(self) -> str: ...
+    def name(self) -> str:
+        """The name in `declare database`."""
     @property
-    def text(self) -> str: ...
-    def describe(self) -> list[dict[str, Any]]: ...
+    def text(self) -> str:
+        """The schema text it was made from."""
+    def describe(self) -> list[dict[str, Any]]:
+        """Every class: its name, fields and indexes."""
 
 @final
 class Canceller:
+    """Ends an ``open`` that waits for the cluster, from another thread:
+    ``Cluster(canceller=...)``."""
     def __new__(cls) -> Canceller: ...
-    def cancel(self) -> None: ...
+    def cancel(self) -> None:
+        """Makes every unfinished or future ``open`` with this canceller raise an ``OpenError``."""
 
 def add_node(database: Database, address: str, rank: int) -> int: ...
 def remove_node(database: Database, node: int) -> None: ...
 def set_rank(database: Database, node: int, rank: int) -> None: ...
 def set_address(database: Database, node: int, address: str) -> None: ...
 def transfer_leadership(database: Database, to: int) -> None: ...
-def recover(database: Database) -> dict[str, Any]: ...
+def recover(database: Database) -> Recovery: ...
 def command(arguments: list[str], program: list[str]) -> int: ...
 def backup_head(path: str | PathLike[str]) -> tuple[str, str, int]: ...
 def backup_into(database: Database, descriptor: int, since: int | None = None) -> int: ...
@@ -51,11 +64,15 @@ def serve_status(
 
 @final
 class StatusServer:
+    """A server of ``/metrics``, ``/health`` and the status page. Its database keeps it running."""
     @property
-    def address(self) -> str: ...
+    def address(self) -> str:
+        """Where it listens, as ``host:port``."""
     @property
-    def url(self) -> str: ...
-    def close(self) -> None: ...
+    def url(self) -> str:
+        """The address of the status page."""
+    def close(self) -> None:
+        """Closes the port. A forked child leaves its parent's server alone."""
     def __enter__(self) -> StatusServer: ...
     def __exit__(self, *_exception: object) -> None: ...
 
@@ -88,7 +105,7 @@ class SqlSession:
 class Database:
     @staticmethod
     def visit(
-        address: str, options: dict[str, Any], params: dict[str, Any], canceller: Canceller
+        address: str, options: dict[str, Any], params: MemoryOptions, canceller: Canceller
     ) -> Database: ...
     @staticmethod
     def open(name: str, dictionary: Dictionary, options: dict[str, Any]) -> Database: ...
@@ -115,13 +132,13 @@ class Database:
     def detach(self) -> None: ...
     def close(self) -> None: ...
     def outcome(self, transaction_id: str) -> tuple[str, int | None]: ...
-    def status(self) -> dict[str, Any] | None: ...
-    def health(self) -> dict[str, Any]: ...
-    def guest_status(self) -> dict[str, Any] | None: ...
+    def status(self) -> Status | None: ...
+    def health(self) -> Health: ...
+    def guest_status(self) -> GuestStatus | None: ...
     def sql(
         self, statement: str, parameters: object, interrupter: Interrupter | None = None
     ) -> _Answer: ...
-    def statistics(self) -> dict[str, Any]: ...
+    def statistics(self) -> Statistics: ...
     def backup(self, path: str | PathLike[str], since: int | None = None) -> int: ...
     def register(
         self, names: list[str], run: Callable[[str, Transaction, bytes], bytes]
@@ -143,46 +160,103 @@ class Database:
 
 @final
 class Committed:
+    """A transaction that committed."""
     @property
-    def index(self) -> int: ...
+    def index(self) -> int:
+        """The transaction's log index."""
     @property
-    def transaction_id(self) -> str | None: ...
+    def transaction_id(self) -> str | None:
+        """The id to pass to `Database.outcome`; None if the transaction wrote nothing
+        replicated."""
 
 @final
 class CommitHandle:
+    """A pending commit, from `Transaction.commit_async`. Waiting for it is optional."""
     @property
-    def transaction_id(self) -> str | None: ...
-    def wait(self, timeout: float | None = None) -> Committed | None: ...
+    def transaction_id(self) -> str | None:
+        """The id to pass to `Database.outcome`; None if the transaction wrote nothing
+        replicated."""
+    def wait(self, timeout: float | None = None) -> Committed | None:
+        """Waits until the commit is certain and visible on this node; None if that takes longer
+        than `timeout` seconds. Raises the same errors as `commit()`."""
 
 @final
 class Transaction:
+    """A view of the database at one moment, and changes that are made all together or not at
+    all.
+
+    `Database.transaction` begins one. Each class of the schema is an attribute, a `Table`. As a
+    context manager it commits at the end of the block, and rolls back if that ends with an
+    exception. A commit that raises `ConflictError` wrote nothing; `Database.run` tries again.
+
+    >>> import quorate
+    >>> db = quorate.open("demo", "declare database demo; class Note { string text; };")
+    >>> with db.transaction() as tx:
+    ...     note = tx.Note.insert(text="hello")
+    >>> tx.committed.index
+    1
+    >>> db.close()
+    """
     @property
-    def snapshot(self) -> int: ...
+    def snapshot(self) -> int:
+        """The log index of the snapshot that the transaction reads."""
     @property
-    def is_open(self) -> bool: ...
+    def is_open(self) -> bool:
+        """True until it is committed or rolled back."""
     @property
-    def called_at(self) -> datetime | None: ...
+    def called_at(self) -> datetime | None:
+        """In a procedure, the time of the call: by the leader's clock, but never earlier than a
+        completed call. None elsewhere."""
     @property
-    def committed(self) -> Committed | None: ...
+    def committed(self) -> Committed | None:
+        """The result of `commit()`; None before the commit, and if it failed."""
     @property
-    def tree(self) -> Tree: ...
-    def table(self, name: str) -> Table: ...
+    def tree(self) -> Tree:
+        """The znodes, in a database that was opened with `coordination=True`."""
+    def table(self, name: str) -> Table:
+        """The records of a class. Use this if the class has the name of a method."""
     def __getattr__(self, name: str) -> Table: ...
-    def get(self, handle: Handle | Row | None) -> Any: ...
+    def get(self, handle: Handle | Row | None) -> Any:
+        """The record with this handle, or of a row from any transaction, as this transaction
+        sees it. Returns None if the record is deleted, or if the argument is None, as a null
+        reference is."""
     @staticmethod
-    def handle(row: Row) -> Handle: ...
-    def autoid(self, row: Row) -> int | None: ...
-    def update(self, row: Row, /, **fields: Any) -> None: ...
-    def update_together(self, changes: Iterable[tuple[Row, dict[str, Any]]]) -> None: ...
-    def add(self, row: Row, field: str, delta: int) -> None: ...
-    def min(self, row: Row, field: str, bound: int) -> None: ...
-    def max(self, row: Row, field: str, bound: int) -> None: ...
-    def delete(self, row: Row) -> None: ...
-    def commit(self, *, everywhere: bool = False, limit: float | None = None) -> Committed: ...
-    def commit_async(
-        self, *, everywhere: bool = False, limit: float | None = None
-    ) -> CommitHandle: ...
-    def rollback(self) -> None: ...
+    def handle(row: Row) -> Handle:
+        """A record's lasting handle. A new record's handle is lasting once it is committed."""
+    def autoid(self, row: Row) -> int | None:
+        """The autoid of a record; None if its class has none. A record that this transaction
+        inserted gets its number now, and keeps it at the commit. That may wait for one commit."""
+    def update(self, row: Row, /, **fields: Any) -> None:
+        """Changes some fields of a record at once."""
+    def update_together(self, changes: Iterable[tuple[Row, dict[str, Any]]]) -> None:
+        """Changes several records at once, given as pairs of a row and a dict of its new values.
+        Unique keys are checked after the last change, so records can exchange them. All changes
+        are made, or none."""
+    def add(self, row: Row, field: str, delta: int) -> None:
+        """Adds a number to an integer field that is in no index. Concurrent additions do not
+        conflict."""
+    def min(self, row: Row, field: str, bound: int) -> None:
+        """Lowers an integer field to a number if it is greater, without reading it: as `add`."""
+    def max(self, row: Row, field: str, bound: int) -> None:
+        """Raises an integer field to a number if it is less, without reading it: as `add`."""
+    def delete(self, row: Row) -> None:
+        """Deletes a record. This row can still be read; its other rows raise `GoneError`."""
+    def commit(self, *, everywhere: bool = False, limit: float | None = None) -> Committed:
+        """Commits, and waits until the commit is certain and visible on this node.
+
+        With `everywhere` it waits until all live nodes show it; `limit` is in seconds.
+        """
+    def commit_async(self, *, everywhere: bool = False, limit: float | None = None) -> CommitHandle:
+        """Starts the commit and returns a handle to wait for it later, so one thread can have
+        many commits pending. A transaction begun meanwhile does not see their writes. Wait for
+        them before closing the database: `committed` and the rows learn the outcome only from
+        that wait.
+
+        Raises the errors that are known immediately. If too many commits are pending it waits
+        for room, some seconds in a cluster, and ignores Ctrl-C meanwhile.
+        """
+    def rollback(self) -> None:
+        """Ends the transaction and discards its writes."""
     def __enter__(self) -> Transaction: ...
     def __exit__(
         self,
@@ -192,11 +266,27 @@ class Transaction:
         /,
     ) -> Literal[False]: ...
 
+# Rows are of a class made from the schema, so their type is `Any`.
 @final
 class Table:
-    """Rows are of a class made from the schema, so their type is ``Any``."""
+    """The records of a class in a transaction, as `Row`s: `tx.Airport`. Keys are those of its
+    first unique index; another index is an attribute, `tx.Airport.by_city`.
 
-    def index(self, name: str) -> Table: ...
+    `table[key]`, `key in table`, `del table[key]`; a slice of keys is a range, in the order of
+    the index; a key of several parts is a tuple. Iterating gives all records.
+
+    >>> import quorate
+    >>> schema = "declare database d; class City { string name; unique tree<name> by_name; };"
+    >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+    ...     tx.City.insert_many(["name"], [["Vienna"], ["Graz"], ["Linz"]])
+    ...     tx.City["Graz"], tx.City.get("Rome")
+    ...     [city.name for city in tx.City["H":]]
+    3
+    (City(name='Graz'), None)
+    ['Linz', 'Vienna']
+    """
+    def index(self, name: str) -> Table:
+        """The same class with another index. Use this if the index has the name of a method."""
     def __getattr__(self, name: str) -> Table: ...
     def __getitem__(self, key: Any, /) -> Any: ...
     def __contains__(self, key: Any, /) -> bool: ...
@@ -204,21 +294,69 @@ class Table:
     def __len__(self) -> int: ...
     def __iter__(self) -> Rows: ...
     def __arrow_c_stream__(self, requested_schema: object = None) -> object: ...
-    def get(self, key: Any, default: Any = None) -> Any: ...
-    def get_many(self, keys: Iterable[Any]) -> list[Any]: ...
-    def all(self, key: Any) -> Rows: ...
-    def insert(self, **fields: Any) -> Any: ...
+    def get(self, key: Any, default: Any = None) -> Any:
+        """The record with this key, or `default`."""
+    def get_many(self, keys: Iterable[Any]) -> list[Any]:
+        """The records with these keys, in order, with None for a missing key. With some hundred
+        keys this is somewhat faster than single lookups."""
+    def all(self, key: Any) -> Rows:
+        """Every record with a key that equals `key` or starts with it, in the order of the
+        index."""
+    def insert(self, **fields: Any) -> Any:
+        """Inserts a record, and returns its row. Fields that are not named get their default.
+        Raises `UniqueViolation` if another record has one of its unique keys.
+
+        >>> import quorate
+        >>> schema = "declare database d; class Item { string name; int4 stock; };"
+        >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+        ...     tx.Item.insert(name="tea")
+        Item(name='tea', stock=0)
+        """
     @overload
-    def insert_many(self, fields: Iterable[str], rows: Iterable[Iterable[Any]]) -> int: ...
+    def insert_many(self, fields: Iterable[str], rows: Iterable[Iterable[Any]]) -> int:
+        """Inserts a record for each row of values of these fields, and returns the count. Twice
+        as fast as single inserts. If a row has an error, the rows before it are inserted and
+        none after it.
+
+        `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
+        streams, for the fields of the same names. After an error some of its first rows may be
+        inserted.
+
+        >>> import quorate
+        >>> schema = "declare database d; class Item { string name; int4 stock; };"
+        >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+        ...     tx.Item.insert_many(["name", "stock"], [("tea", 3), ("milk", 1)])
+        2
+        """
     @overload
-    def insert_many(self, fields: _ArrowStream, rows: None = None) -> int: ...
-    def min(self, key: Any = None, *, default: Any = None) -> Any: ...
-    def max(self, key: Any = None, *, default: Any = None) -> Any: ...
-    def cursor(self, key: Any = None) -> Cursor: ...
+    def insert_many(self, fields: _ArrowStream, rows: None = None) -> int:
+        """Inserts a record for each row of values of these fields, and returns the count. Twice
+        as fast as single inserts. If a row has an error, the rows before it are inserted and
+        none after it.
+
+        `insert_many(frame)` takes the columns of a data frame, or of any other source of Arrow
+        streams, for the fields of the same names. After an error some of its first rows may be
+        inserted.
+
+        >>> import quorate
+        >>> schema = "declare database d; class Item { string name; int4 stock; };"
+        >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+        ...     tx.Item.insert_many(["name", "stock"], [("tea", 3), ("milk", 1)])
+        2
+        """
+    def min(self, key: Any = None, *, default: Any = None) -> Any:
+        """The record with the least key, or `default` if there is none. With `key` only the
+        records of `all(key)` count."""
+    def max(self, key: Any = None, *, default: Any = None) -> Any:
+        """As `min`, for the greatest key."""
+    def cursor(self, key: Any = None) -> Cursor:
+        """A cursor before the first record in the order of the index; with a key, only over the
+        records of `all(key)`."""
 
 @final
 class Rows:
-    """An iterator over records. A data frame takes all the remaining ones."""
+    """An iterator that yields each record once, with its current values. The loop may write
+    freely: records that it inserts, or deletes before reaching them, are left out."""
 
     def __iter__(self) -> Rows: ...
     def __next__(self) -> Any: ...
@@ -226,17 +364,40 @@ class Rows:
 
 @final
 class Cursor:
-    def first(self) -> Any: ...
-    def last(self) -> Any: ...
-    def next(self, moment: int | None = None) -> Any: ...
-    def moment(self) -> int: ...
-    def prev(self) -> Any: ...
-    def current(self) -> Any: ...
-    def seek(self, key: Any, *, after: bool = False, equal: bool = False) -> Any: ...
+    """A position in the order of an index. Each step sees the transaction's earlier writes."""
+    def first(self) -> Any:
+        """Moves to the first record, and returns it."""
+    def last(self) -> Any:
+        """Moves to the last record, and returns it."""
+    def next(self, moment: int | None = None) -> Any:
+        """Moves to the next record, and returns it; None at the end. With a `moment` it skips
+        the records that the transaction inserted after that moment."""
+    def moment(self) -> int:
+        """The current moment, to pass to `next`."""
+    def prev(self) -> Any:
+        """Moves to the previous record, and returns it; None before the first."""
+    def current(self) -> Any:
+        """The current record, with its current values."""
+    def seek(self, key: Any, *, after: bool = False, equal: bool = False) -> Any:
+        """Moves to the first record with a key at or after `key`, and returns it. With `after`
+        it also skips all keys that equal `key` or start with it. With `equal` it returns None
+        unless the record's key equals `key` or starts with it."""
     def __iter__(self) -> Rows: ...
 
 @final
 class Row:
+    """One record. Its fields are attributes, and assigning to one writes it in the row's
+    transaction. `dict(row)` returns all fields. A row can still be read after its transaction
+    has ended.
+
+    >>> import quorate
+    >>> schema = "declare database d; class Item { string name; int4 stock; };"
+    >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+    ...     tea = tx.Item.insert(name="tea")
+    ...     tea.stock += 3
+    >>> dict(tea)
+    {'name': 'tea', 'stock': 3}
+    """
     def __getattr__(self, name: str) -> Any: ...
     def __setattr__(self, name: str, value: Any, /) -> None: ...
     def __getitem__(self, name: str, /) -> Any: ...
@@ -244,17 +405,25 @@ class Row:
 
 @final
 class Handle:
+    """Identifies a record; the value of a `ref` field. It outlives transactions, and finds
+    nothing once its record is deleted."""
     def __new__(cls, class_: int, id: int, creation: int) -> Handle: ...
     def __reduce__(self) -> tuple[type[Handle], tuple[int, int, int]]: ...
 
 @final
 class Events:
+    """One subscriber's changes, in commit order. As an iterator it waits for the next change,
+    and ends when the database is closed."""
     def __iter__(self) -> Events: ...
     def __next__(self) -> Change: ...
     @property
-    def is_ended(self) -> bool: ...
-    def next(self, timeout: float | None = None) -> Change | None: ...
-    def poll(self, queue: ReadyQueue, token: int) -> Change | None: ...
+    def is_ended(self) -> bool:
+        """True if the database is closed, and every change was taken."""
+    def next(self, timeout: float | None = None) -> Change | None:
+        """The next change; None if none arrives within `timeout` seconds, or the feed has ended."""
+    def poll(self, bell: ReadyQueue, number: int) -> Change | None:
+        """The next change, if one is queued. Otherwise the queue `bell` gets the token `number`
+        once a change arrives or the feed ends. This is for `quorate.aio`."""
 
 @final
 class ReadyQueue:
@@ -264,25 +433,32 @@ class ReadyQueue:
 
 @final
 class Change:
+    """One transaction's change to one record."""
     @property
-    def kind(self) -> str: ...
+    def kind(self) -> str:
+        """ "insert", "update" or "delete"."""
     @property
-    def index(self) -> int: ...
+    def index(self) -> int:
+        """The transaction's log index."""
     @property
-    def class_name(self) -> str: ...
+    def class_name(self) -> str:
+        """The class of the record."""
     @property
-    def before(self) -> Any: ...
+    def before(self) -> Any:
+        """The record before; none if it is new."""
     @property
-    def after(self) -> Any: ...
+    def after(self) -> Any:
+        """The record now; none if it is gone."""
     @property
-    def changed(self) -> tuple[str, ...]: ...
+    def changed(self) -> tuple[str, ...]:
+        """The fields that are different."""
 
 def ask_tree(transaction: Transaction, request: Request) -> Any: ...
 def digest(credentials: str) -> str: ...
 
 @final
 class Server:
-    def __new__(cls, database: Database, address: str, options: dict[str, Any]) -> Server: ...
+    def __new__(cls, database: Database, address: str, options: ServerOptions) -> Server: ...
     @property
     def address(self) -> str: ...
     @property
@@ -292,9 +468,9 @@ class Server:
 @final
 class Session:
     @staticmethod
-    def open(database: Database, options: dict[str, Any]) -> Session: ...
+    def open(database: Database, options: SessionOptions) -> Session: ...
     @staticmethod
-    def connect(hosts: str, options: dict[str, Any]) -> Session: ...
+    def connect(hosts: str, options: SessionOptions) -> Session: ...
     def status(self) -> tuple[int, float, str]: ...
     def states(self) -> Watch: ...
     def lease(self) -> Lease: ...

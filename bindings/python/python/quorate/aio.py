@@ -19,7 +19,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any, TypedDict, TypeVar, Unpack
 
 from . import _database, _native
 from ._database import Cluster
@@ -27,6 +27,8 @@ from ._loops import Threads, here
 from ._native import Canceller, Change, Committed, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
+from .options import OpenOptions, ServerOptions, SessionOptions, TreeOptions, VisitOptions
+from .status import GuestStatus, Health, Recovery, Statistics, Status
 from .zookeeper import Server, Session
 
 T = TypeVar("T")
@@ -42,6 +44,39 @@ _CALLS = 32
 _AT_ONCE = 64
 
 
+# The keywords of the blocking calls, which keep the defaults.
+class _Begin(TypedDict, total=False):
+    write: bool
+    serializable: bool
+    freshness: str | int | None
+
+
+class _Run(TypedDict, total=False):
+    serializable: bool
+    attempts: int
+
+
+class _Limits(TypedDict, total=False):
+    limit: float | None
+    run_limit: float | None
+
+
+class _ServeStatus(TypedDict, total=False):
+    insecure: bool
+    host_names: str | Iterable[str]
+
+
+class _Shared(TypedDict, total=False):
+    timeout: float
+    freshness: str
+
+
+class _Open(OpenOptions, total=False):
+    durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None
+    procedures: Iterable[Callable[..., Any]]
+    coordination: bool | TreeOptions
+
+
 class Database:
     """The asyncio form of ``quorate.Database``, which is available as ``blocking``."""
 
@@ -50,7 +85,7 @@ class Database:
         self._calls = Threads(_CALLS)
 
     @asynccontextmanager
-    async def transaction(self, **options: Any) -> AsyncIterator[Transaction]:
+    async def transaction(self, **options: Unpack[_Begin]) -> AsyncIterator[Transaction]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
         commits, the commit goes on: ``tx.committed`` shows the outcome later."""
         if options.get("freshness") is None:
@@ -71,7 +106,7 @@ class Database:
             cancelled.add_note("the commit goes on; the transaction's `committed` tells if it did")
             raise
 
-    async def run(self, body: Callable[[Transaction], T], **options: Any) -> T:
+    async def run(self, body: Callable[[Transaction], T], **options: Unpack[_Run]) -> T:
         """As ``quorate.Database.run``; ``body`` runs in another thread."""
         return await here().call(self._calls, lambda: self.blocking.run(body, **options))
 
@@ -85,7 +120,7 @@ class Database:
             interrupter.interrupt()
             raise
 
-    async def call(self, procedure: str, *arguments: Any, **limits: Any) -> Any:
+    async def call(self, procedure: str, *arguments: Any, **limits: Unpack[_Limits]) -> Any:
         """As ``quorate.Database.call``."""
         return await here().call(self._calls, self.blocking.call, procedure, *arguments, **limits)
 
@@ -114,23 +149,25 @@ class Database:
         """The newest log index that a transaction on this node sees."""
         return self.blocking.index
 
-    def status(self) -> dict[str, Any] | None:
+    def status(self) -> Status | None:
         """The cluster's state as this node sees it; None without a cluster."""
         return self.blocking.status()
 
-    def health(self) -> dict[str, Any]:
+    def health(self) -> Health:
         """As ``quorate.Database.health``."""
         return self.blocking.health()
 
-    def guest_status(self) -> dict[str, Any] | None:
+    def guest_status(self) -> GuestStatus | None:
         """As ``quorate.Database.guest_status``."""
         return self.blocking.guest_status()
 
-    async def serve_status(self, address: str = "127.0.0.1:9464", **options: Any) -> StatusServer:
+    async def serve_status(
+        self, address: str = "127.0.0.1:9464", **options: Unpack[_ServeStatus]
+    ) -> StatusServer:
         """As ``quorate.Database.serve_status``."""
         return await here().call(_patient, self.blocking.serve_status, address, **options)
 
-    def statistics(self) -> dict[str, Any]:
+    def statistics(self) -> Statistics:
         """The database's counters and sizes."""
         return self.blocking.statistics()
 
@@ -140,12 +177,14 @@ class Database:
         """As ``tx.commit``. Unlike ``async with`` it takes arguments and returns the result."""
         return await here().call(_patient, tx.commit, everywhere=everywhere, limit=limit)
 
-    async def session(self, **options: Any) -> Session:
+    async def session(self, **options: Unpack[SessionOptions]) -> Session:
         """As ``quorate.Database.session``. The session's reads do not wait; its writes and
         ``Watch.next`` do, so run them with ``asyncio.to_thread``."""
         return await here().call(_patient, self.blocking.session, **options)
 
-    async def serve_zookeeper(self, address: str = "127.0.0.1:2181", **options: Any) -> Server:
+    async def serve_zookeeper(
+        self, address: str = "127.0.0.1:2181", **options: Unpack[ServerOptions]
+    ) -> Server:
         """As ``quorate.Database.serve_zookeeper``."""
         return await here().call(_patient, self.blocking.serve_zookeeper, address, **options)
 
@@ -154,7 +193,7 @@ class Database:
         run them with ``asyncio.to_thread``."""
         return await here().call(_patient, lambda: self.blocking.share(name, kind, *args, **kwargs))
 
-    async def shared(self, name: str, **options: Any) -> Any:
+    async def shared(self, name: str, **options: Unpack[_Shared]) -> Any:
         """As ``quorate.Database.shared``."""
         return await here().call(_patient, self.blocking.shared, name, **options)
 
@@ -190,7 +229,7 @@ class Database:
         """As ``quorate.Database.transfer_leadership``."""
         await here().call(_patient, self.blocking.transfer_leadership, to)
 
-    async def recover(self) -> dict[str, Any]:
+    async def recover(self) -> Recovery:
         """As ``quorate.Database.recover``."""
         return await here().call(_patient, self.blocking.recover)
 
@@ -264,9 +303,17 @@ async def open(
     schema: str | Dictionary | os.PathLike[str],
     *,
     cluster: Cluster | None = None,
-    **options: Any,
+    **options: Unpack[_Open],
 ) -> Database:
-    """As ``quorate.open``. If it is cancelled, it no longer waits for the cluster."""
+    """As ``quorate.open``. If it is cancelled, it no longer waits for the cluster.
+
+    >>> async def main():
+    ...     async with await open("demo", "declare database d; class Note { string text; };") as db:
+    ...         async with db.transaction() as tx:
+    ...             return tx.Note.insert(text="hello")
+    >>> asyncio.run(main())
+    Note(text='hello')
+    """
     return await _open(partial(_database.open, name, schema, **options), cluster)
 
 
@@ -275,13 +322,13 @@ async def restore(
     backup: str | os.PathLike[str],
     *increments: str | os.PathLike[str],
     cluster: Cluster | None = None,
-    **options: Any,
+    **options: Unpack[_Open],
 ) -> Database:
     """As ``quorate.restore``. If it is cancelled, it no longer waits for the cluster."""
     return await _open(partial(_database.restore, name, backup, *increments, **options), cluster)
 
 
-async def visit(address: str, **options: Any) -> Database:
+async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
     """As ``quorate.visit``. If it is cancelled, it no longer waits for the data."""
     canceller = options["canceller"] = options.get("canceller") or Canceller()
     try:

@@ -9,12 +9,13 @@ import socket
 from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from types import TracebackType
-from typing import Any
+from typing import Any, Unpack
 
-from . import _schema
+from . import _logs, _schema
 from ._database import Cluster, Database, open
 from ._errors import BusyError
-from ._native import Canceller, Dictionary, forward_logs
+from ._native import Canceller, Dictionary
+from .options import ClusterOptions, TreeOptions
 
 _names = itertools.count()
 
@@ -51,8 +52,8 @@ class LocalCluster:
         schema: str | Dictionary | os.PathLike[str],
         *,
         procedures: Iterable[Callable[..., Any]] = (),
-        coordination: bool | dict[str, Any] = False,
-        **options: Any,
+        coordination: bool | TreeOptions = False,
+        **options: Unpack[ClusterOptions],
     ) -> None:
         self._schema = _schema.read(schema)
         self._procedures = tuple(procedures)
@@ -76,7 +77,7 @@ class LocalCluster:
         """Starts nodes that do not run, and waits until they take part."""
 
         canceller = Canceller()
-        options = {"canceller": canceller, "secret": True, **self._options}
+        options: ClusterOptions = {"canceller": canceller, "secret": True, **self._options}
 
         def start(node: int) -> Database:
             cluster = Cluster(node, self._addresses, **options)
@@ -116,8 +117,7 @@ class LocalCluster:
     ) -> None:
         busy: BusyError | None = None
         # The last nodes would warn that they have lost their quorum.
-        level = min(logging.getLogger("quorate").getEffectiveLevel(), 255)
-        forward_logs(max(level, logging.ERROR))
+        _logs.forward(logging.ERROR)
         try:
             for node, database in enumerate(self._nodes):
                 try:
@@ -126,6 +126,6 @@ class LocalCluster:
                 except BusyError as problem:
                     busy = problem
         finally:
-            forward_logs(level)
+            _logs.forward()
         if busy is not None and error is None:  # otherwise report the block's own error
             raise busy

@@ -52,7 +52,15 @@ impl Found {
 }
 
 /// One record. Its fields are attributes, and assigning to one writes it in the row's transaction.
-/// `dict(row)` returns all fields.
+/// `dict(row)` returns all fields. A row can still be read after its transaction has ended.
+///
+///     >>> import quorate
+///     >>> schema = "declare database d; class Item { string name; int4 stock; };"
+///     >>> with quorate.open("demo", schema) as db, db.transaction() as tx:
+///     ...     tea = tx.Item.insert(name="tea")
+///     ...     tea.stock += 3
+///     >>> dict(tea)
+///     {'name': 'tea', 'stock': 3}
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Row {
     origin: Origin,

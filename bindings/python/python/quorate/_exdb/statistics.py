@@ -6,13 +6,15 @@ import os
 from pathlib import Path
 from typing import Any
 
+from ..status import Statistics
 from .dictionary import Class, Index
 
 
-def of_database(counted: dict[str, Any], page_size: int, folder: Path | None) -> dict[str, Any]:
+def of_database(counted: Statistics, page_size: int, folder: Path | None) -> dict[str, Any]:
     """There are no pages: the sizes are reported in pages of ``page_size`` bytes."""
     free = counted["allowed_bytes"] - counted["used_bytes"]
-    told = counted | {
+    told: dict[str, Any] = {
+        **counted,
         "TotalPages": counted["allowed_bytes"] // page_size,
         "FreePages": max(free, 0) // page_size,
         "PageSize": page_size,

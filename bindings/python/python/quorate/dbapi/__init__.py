@@ -13,9 +13,11 @@
 from __future__ import annotations
 
 import os
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, Unpack
 
-from .._database import Database
+from .._database import Cluster, Database
+from ..options import OpenOptions, TreeOptions, VisitOptions
 from . import _sources
 from ._connection import Connection, Cursor
 from ._exceptions import (
@@ -67,6 +69,15 @@ threadsafety = 1
 paramstyle = "qmark"
 
 
+class _Options(VisitOptions, OpenOptions, total=False):
+    """The keywords of ``quorate.visit`` and of ``quorate.open``."""
+
+    cluster: Cluster | None
+    durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None
+    procedures: Iterable[Callable[..., Any]]
+    coordination: bool | TreeOptions
+
+
 @translated
 def connect(
     database: Database | str | None = None,
@@ -74,7 +85,7 @@ def connect(
     folder: str | os.PathLike[str] | None = None,
     autocommit: bool = False,
     serializable: bool = False,
-    **options: Any,
+    **options: Unpack[_Options],
 ) -> Connection:
     """Connects to an open ``Database``, to a cluster, to a ``folder``, or to a new database in
     memory if none of them is given.
@@ -90,7 +101,7 @@ def connect(
             raise ProgrammingError(f"the database is open, so it takes no {', '.join(options)}")
         connection = Connection(database)
     else:
-        connection = Connection(*_borrow(database, folder, options))
+        connection = Connection(*_borrow(database, folder, dict(options)))
     connection.autocommit, connection.serializable = autocommit, serializable
     return connection
 

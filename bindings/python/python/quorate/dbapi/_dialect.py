@@ -106,7 +106,8 @@ class _Numeric(types.Numeric[Any]):
 
 
 class Dialect(SQLiteDialect):
-    """See docs/python-sql.md for the URLs."""
+    """``quorate://`` is a new database in memory, ``quorate:///data`` one in a folder, and
+    ``quorate://:SECRET@host:port`` a guest of a cluster."""
 
     name = "quorate"
     driver = "quorate"

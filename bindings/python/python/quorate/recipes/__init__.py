@@ -7,7 +7,7 @@
 ...         lock.contenders()
 ['ann']
 
-Each class is also a method of the session. docs/recipes.md is the manual.
+Each class is also a method of the session.
 """
 
 from __future__ import annotations

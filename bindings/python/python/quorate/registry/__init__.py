@@ -1,4 +1,4 @@
-"""A service registry with the interface of nd_service_registry 1.1.0 (see docs/registry.md).
+"""A service registry with the interface of nd_service_registry 1.1.0.
 
 >>> import quorate
 >>> schema = "declare database shop; class Order { string item; };"

@@ -20,6 +20,7 @@ from typing import Any
 from .. import zookeeper
 from .._database import Database
 from .._errors import ClosedError, Error, ForkedError, ParameterError, UsageError
+from ..options import SessionTls
 from ..zookeeper import NoNodeError, Session, State, ZnodeStat
 from ._paths import lineage, normal, split_hosts
 from ._threads import Broadcast, PerProcess, Worker, log
@@ -73,7 +74,7 @@ class _Run(zookeeper.Client):
 class Connection:
     """Keeps a session open from ``start`` until ``stop``."""
 
-    def __init__(self, hosts: Server, timeout: float, tls: dict[str, Any] | None) -> None:
+    def __init__(self, hosts: Server, timeout: float, tls: SessionTls | None) -> None:
         if not isinstance(timeout, int | float) or not 0.1 <= timeout <= 86_400:
             raise ParameterError(f"timeout is {timeout!r}; give from 0.1 to 86400 seconds")
         self._target: Database | str

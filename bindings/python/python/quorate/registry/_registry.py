@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Self
 
 from .._errors import ParameterError
+from ..options import SessionTls
 from ..zookeeper import ACL, Id, Permissions, digest_id
 from ._cache import CacheFile, FilePath
 from ._children import with_children_data
@@ -84,7 +85,7 @@ class KazooServiceRegistry(nd_service_registry):
         rate_limit_time: float | None = 2,
         rate_limit_calls: int | None = 50,
         *,
-        tls: dict[str, Any] | None = None,
+        tls: SessionTls | None = None,
     ) -> None:
         with self._opening.here():
             if self._initialized:

@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from ..options import SessionTls
 from ..zookeeper import ACL, ZnodeStat
 from ._connection import Connection, Server
 
@@ -20,7 +21,7 @@ class ZookeeperClient(Connection):
     """
 
     def __init__(
-        self, hosts: Server, timeout: float = 10, *, tls: dict[str, Any] | None = None
+        self, hosts: Server, timeout: float = 10, *, tls: SessionTls | None = None
     ) -> None:
         super().__init__(hosts, timeout, tls)
         self.default_acl: Sequence[ACL] | None = None

@@ -15,9 +15,10 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from .._errors import ClosedError, ForkedError, ParameterError, UsageError
+from ..options import SessionOptions
 from ._errors import ConnectionLoss, SessionExpiredError
 from ._session import Session, SessionBase, connect
 from ._values import State
@@ -60,7 +61,11 @@ class Client(SessionBase):
     """
 
     def __init__(
-        self, server: Database | str | Sequence[str], *, lazy: bool = False, **options: Any
+        self,
+        server: Database | str | Sequence[str],
+        *,
+        lazy: bool = False,
+        **options: Unpack[SessionOptions],
     ) -> None:
         if not isinstance(server, Sequence) and not callable(getattr(server, "session", None)):
             raise TypeError(f"give a Database or ZooKeeper's hosts, not {type(server).__name__}")
@@ -234,10 +239,11 @@ class Client(SessionBase):
 
     def _open_next(self) -> Session:
         logins = list(self._logins)
+        options: SessionOptions = {**self._options, "auth_data": logins}
         if isinstance(self._server, Sequence):
-            session = connect(self._server, auth_data=logins, **self._options)
+            session = connect(self._server, **options)
         else:
-            session = self._server.session(auth_data=logins, **self._options)
+            session = self._server.session(**options)
         try:
             session.sync()  # this server may lag behind the one of the last session
             self._on_session(session)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import atexit
-import logging
 import os
 import weakref
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Any, Self
+from typing import Any, Self, Unpack
 
-from .. import _native
+from .. import _logs, _native
 from .._errors import UsageError
+from ..options import SessionOptions
 from ._factories import Factories
 from ._keeping import Ephemerals, let_go
 from ._values import ACL, State, ZnodeStat
@@ -263,13 +263,13 @@ def _result(op: str, answer: Any) -> str | ZnodeStat | bool:
     return ZnodeStat(*answer) if op == "set" else True
 
 
-def connect(hosts: str | Sequence[str], **options: Any) -> Session:
+def connect(hosts: str | Sequence[str], **options: Unpack[SessionOptions]) -> Session:
     """Opens a session at one of ``hosts``, such as ``"a:2181,b:2181"``, or raises ``OSError``.
 
     After the loss of a server it moves to another, with all its watches. The options are those of
     ``Database.session``, and ``tls``: a dict with ``trust_store`` and, for a certificate of the
     client, ``key_store``.
     """
-    _native.forward_logs(min(logging.getLogger("quorate").getEffectiveLevel(), 255))
+    _logs.forward()
     listed = hosts if isinstance(hosts, str) else ",".join(hosts)
     return Session(_native.Session.connect(listed, options))

@@ -1,0 +1,227 @@
+"""The names and types of the options that calls take as keywords or as dicts.
+
+Every option may be left out, unless its class says otherwise. Times are in seconds unless a name
+has a unit. An unknown name raises ``ParameterError``.
+
+>>> import quorate
+>>> small: quorate.options.OpenOptions = {"segment_size_bytes": 16 << 20}
+>>> quorate.open("demo", "declare database demo;", **small).close()
+"""
+
+import os
+from collections.abc import Callable, Iterable, Sequence
+from typing import Literal, Required, TypeAlias, TypedDict
+
+from ._native import Canceller
+
+_File: TypeAlias = str | os.PathLike[str]
+
+
+class MemoryOptions(TypedDict, total=False):
+    """The limits of a database in this process, also of a guest's copy."""
+
+    segment_size_bytes: int
+    """Memory for records and indexes, the same on all nodes; by default half of the machine's."""
+    history_bytes: int
+    """Memory to find conflicts with; 64 MiB."""
+    max_connections: int
+    """How many transactions may be open at once; 1000."""
+    transaction_limit_ms: int
+    """How long a transaction may be open and still commit; 60 000, and 0 for no limit."""
+
+
+class OpenOptions(MemoryOptions, total=False):
+    """The options of ``quorate.open`` and ``quorate.restore``."""
+
+    checkpoint_bytes: int | None
+    """The growth of the log that starts a checkpoint; by default in proportion to the data."""
+    fields_by_name: bool
+    """Lets an older schema open a folder after a schema change that reordered a row's values."""
+
+
+class TlsOptions(TypedDict, total=False):
+    """``tls`` of a node or a guest: the node's or operator's certificate, its key, and the trusted
+    CAs. These three are required, each as a path or as the text of a PEM file."""
+
+    cert_file_pem: Required[_File | bytes]
+    pkey_file_pem: Required[_File | bytes]
+    ca_file_pem: Required[_File | bytes]
+    verify_mode: int | Literal["pinned"]
+    """1 verifies both sides, 0 neither; "pinned" trusts just the certificates of the CA file."""
+    cipher_list: str | None
+    """OpenSSL's names of TLS 1.3 ciphers, separated by colons; by default all."""
+    verify_depth: int
+    max_cert_list_bytes: int
+
+
+class ClusterTuning(TypedDict, total=False):
+    """The further options of ``quorate.Cluster``. The defaults are for a local network."""
+
+    insecure: bool
+    """Allows addresses beyond loopback without TLS."""
+    former_secret: str | bytes | None
+    """A second secret that counts too, while the secret is changed."""
+    secret_optional: bool
+    """Also admits peers without a secret, while the first one is introduced."""
+    max_guests: int
+    """How many guests the node serves at once; 16."""
+
+    notify_callback: Callable[[str, str, tuple[int, str, int]], object] | None
+    """Called for every cluster event with its name, details, and ``(node id, address, rank)``."""
+    quorum_callback: Callable[[list[int]], object] | None
+    """Called with the ids of the connected nodes; a false result keeps this node out."""
+    quorum_callback_limit_ms: int
+    canceller: Canceller | None
+    """Lets another thread end an ``open`` that is waiting for the cluster."""
+
+    connect_timeout_ms: int
+    """How long ``open`` waits for the cluster; 60 000."""
+    commit_limit_ms: int
+    """How long a commit waits before it is in doubt; 5000."""
+    election_timeout_ms: int
+    """The leader's silence that starts an election."""
+    heartbeat_ms: int
+    stop_limit_ms: int
+    departed_after_ms: int
+
+    # Batches of commits.
+    window_bytes: int
+    window_transactions: int
+    window_timeout_ms: int
+    conn_pool_factor: int
+
+    # Catching up with the cluster.
+    log_keep_bytes: int
+    sync_msg_size_bytes: int
+    sync_msg_objects: int
+    sync_rate_bytes_per_s: int
+
+    # Connections between nodes.
+    nw_type: Literal["TCP", "MPI"]
+    connect_interval_ms: int
+    socket_send_buf_bytes: int | None
+    socket_recv_buf_bytes: int | None
+    cluster_send_buf_bytes: int
+    cluster_recv_buf_bytes: int
+    keep_alive_time_s: int
+    keep_alive_probes: int
+    compression_from_bytes: int | None
+    debug_output: bool
+
+
+class ClusterOptions(ClusterTuning, total=False):
+    """All keywords of ``quorate.Cluster``, for calls that pass them on."""
+
+    secret: str | bytes | bool | None
+    tls: TlsOptions | None
+    listen: str | None
+
+
+class VisitOptions(MemoryOptions, total=False):
+    """All keywords of ``quorate.visit``, for calls that pass them on."""
+
+    classes: str | Iterable[str] | None
+    secret: str | bytes | bool | None
+    tls: TlsOptions | None
+    read_only: bool
+    timeout: float
+    addresses: str | Iterable[str] | None
+    canceller: Canceller | None
+
+
+class TreeOptions(TypedDict, total=False):
+    """``coordination`` of ``quorate.open``, where ``True`` stands for the defaults."""
+
+    journal_bytes: int
+    """The history from which watches resume; 4 MiB."""
+    heartbeat: float
+    """The interval in which a node reports its live sessions to the others; 0.25."""
+    stall_limit: float
+    """The longest stall of the cluster that a server sits out; 10."""
+    collect_interval: float
+    """The interval of the search for due containers and TTL znodes; 60."""
+    max_sessions: int
+    max_ephemerals: int
+    allows_ttl: bool
+    enforces_quotas: bool
+
+
+class SessionTls(TypedDict, total=False):
+    """``tls`` of a session over TCP. ``key_store`` holds the client's certificate, if it has one,
+    and also its key unless ``key_file`` does."""
+
+    trust_store: Required[_File]
+    trust_store_password: str
+    key_store: _File
+    key_store_password: str
+    key_file: _File
+
+
+class SessionOptions(TypedDict, total=False):
+    """The options of ``Database.session``, ``zookeeper.connect`` and ``zookeeper.Client``."""
+
+    timeout: float
+    """The silence that ends the session; 10."""
+    request_limit: float
+    """How long opening and each operation may wait; 15."""
+    watch_queue_bytes: int
+    """The size of each watch's queue; 16 MiB."""
+    auth_data: Sequence[tuple[str, str]] | None
+    """Logins, as ``[("digest", "user:password")]``."""
+    tls: SessionTls | None
+
+
+class ServerTls(TypedDict, total=False):
+    """``tls`` of ``Database.serve_zookeeper``. It needs a ``trust_store`` too, unless
+    ``client_auth`` is "none"."""
+
+    key_store: Required[_File]
+    key_store_password: str
+    key_file: _File
+    trust_store: _File
+    trust_store_password: str
+    client_auth: Literal["need", "want", "none"]
+    protocols: Sequence[str]
+    cipher_suites: Sequence[str]
+    max_handshakes: int
+
+
+class ServerOptions(TypedDict, total=False):
+    """The options of ``Database.serve_zookeeper``."""
+
+    tls: ServerTls | None
+    insecure: bool
+    """Allows a port without TLS beyond loopback."""
+    linearizable: bool
+    """Each read sees all acknowledged writes."""
+    serves_read_only: bool
+    """Serves reads without a quorum to the clients that ask for it."""
+    words: Sequence[str]
+    """The four-letter words that are answered, or ``["*"]``; ruok, srvr, isro and envi."""
+    admin: str | None
+    """The address of the AdminServer, which is off by default. The next two need it."""
+    admin_command_url: str
+    admin_host_names: Sequence[str]
+    server_id: int | None
+
+    sasl_users: dict[str, str]
+    """The passwords by user name."""
+    super_users: Sequence[tuple[str, str]]
+    """The identities that pass every ACL, as from ``zookeeper.digest_id``."""
+    required_schemes: Sequence[str]
+    """A client must first prove an identity of one of these schemes, such as "sasl"."""
+    skips_acl: bool
+
+    # Limits.
+    min_session_timeout_ms: int
+    max_session_timeout_ms: int
+    handshake_limit_ms: int
+    max_connections: int
+    max_connections_per_address: int
+    max_request_bytes: int
+    max_large_request_bytes: int
+    max_outstanding: int
+    max_waiting_event_bytes: int
+    max_watches: int
+    refuses_large_requests: bool
+    refuses_ephemerals: bool

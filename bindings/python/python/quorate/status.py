@@ -1,0 +1,117 @@
+"""The keys and types of the dicts in which a database reports its state.
+
+Later releases may add keys. Times are in seconds, and a value that is not known is None.
+"""
+
+from datetime import datetime
+from typing import TypedDict
+
+
+class Problem(TypedDict):
+    """Something that is wrong: ``kind`` is for programs, ``text`` for people."""
+
+    kind: str
+    node_id: int | None
+    text: str
+
+
+class Health(TypedDict):
+    """The state of one node, or of a database alone, from ``Database.health``."""
+
+    name: str
+    version: str
+    phase: str
+    """One of "forming", "joining", "member", "stopping" and "ended"."""
+    role: str
+    """One of "leader" (also a database alone), "follower", "candidate" and "guest"."""
+    ready: bool
+    index: int
+    storage: str
+    """One of "memory", "ok", "full" and "failing"; the last two have a reason and a beginning."""
+    storage_reason: str | None
+    storage_since: datetime | None
+    used_bytes: int
+    """The size of the records, which ``allowed_bytes`` limits."""
+    allowed_bytes: int
+    memory_bytes: int
+    """The memory in use, with old versions."""
+    commits_per_second: int | None
+    """The rate of all nodes together. The counts that follow are this program's own."""
+    commits: int
+    conflicts: int
+    failures: int
+    leader_changes: int
+    latency: list[tuple[float | None, int]]
+    """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
+    problems: list[Problem]
+
+
+class Member(TypedDict):
+    """A node of the cluster, as the asked node sees it."""
+
+    node_id: int
+    addr: str
+    qrank: int
+    """Its weight in a quorum."""
+    connected: bool
+    joined: bool
+    lag: int | None
+    """How many transactions it lacks."""
+    round_trip: float | None
+    silent_for: float | None
+    health: Health | None
+
+
+class Status(TypedDict):
+    """The state of a cluster as one node sees it, from ``Database.status``."""
+
+    node_id: int
+    leader: int | None
+    term: int
+    index: int
+    quorum: bool
+    insecure: bool
+    ready: bool
+    phase: str
+    can_lose: int | None
+    """How many more nodes may fail; None if commits cannot go on now."""
+    problems: list[Problem]
+    """All that is wrong, the gravest first."""
+    members: list[Member]
+
+
+class GuestStatus(TypedDict):
+    """The node that a guest follows, from ``Database.guest_status``."""
+
+    node_id: int | None
+    addr: str
+    index: int
+    age: float | None
+    """How old the guest's data can be."""
+    problem: str | None
+    """None while all is well."""
+
+
+class Statistics(TypedDict):
+    """Sizes and counts as in ``Health``, from ``Database.statistics``."""
+
+    index: int
+    used_bytes: int
+    allowed_bytes: int
+    memory_bytes: int
+    commits: int
+    conflicts: int
+    failures: int
+    records: dict[str, int]
+    """The number of records by class."""
+
+
+class Recovery(TypedDict):
+    """The result of ``Database.recover``."""
+
+    index: int
+    """The log index after which the cluster goes on."""
+    survivor_index: int
+    """The newest commit that this node had."""
+    may_be_lost: str
+    """A description of the acknowledged commits that only the other nodes may have had."""
