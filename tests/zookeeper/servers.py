@@ -1,19 +1,17 @@
 """Servers and ensembles of Quorate and of ZooKeeper, started from the same kind of zoo.cfg."""
 
 import os
-import random
 import shutil
 import signal
 import socket
 import subprocess
-import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
+from kit import free_port, until
 from wire import Address, digest
 
-T = TypeVar("T")
 Kind = Literal["quorate", "zookeeper"]
 
 SUPER_LOGIN = "super:test"
@@ -35,44 +33,11 @@ PROPERTIES = {
 }
 
 
-def wait_for(what: str, condition: Callable[[], T | None], seconds: float = 90) -> T:
-    """Returns the first true value of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (value := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {seconds} s for {what}")
-        time.sleep(0.05)
-    return value
-
-
 def quorate_command() -> str:
     command = shutil.which(os.environ.get("QUORATE_BIN", ""))
     if command is None:
         raise RuntimeError("set QUORATE_BIN to the quorate command, such as target/debug/quorate")
     return os.path.abspath(command)
-
-
-_reservations: list[socket.socket] = []
-
-
-def free_port() -> int:
-    """A port below the ephemeral range and the ports of kazoo's own suite.
-
-    The UDP port of that number stays bound, so that a parallel run does not take the port while
-    its server is down.
-    """
-    for port in random.SystemRandom().sample(range(10_000, 20_000), 1000):
-        reservation = socket.socket(type=socket.SOCK_DGRAM)
-        try:
-            reservation.bind(("127.0.0.1", port))
-            with socket.socket() as trial:
-                trial.bind(("127.0.0.1", port))
-        except OSError:
-            reservation.close()
-            continue
-        _reservations.append(reservation)
-        return port
-    raise RuntimeError("no port is free from 10000 to 19999")
 
 
 class Server:
@@ -144,7 +109,7 @@ class Server:
                 raise RuntimeError(f"{self.kind} {self.myid} has ended:\n{self.log_tail()}")
             return self.mode() in ("leader", "follower", "observer", "standalone")
 
-        wait_for(f"{self.kind} {self.myid} to serve (see {self.log})", serves)
+        until(serves, f"{self.kind} {self.myid} to serve (see {self.log})")
 
     def kill(self, how: signal.Signals = signal.SIGKILL) -> None:
         if self.process is not None:
@@ -241,4 +206,4 @@ class Ensemble:
             found = [each for each in self.servers if each.mode() in ("leader", "standalone")]
             return found[0] if len(found) == 1 else None
 
-        return wait_for("one leader", only_leader)
+        return until(only_leader, "one leader")

@@ -13,7 +13,8 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import BadVersionError, NewConfigNoQuorumError
 from kazoo.retry import KazooRetry
 
-from servers import SUPER_LOGIN, Ensemble, Server, free_port, quorate_command, wait_for
+from kit import free_port, run, until
+from servers import SUPER_LOGIN, Ensemble, Server, quorate_command
 
 Make = Callable[..., Ensemble]
 DYNAMIC = {"reconfigEnabled": "true", "standaloneEnabled": "false"}
@@ -59,12 +60,12 @@ def wipe(server: Server) -> None:
 def await_vote(server: Server) -> None:
     def has_vote() -> bool:
         command = [quorate_command(), "status", "--json", "--node", address]
-        status = json.loads(subprocess.run(command, capture_output=True).stdout)
+        status = json.loads(run(*command).stdout)
         members = status["members"] if status.get("ready") else []
         return any(each["node"] == status["node"] and each["rank"] for each in members)
 
     address = f"{server.host}:{server.peer_port}"
-    wait_for("a vote", has_vote)
+    until(has_vote, "a vote")
     # A session is a commit, which comes after the whole change of votes.
     config(server)
 
@@ -79,7 +80,7 @@ def test_data_outlives_restarts_and_lost_folders(ensemble: Make, force_sync: str
     assert one.process and one.process.returncode == 0
     assert add(two, "b") == "ab"
     two.stop()
-    wait_for("the minority to stop serving", lambda: last.mode() == "")
+    until(lambda: last.mode() == "", "the minority to stop serving")
     last.stop()
     start(one, last)
     assert add(one, "c") == "abc"
@@ -102,7 +103,7 @@ def test_a_first_start_waits_for_voters_and_not_for_observers(ensemble: Make) ->
     for server in servers:
         server.configure({}, lines)
     two.start()
-    wait_for("the missing server's name", lambda: "server.17 (" in two.log_tail())
+    until(lambda: "server.17 (" in two.log_tail(), "the missing server's name")
     assert two.word("ruok") == "imok"
     assert "not currently serving" in two.word("srvr")
     start(one)
@@ -175,7 +176,7 @@ def test_a_server_with_another_secret_stays_out(ensemble: Make) -> None:
         server.environment["QUORATE_SECRET"] = letter * 20
     start(one, two)
     three.start()
-    wait_for("the reason", lambda: "secret" in three.log_tail().partition("waiting for")[2])
+    until(lambda: "secret" in three.log_tail().partition("waiting for")[2], "the reason")
     three.stop()
     three.environment = one.environment
     start(three)
@@ -221,7 +222,7 @@ def test_a_server_moves_to_another_address_with_an_empty_folder(ensemble: Make) 
 
 
 def refusal(server: Server) -> tuple[int, str]:
-    ended = subprocess.run(server.command(), capture_output=True, text=True, timeout=60)
+    ended = run(*server.command())
     return ended.returncode, ended.stderr.splitlines()[-1]
 
 
@@ -285,7 +286,7 @@ def test_a_wiped_first_server_founds_no_second_ensemble(ensemble: Make) -> None:
     start(second)
     with client(first) as zk:
         zk.reconfig(second.line(), None, None)
-    wait_for("the note", (first.data / "quorate.grown").exists)
+    until((first.data / "quorate.grown").exists, "the note")
     wipe(first)
     assert "Other servers have the data" in refusal(first)[1]
 
@@ -298,7 +299,7 @@ def test_a_client_port_that_cannot_move_stays_after_a_restart(ensemble: Make) ->
         line = f"{server.line().split(';')[0]};127.0.0.1:{taken.getsockname()[1]}"
         with client(server) as zk:
             zk.reconfig(line, None, None)
-        wait_for("the warning", lambda: "cannot move" in server.log_tail())
+        until(lambda: "cannot move" in server.log_tail(), "the warning")
         server.stop()
         start(server)
         assert add(server, "a") == "a"

@@ -7,8 +7,9 @@ from random import Random
 import pytest
 
 import wire
+from kit import until
 from operations import LOGINS, ONCE, PERSISTENT_WATCH, RECURSIVE_WATCH, Operations, seeds
-from servers import SUPER_LOGIN, Ensemble, wait_for
+from servers import SUPER_LOGIN, Ensemble
 from twins import Twins, expect_closed
 from wire import OPEN, Client, Code, Expired
 
@@ -219,11 +220,11 @@ def watch_time_pass(address: wire.Address) -> list[object]:
             ("createTTL", "/short", b"", OPEN, wire.TTL, 1000),
         ]
         client.ok("multi", parts)
-        wait_for("the end of the TTL", lambda: client.call("exists", "/short", False).code)
+        until(lambda: client.call("exists", "/short", False).code, "the end of the TTL")
         with Client(address, timeout_ms=1) as silent:
             silent.ok("create", "/c/inner/e", b"", OPEN, wire.EPHEMERAL)
             expect_closed(silent)
-        wait_for("the end of the containers", lambda: client.call("exists", "/c", False).code)
+        until(lambda: client.call("exists", "/c", False).code, "the end of the containers")
         with pytest.raises(Expired):
             Client(address, session=silent.session, password=silent.password)
         left = sorted(client.ok("getChildren", "/", False))

@@ -13,8 +13,9 @@ from random import Random
 import pytest
 
 import isolation
+from kit import until
 from operations import seeds
-from servers import Ensemble, Kind, Server, wait_for
+from servers import Ensemble, Kind, Server
 from wire import Client
 from workloads import SHORT_SESSION, Workloads
 
@@ -112,7 +113,7 @@ def has_met_full_disk(server: Server, log_offset: int) -> bool:
 
 @contextmanager
 def full_disk(server: Server) -> Iterator[None]:
-    wait_for("a full disk", partial(has_met_full_disk, server, server.log.stat().st_size))
+    until(partial(has_met_full_disk, server, server.log.stat().st_size), "a full disk")
     yield
     server.kill()
     (server.data / "ballast").unlink()
@@ -166,7 +167,7 @@ def clock_jumps(make: Make, seed: int) -> None:
         }
     with judged(ensemble, seed) as clients:
         for turn in ROUNDS:
-            wait_for("the jump", partial(stamps_ahead, ensemble, (turn + 1) * DAY))
+            until(partial(stamps_ahead, ensemble, (turn + 1) * DAY), "the jump")
             clients.wait_for_progress()
             for server in ensemble.servers:
                 set_clock(server, -random.randrange(3600, DAY))

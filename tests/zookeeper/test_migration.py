@@ -20,8 +20,9 @@ from typing import Any
 import pytest
 from kazoo.client import KazooClient
 
+from kit import run, until
 from operations import Operations, seeds
-from servers import SUPER_LOGIN, Ensemble, Kind, Server, quorate_command, wait_for
+from servers import SUPER_LOGIN, Ensemble, Kind, Server, quorate_command
 from wire import (
     CONTAINER,
     EPHEMERAL,
@@ -48,7 +49,7 @@ PROPERTIES = {
 
 def quorate(*arguments: object, status: int = 0) -> str:
     command = [quorate_command(), "zookeeper", *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False)
+    done = run(*command, timeout=600)
     assert done.returncode == status, done.stdout + done.stderr
     return done.stdout + done.stderr
 
@@ -128,7 +129,7 @@ def expect_rules_in_force(server: Server, top: str) -> None:
         assert client.call("create", f"{top}/full/b", b"", OPEN, 0).code == Code.QUOTA_EXCEEDED
         assert client.ok("create", f"{top}/s-", b"", OPEN, SEQUENTIAL) == f"{top}/s-0000000054"
         client.ok("delete", client.ok("create", f"{top}/box/a", b"", OPEN, 0), -1)
-        wait_for("the container to end", lambda: client.call("exists", f"{top}/box", False).code)
+        until(lambda: client.call("exists", f"{top}/box", False).code, "the container to end")
         client.ok("closeSession")
 
 
@@ -143,7 +144,7 @@ def move_to_quorate(servers: Ensemble) -> None:
             shutil.rmtree(server.data / "version-2")
             server.kind = "quorate"
             server.start()
-            wait_for("the server to wait", partial(server.word, "ruok"))
+            until(partial(server.word, "ruok"), "the server to wait")
     start_as("quorate", servers)  # the server with the import is the last
     for server in servers.servers:
         assert dump(server) == before
@@ -186,7 +187,7 @@ def test_an_ensemble_moves_there_and_back_with_a_session(ensemble: Make, tmp_pat
         client.create("/lock", ephemeral=True)
 
         def write() -> int:
-            wait_for("the client to reconnect", lambda: client.connected)
+            until(lambda: client.connected, "the client to reconnect")
             stat = client.set("/lock", b"held")
             assert (client.client_id, stat.ephemeralOwner) == (session, session[0])
             return int(stat.mzxid >> 32)
@@ -268,7 +269,7 @@ def test_an_import_on_every_server_begins_nothing(stopped: Any, ensemble: Make) 
         quorate("import", stopped[0], "--log-dir", stopped[1], "--into", server.data)
     for server in servers.servers:
         server.start()
-    ended = wait_for("a refusal", lambda: [it for it in servers.servers if not it.is_running])
+    ended = until(lambda: [it for it in servers.servers if not it.is_running], "a refusal")
     assert "another server has an import too" in ended[0].log_tail()
     assert not any(server.mode() for server in servers.servers)
     servers.kill()

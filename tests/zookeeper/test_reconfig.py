@@ -3,7 +3,8 @@
 import re
 from collections.abc import Callable
 
-from servers import SUPER_LOGIN, Ensemble, Server, wait_for
+from kit import until
+from servers import SUPER_LOGIN, Ensemble, Server
 from wire import OPEN, Client, Code
 
 CONFIG = "/zookeeper/config"
@@ -71,7 +72,7 @@ def change_members(ensemble: Ensemble) -> dict[str, object]:
         ensemble.servers.append(new)
         new.configure(SETTINGS, [server.line() for server in ensemble.servers])
         new.start()
-        wait_for("the join", lambda: script.change("joins", joining=new.line()) == Code.OK)
+        until(lambda: script.change("joins", joining=new.line()) == Code.OK, "the join")
         new.wait_until_serving()
         members = ",".join(server.line() for server in (leader, stays, new))
         assert script.change("whole list", members=members) == Code.OK

@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from servers import Ensemble, Kind, Server, wait_for
+from kit import until
+from servers import Ensemble, Kind, Server
 from wire import EPHEMERAL, OPEN, SEQUENTIAL, Client
 
 # The default is longer than the 3 s for which a cluster keeps a silent link by itself.
@@ -95,7 +96,7 @@ def idle_sessions_write_nothing(ensemble: Ensemble) -> None:
 
     with ExitStack() as stack:
         clients = [stack.enter_context(Client(server.address)) for server in ensemble.servers]
-        wait_for("disks without a sync", is_quiet, 30)
+        until(is_quiet, "disks without a sync", seconds=30)
 
 
 def stalls_close_no_connection(ensemble: Ensemble) -> None:
@@ -145,7 +146,7 @@ def a_dead_session_ends_among_hiccups(ensemble: Ensemble) -> None:
     with Client(ensemble.servers[0].address) as observer:
         with Client(ensemble.servers[1].address, SHORT_MS) as holder:
             holder.ok("create", "/dead", b"", OPEN, EPHEMERAL)
-        wait_for("the end of the dead session", has_ended, 40)
+        until(has_ended, "the end of the dead session", seconds=40)
 
 
 def a_large_session_ends_before_its_close_is_answered(ensemble: Ensemble) -> None:

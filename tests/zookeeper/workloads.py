@@ -19,7 +19,8 @@ from kazoo.exceptions import BadVersionError, ConnectionLoss, NoNodeError, Sessi
 
 import judges
 from judges import Access, Ephemeral, Fenced, Listing, Stream
-from servers import LIGHT_JVM, Ensemble, wait_for
+from kit import until
+from servers import LIGHT_JVM, Ensemble
 from wire import CREATED, EPHEMERAL, OPEN, Address, Client, Expired
 
 # A client waits this long between two steps, on average.
@@ -85,7 +86,7 @@ class Workloads:
             return self.steps[name] >= before[name] + 2
 
         for name in names or self._workers:
-            wait_for(f"progress of the client {name!r}", partial(has_progressed, name))
+            until(partial(has_progressed, name), f"progress of the client {name!r}")
 
     def rush(self) -> None:
         """Speeds the clients up for a moment, so that the next fault meets requests under way."""
@@ -122,7 +123,7 @@ class Workloads:
         names = {znode.name for znode, _ in self._abandoned}
         with Client(self._any_address()) as client:
             children = partial(client.ok, "getChildren", "/ephemeral", False)
-            wait_for("the end of silent sessions", lambda: names.isdisjoint(children()))
+            until(lambda: names.isdisjoint(children()), "the end of silent sessions")
         for znode, owner in self._abandoned:
             znode.ended = now()
             with suppress(Expired):

@@ -12,12 +12,18 @@ from __future__ import annotations
 
 import random
 import statistics
-import subprocess
 import sys
 import time
+from collections.abc import Iterable
+from contextlib import ExitStack
+from pathlib import Path
 
 import quorate
 from quorate.testing import free_addresses
+
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
+
+from kit import Child, until
 
 SCHEMA = """
 declare database commits;
@@ -61,30 +67,10 @@ def turn(db: quorate.Database) -> str:
     return f"{1e6 * statistics.median(times)} {1e6 * statistics.median(commits)}"
 
 
-class Nodes:
-    """Three node processes that take commands."""
-
-    def __init__(self, *commands: list[str]) -> None:
-        pipe = subprocess.PIPE
-        self.processes = [
-            subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) for command in commands
-        ]
-        self.leader = 0
-        while not (leader := self.ask("leader")):
-            time.sleep(0.01)
-        self.leader = int(leader)
-
-    def ask(self, order: str) -> str:
-        """The leader's answer. The first node is asked until the leader is known."""
-        process = self.processes[self.leader]
-        assert process.stdin and process.stdout
-        print(order, file=process.stdin, flush=True)
-        return process.stdout.readline().strip()
-
-    def end(self) -> None:
-        for process in self.processes:
-            process.kill()  # its data is not needed any more
-            process.wait()
+def start_nodes(stack: ExitStack, commands: Iterable[list[str]]) -> Child:
+    """Starts node processes that take commands, and returns the leader's."""
+    nodes = [stack.enter_context(Child(*command)) for command in commands]
+    return nodes[int(until(lambda: nodes[0].ask("leader").strip(), "a leader"))]
 
 
 def median_us(counts: list[int]) -> float:
@@ -101,9 +87,13 @@ def median_us(counts: list[int]) -> float:
 def main() -> None:
     turns = 12 if "--quick" in sys.argv else 120
     ours, theirs = free_addresses(3), free_addresses(3)
-    python = Nodes(*([sys.executable, __file__, "node", str(n), *ours] for n in range(3)))
-    rust = Nodes(*([sys.argv[1], "internal-node", str(n), ",".join(theirs)] for n in range(3)))
-    try:
+    with ExitStack() as stack:
+        python = start_nodes(
+            stack, ([sys.executable, __file__, "node", str(n), *ours] for n in range(3))
+        )
+        rust = start_nodes(
+            stack, ([sys.argv[1], "internal-node", str(n), ",".join(theirs)] for n in range(3))
+        )
         python.ask("load")
         rust.ask(f"load {RECORDS}")
         measured = []
@@ -112,9 +102,6 @@ def main() -> None:
             rust.ask(f"drive blocking write {TURN_MS} 0")
             _, *counts = rust.ask("go").split()
             measured.append((whole, commit, median_us([int(count) for count in counts])))
-    finally:
-        python.end()
-        rust.end()
     names = ("from Python", "its commit alone", "from Rust")
     for name, times in zip(names, zip(*measured, strict=True), strict=True):
         print(f"{name:20}{statistics.median(times):8.1f} us")

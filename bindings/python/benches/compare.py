@@ -20,9 +20,14 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any, Protocol
 
 import quorate
+
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
+
+from kit import Child, free_port, until
 
 SCHEMA = """
 declare database compare;
@@ -149,25 +154,15 @@ class Redis:
 
 @contextlib.contextmanager
 def redis_server() -> Iterator[int]:
-    with socket.create_server(("127.0.0.1", 0)) as held:
-        port = held.getsockname()[1]
+    port = free_port()
     options = ["--port", str(port), "--save", "", "--bind", "127.0.0.1"]
     # Debian's redis-tools has the server under another name.
     program = shutil.which("redis-server") or shutil.which("redis-check-rdb")
     if program is None:
         raise FileNotFoundError("redis-server")
-    server = subprocess.Popen(
-        ["redis-server", *options], executable=program, stdout=subprocess.DEVNULL
-    )
-    try:
-        while True:
-            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):
-                break
-            time.sleep(0.01)
+    with Child("redis-server", *options, executable=program, stdout=subprocess.DEVNULL):
+        until(lambda: socket.create_connection(("127.0.0.1", port)), despite=OSError).close()
         yield port
-    finally:
-        server.terminate()
-        server.wait()
 
 
 def rate(work: Callable[[], object], count: int) -> float:

@@ -10,15 +10,19 @@ figures are medians of the turns' medians.
 from __future__ import annotations
 
 import statistics
-import subprocess
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import Pyro5.api
 import quorate
 from quorate.testing import free_addresses
+
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
+
+from kit import Child, leader_of
 
 SCHEMA = "declare database bench; class Count { int4 key; int8 value; unique hash<key> by_key; };"
 
@@ -84,27 +88,20 @@ def measure(db: quorate.Database, pyro: Any, rounds: int) -> None:
 
 
 def main(rounds: int) -> None:
-    addresses, pipe = free_addresses(3), subprocess.PIPE
-    roles = [["daemon"], ["1", *addresses], ["2", *addresses]]
-    others = [
-        subprocess.Popen([sys.executable, __file__, *role], stdin=pipe, stdout=pipe, text=True)
-        for role in roles
-    ]
-    try:
-        assert others[0].stdout
-        with (
-            opened(0, addresses) as db,
-            Pyro5.api.Proxy(others[0].stdout.readline().strip()) as pyro,
-        ):
-            db.run(lambda tx: tx.Count.insert(key=0))
-            for leader, role in enumerate(["leader", "follower"]):
-                if (db.status() or {})["leader"] != leader:
-                    db.transfer_leadership(leader)
-                print(f"called on the {role}")
-                measure(db, pyro, rounds)
-    finally:
-        for other in others:
-            other.kill()
+    addresses = free_addresses(3)
+    with (
+        Child.python(__file__, "daemon") as daemon,
+        Child.python(__file__, 1, *addresses),
+        Child.python(__file__, 2, *addresses),
+        opened(0, addresses) as db,
+        Pyro5.api.Proxy(daemon.hear()) as pyro,
+    ):
+        db.run(lambda tx: tx.Count.insert(key=0))
+        for leader, role in enumerate(["leader", "follower"]):
+            if leader_of(db) != leader:
+                db.transfer_leadership(leader)
+            print(f"called on the {role}")
+            measure(db, pyro, rounds)
 
 
 if __name__ == "__main__":

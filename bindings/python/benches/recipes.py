@@ -11,7 +11,6 @@ It needs Debian's package zookeeper.
 from __future__ import annotations
 
 import argparse
-import subprocess
 import sys
 import tempfile
 import time
@@ -25,6 +24,10 @@ from typing import Any
 import quorate
 from kazoo.client import KazooClient
 from quorate.testing import free_addresses
+
+sys.path.append(str(Path(__file__).parents[1] / "tests"))
+
+from kit import Child, leader_of
 
 SCHEMA = "declare database recipes; class Unused { int4 number; };"
 ENTRY = bytes(100)
@@ -77,7 +80,7 @@ def work(client: Any, leader: Callable[[], object]) -> None:
 def quorate_worker(number: str, folder: str, *addresses: str) -> None:
     cluster = quorate.Cluster(int(number), addresses)
     db = quorate.open("recipes", SCHEMA, cluster=cluster, coordination=True, durable=folder or None)
-    work(db.session(), lambda: (db.status() or {})["leader"])
+    work(db.session(), lambda: leader_of(db))
 
 
 def kazoo_worker(host: str) -> None:
@@ -92,20 +95,15 @@ class Workers:
     """Three processes, the leader's first."""
 
     def __init__(self, stack: ExitStack, arguments: list[list[str]]) -> None:
-        self._processes = []
-        for words in arguments:
-            command, pipe = [sys.executable, __file__, *words], subprocess.PIPE
-            process = subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True)
-            self._processes.append(stack.enter_context(process))
-            stack.callback(process.kill)
+        self._processes = [stack.enter_context(Child.python(__file__, *it)) for it in arguments]
         leader = int(self._ask("leader 0", [0, 1, 2])[0][0])
         self._processes.insert(0, self._processes.pop(leader))
 
     def _ask(self, order: str, workers: list[int]) -> list[list[float]]:
         chosen = [self._processes[worker] for worker in workers]
         for process in chosen:
-            print(order, file=process.stdin, flush=True)
-        lines = [process.stdout.readline() if process.stdout else "" for process in chosen]
+            process.tell(order)
+        lines = [process.hear() for process in chosen]
         if not all(lines):
             raise RuntimeError(f"a worker has ended during the order {order!r}")
         return [[float(word) for word in line.split()] for line in lines]

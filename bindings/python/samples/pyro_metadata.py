@@ -1,6 +1,6 @@
 """Three machines share a metadata object, and scripts ask it whether they are disabled.
 
-    pip install "quorate[pyro]"
+    pip install Pyro4 Pyro5
     python samples/pyro_metadata.py
 
 Each machine is a process with a loopback address of its own, a name server and an offer of the

@@ -1,18 +1,19 @@
-"""For all tests: a schema, databases that are closed, threads that work together."""
+"""For all tests: a schema, and fixtures that close what they open."""
 
 from __future__ import annotations
 
 import itertools
 import signal
 import sysconfig
-import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import date, datetime, time, timedelta, timezone
 from time import tzset
 
 import pytest
 import quorate
+from recipes_kit import Site, open_site
+from registry_rig import Rig
 
 SCHEMA = """
 declare database shop;
@@ -69,24 +70,31 @@ def db() -> Iterator[quorate.Database]:
         yield database
 
 
-def together(*works: Callable[[], object]) -> None:
-    """Runs the functions in threads that start together; raises the first exception."""
-    ready, wrong = threading.Barrier(len(works)), list[BaseException]()
+@pytest.fixture
+def tree_db() -> Iterator[quorate.Database]:
+    """A database with ZooKeeper's tree and no class."""
+    with quorate.open("site", "declare database site;", coordination=True) as database:
+        yield database
 
-    def run(work: Callable[[], object]) -> None:
-        ready.wait()
-        try:
-            work()
-        except BaseException as error:
-            wrong.append(error)
 
-    threads = [threading.Thread(target=run, args=(work,)) for work in works]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    if wrong:
-        raise wrong[0]
+@pytest.fixture
+def site(request: pytest.FixtureRequest) -> Iterator[Site]:
+    """Its sessions are within the process, or over TCP if the parameter is true."""
+    with open_site(getattr(request, "param", False)) as opened:
+        yield opened
+
+
+@pytest.fixture
+def rig() -> Iterator[Rig]:
+    with Rig() as made:
+        yield made
+
+
+@pytest.fixture(params=["database", "address"])
+def both(request: pytest.FixtureRequest) -> Iterator[Rig]:
+    """A rig whose registries are within the process, and one whose registries use TCP."""
+    with Rig(request.param == "address") as made:
+        yield made
 
 
 @contextmanager

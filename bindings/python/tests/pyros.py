@@ -4,14 +4,9 @@ from __future__ import annotations
 
 import importlib
 import socket
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
-
-T = TypeVar("T")
 
 SCHEMA = "declare database site;"
 URI = "PYRO:thing@127.0.0.1:4444"
@@ -48,25 +43,3 @@ class Pyro:
 
 PYRO4, PYRO5 = Pyro(4), Pyro(5)
 both = pytest.mark.parametrize("pyro", [PYRO4, PYRO5], ids=["Pyro4", "Pyro5"])
-
-
-@contextmanager
-def held_port(kind: socket.SocketKind, host: str) -> Iterator[int]:
-    """A port that no other program gets. Other loopback addresses can listen on it."""
-    with socket.socket(type=kind) as held:
-        held.bind((host, 0))
-        yield held.getsockname()[1]
-
-
-def eventually(attempt: Callable[[], T], *errors: type[Exception]) -> T:
-    """The first true result of ``attempt``, which may raise ``errors`` until then."""
-    deadline = time.monotonic() + 90
-    while True:
-        try:
-            if result := attempt():
-                return result
-        except errors:
-            if time.monotonic() > deadline:
-                raise
-        assert time.monotonic() < deadline, "the condition never held"
-        time.sleep(0.02)

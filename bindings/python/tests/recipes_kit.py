@@ -1,24 +1,18 @@
-"""For the tests of recipes: sessions on both links, threads, and faults put into a session."""
+"""For the tests of recipes: sessions on both links, and faults put into a session."""
 
 from __future__ import annotations
 
-import select
 import socket
-import threading
-import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
-from contextlib import ExitStack, contextmanager, suppress
-from typing import Any, TypeVar
+from contextlib import ExitStack, contextmanager
+from typing import Any
 
 import quorate
 from kazoo.client import KazooClient
+from kit import LIMIT
 from quorate import zookeeper as zk
 
-T = TypeVar("T")
-
 SCHEMA = "declare database recipes; class Entry { int8 token; string holder; list; };"
-LIMIT = 60
 
 
 class Site:
@@ -63,35 +57,6 @@ def open_site(is_remote: bool = False) -> Iterator[Site]:
         yield Site(db, stack, is_remote)
 
 
-class Relay(ExitStack[None]):
-    """Passes connections on to a server. While it is cut, it drops their bytes in silence."""
-
-    def __init__(self, target: str) -> None:
-        super().__init__()
-        self.is_cut = False
-        host, port = target.split(":")
-        listener = self.enter_context(socket.create_server(("127.0.0.1", 0)))
-        self.callback(listener.shutdown, socket.SHUT_RDWR)
-        self.address = f"127.0.0.1:{listener.getsockname()[1]}"
-        started(self._accept, listener, (host, int(port)))
-
-    def _accept(self, listener: socket.socket, target: tuple[str, int]) -> None:
-        while True:
-            started(self._join, listener.accept()[0], target)
-
-    def _join(self, near: socket.socket, target: tuple[str, int]) -> None:
-        with near, socket.create_connection(target) as far, suppress(OSError):
-            while True:
-                for source in select.select([near, far], [], [])[0]:
-                    data = source.recv(65536)
-                    if not data and (source is near or not self.is_cut):
-                        return
-                    if not data:
-                        time.sleep(0.01)  # the client must not hear of the server's close either
-                    elif not self.is_cut:
-                        (far if source is near else near).sendall(data)
-
-
 def watched_paths(address: str) -> tuple[int, int]:
     """How many paths a server's clients watch, and with how many watches."""
     host, port = address.split(":")
@@ -100,31 +65,6 @@ def watched_paths(address: str) -> tuple[int, int]:
         with connection.makefile() as answer:
             words = answer.read().replace(":", " ").split()
     return int(words[3]), int(words[-1])
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + LIMIT
-    while not condition():
-        assert time.monotonic() < deadline, "the condition never held"
-        time.sleep(0.002)
-
-
-def started(work: Callable[..., T], *arguments: Any) -> Future[T]:
-    """Runs in a daemon thread, so that a failed test does not hang."""
-    future = Future[T]()
-
-    def run() -> None:
-        try:
-            future.set_result(work(*arguments))
-        except BaseException as error:
-            future.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    return future
-
-
-def threads_named(name: str) -> set[threading.Thread]:
-    return {thread for thread in threading.enumerate() if thread.name == name}
 
 
 Send = Callable[[], Any]

@@ -1,25 +1,16 @@
-"""For the tests of the registry: trees, registries that are closed, and waiting."""
+"""For the tests of the registry: trees, and registries that are closed."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
 import quorate
+from kit import LIMIT
 from quorate.registry import KazooServiceRegistry, funcs
 from quorate.zookeeper import NoNodeError, Session
 
 SCHEMA = "declare database shop; class Order { string item; list; };"
-LIMIT = 60
-
-
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + LIMIT
-    while not condition():
-        assert time.monotonic() < deadline, "the condition never came true"
-        time.sleep(0.005)
 
 
 def stored(session: Session, path: str, key: str) -> Any:

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 import quorate
 import quorate.aio
 from conftest import SCHEMA
+from kit import run_python
 from quorate.testing import LocalCluster, free_addresses
 
 
@@ -135,12 +134,7 @@ with quorate.testing.LocalCluster(3, SCHEMA, connect_timeout_ms=600_000) as clus
 
 @pytest.mark.parametrize(("program", "says"), [(WAITING, "cancelled"), (MISSING, "True")])
 def test_a_cancelled_open_stops_waiting(program: str, says: str) -> None:
-    done = subprocess.run(
-        [sys.executable, "-c", f"SCHEMA = {SCHEMA!r}\n{program}"],
-        capture_output=True,
-        text=True,
-        timeout=60,
-    )
+    done = run_python("-c", f"SCHEMA = {SCHEMA!r}\n{program}")
     assert done.stdout == says + "\n", done.stderr
 
 

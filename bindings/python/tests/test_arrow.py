@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from datetime import date, datetime, time, timezone
 from pathlib import Path
 
@@ -12,6 +10,7 @@ import pyarrow
 import pytest
 import quorate
 from conftest import FULL, local_zone
+from kit import run_python
 
 
 def test_every_type_has_its_column(db: quorate.Database) -> None:
@@ -150,8 +149,7 @@ def test_airports_are_loaded_watched_and_counted() -> None:
     root = Path(__file__).parents[3]
     sample = root / "bindings/python/samples/airports.py"
     data = root / "samples/data/airports.csv"
-    command = [sys.executable, str(sample), str(data), "AT"]
-    told = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+    told = run_python(sample, data, "AT", check=True).stdout
     assert "28298 airports" in told and "update: Airport(icao='LOSM'" in told and "12579" in told
 
 

@@ -9,16 +9,11 @@ from typing import Any
 
 import pytest
 import quorate
+from kit import LIMIT, Relay, started, until
 from quorate import zookeeper as zk
 from quorate.recipes import TreeEvent
 from quorate.testing import free_addresses
-from recipes_kit import LIMIT, Relay, Site, open_site, started, until
-
-
-@pytest.fixture
-def site() -> Iterator[Site]:
-    with open_site() as opened:
-        yield opened
+from recipes_kit import Site
 
 
 @pytest.fixture(params=["database", "address"])
@@ -124,7 +119,7 @@ def test_only_a_lazy_client_starts_without_its_server(site: Site) -> None:
     with pytest.raises(OSError):
         zk.Client(address, request_limit=0.05)
     with pytest.raises(quorate.ParameterError):
-        zk.Client(site.db, tmieout=1)
+        zk.Client(site.db, tmieout=1)  # type: ignore[call-arg]
     with pytest.raises(TypeError):
         zk.Client(5)  # type: ignore[arg-type]
     with zk.Client(address, lazy=True, request_limit=0.5) as client:

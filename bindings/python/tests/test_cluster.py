@@ -3,27 +3,19 @@
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import pytest
 import quorate
 from conftest import SCHEMA
+from kit import in_parallel, outputs_of_nodes, until, when
 from quorate.testing import LocalCluster, free_addresses
 
 SAMPLES = Path(__file__).parents[1] / "samples"
-
-
-def on_all(work: Callable[[int], quorate.Database | None]) -> list[quorate.Database | None]:
-    with ThreadPoolExecutor(3) as pool:
-        return list(pool.map(work, range(3)))
 
 
 def test_one_node_reads_another_nodes_write(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -41,7 +33,7 @@ def test_one_node_reads_another_nodes_write(monkeypatch: pytest.MonkeyPatch) -> 
         cluster = quorate.Cluster(node, addresses, notify_callback=notify, commit_limit_ms=20_000)
         return quorate.open(f"node{node}", SCHEMA, cluster=cluster)
 
-    nodes = [node for node in on_all(start) if node]
+    nodes = in_parallel(start, range(3))
     with nodes[1].transaction() as tx:
         tx.Item.insert(name="shared")
     tx = nodes[2].transaction(freshness="linearizable")
@@ -52,7 +44,7 @@ def test_one_node_reads_another_nodes_write(monkeypatch: pytest.MonkeyPatch) -> 
             assert tx.Item["shared"].amount == 7
     status = nodes[0].status()
     assert status and status["ready"] and len(status["members"]) == 3
-    on_all(lambda node: nodes[node].stop())
+    in_parallel(quorate.Database.stop, nodes)
     with pytest.raises(quorate.StoppedError):
         nodes[0].transaction()
     with nodes[0].transaction(write=False) as tx:
@@ -65,13 +57,7 @@ def test_one_node_reads_another_nodes_write(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_a_cluster_shares_its_stock() -> None:
     addresses = ",".join(free_addresses(3))
-    command = [sys.executable, str(SAMPLES / "shared_stock.py")]
-    processes = [
-        subprocess.Popen([*command, str(node), addresses], stdout=subprocess.PIPE, text=True)
-        for node in range(3)
-    ]
-    said = [process.communicate(timeout=60)[0] for process in processes]
-    assert [process.returncode for process in processes] == [0, 0, 0]
+    said = outputs_of_nodes(lambda node: [SAMPLES / "shared_stock.py", node, addresses])
     words = [line.split() for line in said]
     assert sum(int(line[3]) for line in words) == 100
 
@@ -83,8 +69,7 @@ def test_a_newer_schema_reaches_programs_that_run() -> None:
         cluster = quorate.Cluster(node, [(addresses[0], 1), (addresses[1], 0)])
         return quorate.open(f"aging{node}", schema, cluster=cluster)
 
-    with ThreadPoolExecutor(2) as pool:
-        first, second = pool.map(start, range(2), [SCHEMA, SCHEMA])
+    first, second = in_parallel(start, range(2), [SCHEMA, SCHEMA])
     with first.transaction() as tx:
         line = tx.Line.insert(text="old")
     second.detach()
@@ -107,8 +92,7 @@ def test_programs_with_different_schemas_run_side_by_side() -> None:
         schema = SCHEMA.replace("class Line {", f"class Line {{ {members}")
         return quorate.open(f"joined{node}", schema, cluster=cluster)
 
-    with ThreadPoolExecutor(2) as pool:
-        first, second = pool.map(start, range(2), ["", ""])
+    first, second = in_parallel(start, range(2), ["", ""])
     for members in ("nullable string note;", "unique hash<text> by_text; nullable string remark;"):
         second.detach()
         second.close()
@@ -140,17 +124,17 @@ def test_one_of_two_nodes_goes_on_while_the_other_restarts() -> None:
 def test_members_come_and_go_while_it_runs() -> None:
     with LocalCluster(3, SCHEMA) as cluster:
 
-        def status() -> dict[str, Any]:
+        def status() -> quorate.status.Status:
             found = cluster[0].status()
             assert found
             return found
 
+        def is_known_to_lead(node: int) -> bool:
+            return status()["leader"] == node
+
         for leader in (1, 2):
             cluster[0].transfer_leadership(leader)
-            deadline = time.monotonic() + 30  # wait until this node learns of it
-            while status()["leader"] != leader:
-                assert time.monotonic() < deadline
-                time.sleep(0.01)
+            until(partial(is_known_to_lead, leader))
         cluster[0].set_rank(1, 2)
         assert [member["qrank"] for member in status()["members"]] == [1, 2, 1]
         [address] = free_addresses(1)
@@ -202,8 +186,7 @@ def test_a_survivor_goes_on_alone_if_it_is_told_to() -> None:
             tx.commit(everywhere=True)
         for node in (0, 1):
             cluster.kill(node)
-        while (status := cluster[2].status()) and status["quorum"]:
-            time.sleep(0.01)  # else the commit may be in doubt
+        when(cluster[2].status, lambda status: not status["quorum"])  # else it may be in doubt
         tx = cluster[2].transaction()
         tx.Item.insert(name="refused")
         with pytest.raises(quorate.NoQuorumError):

@@ -13,13 +13,13 @@ from pathlib import Path
 
 import quorate
 from conftest import SCHEMA
+from kit import Child, run, run_python
 from quorate.__main__ import main
 from quorate.testing import free_addresses
 
 
 def command(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    line = [sys.executable, "-m", "quorate", *map(str, arguments)]
-    return subprocess.run(line, capture_output=True, text=True, timeout=120)
+    return run_python("-m", "quorate", *arguments)
 
 
 def test_it_has_the_packages_version_and_is_a_program_too() -> None:
@@ -51,40 +51,32 @@ def test_a_nodes_folder_is_not_saved_as_a_database_alone(tmp_path: Path) -> None
 
 def test_it_starts_itself_for_the_nodes_of_the_demo(tmp_path: Path) -> None:
     (tmp_path / "quorate.py").write_text("raise SystemExit('taken for the package')")
-    line = [sys.executable, "-P", "-m", "quorate", "demo", "--nodes", "1", "--seconds", "2"]
-    demo = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True, timeout=120)
+    demo = run_python("-P", "-m", "quorate", "demo", "--nodes", 1, "--seconds", 2, cwd=tmp_path)
     assert demo.returncode == 0, demo.stdout + demo.stderr
 
 
 def test_the_demo_stays_and_its_commands_work() -> None:
-    line = [sys.executable, "-m", "quorate", "demo", "--seconds", "1", "--stay"]
-    with subprocess.Popen(line, stdout=subprocess.PIPE, text=True) as demo:
-        try:
-            assert demo.stdout is not None
-            said = "".join(takewhile(lambda line: "Ctrl-C" not in line, demo.stdout))
-            summary, _, invitation = said.partition("The cluster runs on")
-            assert "checks held" in summary
-            *commands, status = [one for one in invitation.splitlines() if one.startswith("  ")]
-            # The last command may come during the election that the kill causes.
-            script = "\n".join([*commands, f"until {status}; do test $? = 4; sleep 0.1; done"])
-            variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
-            tried = subprocess.run(
-                ["sh", "-ec", script], env=variables, capture_output=True, text=True, timeout=120
-            )
-            assert tried.returncode == 0, tried.stdout + tried.stderr
-            assert "Airport(icao=" in tried.stdout and "kill -9" in script
-            demo.send_signal(signal.SIGINT)
-            assert demo.wait(60) == 0
-        finally:
-            demo.kill()
-    assert command("status", "--node", status.split()[-1]).returncode == 1
+    with Child.python("-m", "quorate", "demo", "--seconds", 1, "--stay") as demo:
+        assert demo.stdout is not None
+        said = "".join(takewhile(lambda line: "Ctrl-C" not in line, demo.stdout))
+        summary, _, invitation = said.partition("The cluster runs on")
+        assert "checks held" in summary
+        *commands, status = [one for one in invitation.splitlines() if one.startswith("  ")]
+        # The last command may come during the election that the kill causes.
+        script = "\n".join([*commands, f"until {status}; do test $? = 4; sleep 0.1; done"])
+        variables = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.defpath}"}
+        tried = run("sh", "-ec", script, env=variables)
+        assert tried.returncode == 0, tried.stdout + tried.stderr
+        assert "Airport(icao=" in tried.stdout and "kill -9" in script
+        demo.send_signal(signal.SIGINT)
+        assert demo.wait(60) == 0
 
 
 def test_ctrl_c_ends_it_at_once() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        line = [sys.executable, "-m", "quorate", "status", "--node", address]
-        with subprocess.Popen(line, stderr=subprocess.PIPE, text=True) as asking:
+        line = ["-m", "quorate", "status", "--node", address]
+        with Child.python(*line, stderr=subprocess.PIPE) as asking:
             with silent.accept()[0]:  # it waits for an answer
                 asking.send_signal(signal.SIGINT)
                 _, errors = asking.communicate(timeout=60)

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 import quorate
 from conftest import HAS_LOCK
+from kit import outputs_of_nodes
 from quorate.testing import free_addresses
 
 PAGES = Path(__file__).parents[3] / "docs"
@@ -44,17 +43,8 @@ def test_the_first_program_of_a_page_runs_on_three_nodes(page: str) -> None:
     program = re.findall(r"```python\n(.*?)```", text, re.DOTALL)[0]
     addresses = free_addresses(3)
     program = re.sub(r"127\.0\.0\.1:\d+", lambda _: addresses.pop(), program)
-    nodes = [
-        subprocess.Popen([sys.executable, "-c", program, node], stdout=subprocess.PIPE, text=True)
-        for node in "012"
-    ]
-    try:
-        for node in nodes:
-            said, _ = node.communicate(timeout=120)
-            assert node.returncode == 0 and f"# each: {said}" in text, said
-    finally:
-        for node in nodes:
-            node.kill()
+    for said in outputs_of_nodes(lambda node: ["-c", program, node]):
+        assert f"# each: {said}" in text, said
 
 
 def test_the_programs_about_coordination_run(capsys: pytest.CaptureFixture[str]) -> None:

@@ -61,7 +61,7 @@ def test_an_open_that_waited_in_vain_names_no_function_of_rust() -> None:
 
 def test_tls_of_another_type_is_named() -> None:
     with pytest.raises(TypeError, match="tls must be a dict"):
-        quorate.open("plain", SCHEMA, cluster=quorate.Cluster(0, free_addresses(1), tls=True))
+        quorate.open("plain", SCHEMA, cluster=quorate.Cluster(0, free_addresses(1), tls=True))  # type: ignore[arg-type]
 
 
 def test_a_full_segment_names_its_parameter() -> None:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import socket
-import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +10,7 @@ from typing import Any
 
 import pytest
 from conftest import SCHEMA
+from kit import outputs_of_nodes
 from quorate import BusyError, UniqueViolation, exdb
 from quorate.testing import free_addresses
 
@@ -29,26 +28,11 @@ def db() -> Iterator[exdb.Database]:
 @pytest.mark.parametrize("kind", ["memory", "disk"])
 def test_three_processes_share_their_objects(kind: str, tmp_path: Path) -> None:
     addresses, program = ",".join(free_addresses(3)), SAMPLES / "exdb_cluster.py"
-    processes = [
-        subprocess.Popen(
-            [sys.executable, program, str(node), addresses, "20", kind],
-            cwd=tmp_path,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        for node in range(3)
-    ]
-    try:
-        for node, process in enumerate(processes):
-            said, _ = process.communicate(timeout=60)
-            assert process.returncode == 0, said
-            assert "value 60\n" in said
-            others = {other for other in range(3) if f"notify 0 {other}\n" in said}
-            assert others == {0, 1, 2} - {node}, said
-    finally:
-        for process in processes:
-            process.kill()
+    outputs = outputs_of_nodes(lambda node: [program, node, addresses, 20, kind], cwd=tmp_path)
+    for node, said in enumerate(outputs):
+        assert "value 60\n" in said
+        others = {other for other in range(3) if f"notify 0 {other}\n" in said}
+        assert others == {0, 1, 2} - {node}, said
     assert (tmp_path / "clusterdb_0.quorate").exists() == (kind == "disk")
 
 

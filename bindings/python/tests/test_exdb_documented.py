@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import together
+from kit import together, until
 from quorate import exdb
 from quorate._exdb import backups
 from quorate._exdb.tls import tls_options
@@ -367,8 +367,7 @@ def test_the_main_thread_releases_event_waits(db: exdb.Database) -> None:
     with db.connect():
         pass  # closing one connection ends no other connection's wait
     fill(con, number + 1)
-    while not all(number + 1 in own for own in heard):
-        time.sleep(0.001)
+    until(lambda: all(number + 1 in own for own in heard))
     con.releaseAllEvents()
     for thread in threads:
         thread.join()
@@ -476,7 +475,7 @@ def test_meaningless_options_are_refused_in_one_sentence(db: exdb.Database) -> N
         (lambda: exdb.load_dictionary(SCHEMA, genjava=True), "genjava"),
         (lambda: exdb.open_database("iot", schema, iot_agent_id=7), "iot_agent_id.*clusterParams"),
         (lambda: exdb.connect("localhost", 5001), "port: there is no server"),
-        (lambda: exdb.connect("any", nodes=["a:1"]), "nodes: there is no server"),
+        (lambda: exdb.connect("any", nodes=["a:1"]), "nodes: there is no server"),  # type: ignore[arg-type]
     ]
     for call, why in refused:
         with pytest.raises(exdb.ParameterError, match=why):

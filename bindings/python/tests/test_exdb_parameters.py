@@ -3,9 +3,7 @@ name."""
 
 from __future__ import annotations
 
-import subprocess
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from ssl import DER_cert_to_PEM_cert
 from typing import Any
@@ -13,6 +11,7 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
+from kit import in_parallel, run, self_signed
 from quorate import exdb
 from quorate._exdb import runtime
 from quorate.testing import free_addresses
@@ -28,10 +27,8 @@ def _runtime(monkeypatch: pytest.MonkeyPatch) -> None:
 def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Self-signed certificates ``a`` and ``b``, and ``both`` in one file."""
     folder = tmp_path_factory.mktemp("certificates")
-    make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
     for name in "ab":
-        command = [*make.split(), "-out", f"{name}.pem", "-keyout", f"{name}.key"]
-        subprocess.run(command, cwd=folder, check=True, capture_output=True)
+        self_signed(folder / f"{name}.pem", folder / f"{name}.key")
     for name, parts in {"both": ("a.pem", "b.pem"), "whole": ("a.key", "a.pem")}.items():
         (folder / f"{name}.pem").write_text("".join((folder / it).read_text() for it in parts))
     return folder
@@ -107,13 +104,12 @@ def form(*each: dict[str, Any], limit_ms: int = 60_000) -> None:
         listener.start()
         return db, con, listener
 
-    with ThreadPoolExecutor(len(each)) as pool:
-        nodes = list(pool.map(start, range(len(each))))
-        with nodes[0][0].connect() as con:
-            con.startTransaction()
-            con.new("Line").text = "shared"
-            con.commit()
-        list(pool.map(lambda node: node[1].stop(), nodes))
+    nodes = in_parallel(start, range(len(each)))
+    with nodes[0][0].connect() as con:
+        con.startTransaction()
+        con.new("Line").text = "shared"
+        con.commit()
+    in_parallel(lambda node: node[1].stop(), nodes)
     for db, con, listener in nodes:
         listener.join()
         con.close()
@@ -140,11 +136,7 @@ def test_a_node_with_another_certificate_stays_out(files: Path, order: int) -> N
 
 
 def test_a_certificate_of_version_1_is_refused_by_its_own_name(tmp_path: Path) -> None:
-    def openssl(*words: str) -> None:
-        subprocess.run(words, cwd=tmp_path, check=True, capture_output=True)
-
-    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
-    openssl(*new.split(), "-keyout", "KEY.pem", "-outform", "DER", "-out", "new.der")
+    self_signed(tmp_path / "new.der", tmp_path / "KEY.pem", "-outform", "DER")
     # Newer versions of openssl make only v3, so the version is cut out.
     der = (tmp_path / "new.der").read_bytes()
     old = der.replace(bytes.fromhex("a003020102"), b"", 1)
@@ -153,7 +145,7 @@ def test_a_certificate_of_version_1_is_refused_by_its_own_name(tmp_path: Path) -
     with pytest.raises(quorate.ParameterError, match=r"cert_file_pem holds an X\.509 v1") as raised:
         form(given)
     assert "ca_file_pem" not in str(raised.value)
-    openssl(*str(raised.value).split("`")[1].split())
+    run(*str(raised.value).split("`")[1].split(), cwd=tmp_path, check=True)
     form(given, given)
 
 

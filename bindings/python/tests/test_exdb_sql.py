@@ -7,7 +7,8 @@ from datetime import datetime
 from typing import Any
 
 import pytest
-from conftest import local_zone, together
+from conftest import local_zone
+from kit import together
 from quorate import exdb
 
 SCHEMA = """

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from fractions import Fraction
@@ -14,6 +11,7 @@ import numpy
 import pandas
 import pytest
 import quorate
+from kit import run_python
 
 SCHEMA = """
 declare database frames;
@@ -177,9 +175,7 @@ with quorate.open("a", "declare database a; class A { signed<8> id; unique tree<
         tx.A.insert(id=type("Whole", (), {"__index__": lambda self: 5})())
         print(tx.A[5].id, {"numpy", "pandas"} & {*sys.modules})
 """
-    done = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, env=os.environ
-    )
+    done = run_python("-c", program)
     assert done.stdout == "5 set()\n", done.stderr
 
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
+from kit import Child, run_python
 from quorate.testing import free_addresses
 
 PROGRAM = Path(__file__).with_name("killed.py")
@@ -19,17 +18,12 @@ PROGRAM = Path(__file__).with_name("killed.py")
 def test_a_killed_program_starts_again_though_its_worker_lives(
     place: str, worker: str, tmp_path: Path
 ) -> None:
-    def command(worker: str) -> list[str]:
-        return [sys.executable, str(PROGRAM), place, worker, str(tmp_path / "data"), address]
-
-    address = free_addresses(1)[0]
-    with subprocess.Popen(command(worker), stdout=subprocess.PIPE, text=True) as killed:
-        assert killed.stdout
-        assert killed.stdout.readline() == "0\n"
-        child = int(killed.stdout.readline())
-        killed.kill()
+    data, address = tmp_path / "data", free_addresses(1)[0]
+    with Child.python(PROGRAM, place, worker, data, address) as killed:
+        assert killed.hear() == "0"
+        child = int(killed.hear())
     try:
-        again = subprocess.run(command("none"), stdout=subprocess.PIPE, text=True, timeout=60)
+        again = run_python(PROGRAM, place, "none", data, address)
         assert again.stdout == "0 1\n"
         held = [os.readlink(file) for file in Path(f"/proc/{child}/fd").iterdir()]  # it lives
         assert not [path for path in held if str(tmp_path) in path]
@@ -39,6 +33,5 @@ def test_a_killed_program_starts_again_though_its_worker_lives(
 
 @pytest.mark.parametrize("fork", ["python", "c"])
 def test_a_child_can_use_nothing_of_its_parent_and_opens_its_own(fork: str) -> None:
-    command = [sys.executable, str(PROGRAM.with_name("forked.py")), fork]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=200)
+    done = run_python(PROGRAM.with_name("forked.py"), fork)
     assert done.stdout == "done\ncount 1\n", done.stderr

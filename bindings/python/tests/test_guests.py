@@ -81,7 +81,7 @@ def test_a_visit_that_fails_says_why(address: str) -> None:
     with pytest.raises(quorate.ParameterError, match="host:port"):
         quorate.visit("127.0.0.1")
     with pytest.raises(quorate.ParameterError, match="durable"):
-        quorate.visit(address, durable="folder")
+        quorate.visit(address, durable="folder")  # type: ignore[call-arg]
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(dbapi.OperationalError):
         dbapi.connect(f"127.0.0.1:{silent.getsockname()[1]}", timeout=0.05)
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-import time
 
 import pytest
+from kit import until
 from quorate.testing import LocalCluster
 
 SCHEMA = "declare database site;"
@@ -21,7 +21,5 @@ def test_the_end_of_a_local_cluster_is_silent(caplog: pytest.LogCaptureFixture) 
     # The log keeps its order, so this warning comes after any from the blocks above.
     with LocalCluster(2, SCHEMA) as nodes:
         nodes.kill(1)
-        end = time.monotonic() + 60
-        while not any("of 2" in text for text in warnings()) and time.monotonic() < end:
-            time.sleep(0.01)
+        until(lambda: any("of 2" in text for text in warnings()))
     assert [re.findall(r"rank \d of \d", text) for text in warnings()] == [["rank 1 of 2"]]

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -16,6 +14,7 @@ import pytest
 import quorate
 import quorate.aio
 from conftest import SCHEMA
+from kit import run_python
 from quorate import _loops
 from quorate.testing import free_addresses
 
@@ -253,6 +252,5 @@ if child:
 
 def test_a_forked_process_has_threads_of_its_own() -> None:
     quietly = ["-W", "ignore::DeprecationWarning"]  # newer Pythons warn of every such fork
-    command = [sys.executable, *quietly, "-c", f"SCHEMA = {SCHEMA!r}\n{FORKED}"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    done = run_python(*quietly, "-c", f"SCHEMA = {SCHEMA!r}\n{FORKED}")
     assert (done.stdout, done.stderr) == ("0\n", "")

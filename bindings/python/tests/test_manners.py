@@ -7,14 +7,14 @@ import importlib.metadata
 import os
 import signal
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
 
 import pytest
 import quorate
-from conftest import SCHEMA, together
+from conftest import SCHEMA
+from kit import Child, run_python, together
 from quorate.testing import free_addresses
 
 
@@ -215,25 +215,23 @@ def test_ctrl_c_interrupts_the_wait_for_a_cluster() -> None:
         f"    port = int({nodes[0]!r}.split(':')[1])\n"
         "    socket.create_server(('127.0.0.1', port)).close()  # nobody listens there any more\n"
     )
-    process = subprocess.Popen(
-        [sys.executable, "-c", program], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    )
-    assert process.stdout and process.stdout.readline() == "waiting\n"
-    time.sleep(0.3)
-    process.send_signal(signal.SIGINT)
-    _, errors = process.communicate(timeout=10)
+    with Child.python("-c", program, stderr=subprocess.PIPE) as process:
+        assert process.hear() == "waiting"
+        time.sleep(0.3)
+        process.send_signal(signal.SIGINT)
+        _, errors = process.communicate(timeout=10)
     assert "KeyboardInterrupt" in errors and "OSError" not in errors, errors
 
 
 def test_parameters_are_named_when_they_are_wrong() -> None:
     with pytest.raises(quorate.ParameterError, match="no parameter segment_size"):
-        quorate.open("x", SCHEMA, segment_size=1)
+        quorate.open("x", SCHEMA, segment_size=1)  # type: ignore[call-arg]
     with pytest.raises(quorate.ParameterError, match="max_connections is many"):
-        quorate.open("x", SCHEMA, max_connections="many")
+        quorate.open("x", SCHEMA, max_connections="many")  # type: ignore[arg-type]
     with pytest.raises(quorate.ParameterError, match="node_id is 7"):
         quorate.open("x", SCHEMA, cluster=quorate.Cluster(7, ["127.0.0.1:1"]))
     with pytest.raises(quorate.ParameterError, match="canceller is 7"):
-        quorate.open("x", SCHEMA, cluster=quorate.Cluster(0, ["127.0.0.1:1"], canceller=7))
+        quorate.open("x", SCHEMA, cluster=quorate.Cluster(0, ["127.0.0.1:1"], canceller=7))  # type: ignore[arg-type]
 
 
 def test_the_version_is_that_of_the_installed_package() -> None:
@@ -246,9 +244,7 @@ def test_warnings_are_shown_though_a_program_sets_up_no_logging() -> None:
         f"cluster = quorate.Cluster(0, {free_addresses(1)!r}, insecure=True)\n"
         f"db = quorate.open('told', {SCHEMA!r}, cluster=cluster)\n"  # and ends at once
     )
-    done = subprocess.run(
-        [sys.executable, "-c", program], capture_output=True, text=True, timeout=60
-    )
+    done = run_python("-c", program)
     assert done.returncode == 0 and "opened with `insecure`" in done.stderr
 
 
@@ -271,8 +267,8 @@ def test_a_name_like_a_path_warns_that_nothing_is_kept(
 def test_closing_a_node_prints_no_warning() -> None:
     cluster = f"quorate.Cluster(0, {free_addresses(1)})"
     program = f"import quorate; quorate.open('quiet', {SCHEMA!r}, cluster={cluster}).close()"
-    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=120)
-    assert (ended.returncode, ended.stderr) == (0, b"")
+    ended = run_python("-c", program)
+    assert (ended.returncode, ended.stderr) == (0, "")
 
 
 def test_a_path_is_no_name() -> None:
@@ -300,10 +296,8 @@ def test_a_program_may_end_without_closing_anything() -> None:
         "    assert os.waitpid(child, 0)[1] == 0\n"
     )
     for _ in range(3):
-        done = subprocess.run(
-            [sys.executable, "-W", "ignore", "-c", program], capture_output=True, timeout=60
-        )
-        assert (done.returncode, done.stderr) == (0, b"")
+        done = run_python("-W", "ignore", "-c", program)
+        assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_commits_may_be_waited_for_later(db: quorate.Database) -> None:

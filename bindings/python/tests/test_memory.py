@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 import quorate
+from kit import in_parallel
 from quorate import dbapi
 from quorate.testing import free_addresses
 
@@ -38,8 +38,8 @@ def nodes() -> Iterator[dict[str, quorate.Database]]:
     """A leader, a follower and a guest, each half full."""
     addresses = free_addresses(2)
     options: dict[str, Any] = {"segment_size_bytes": 4 * MIB, "max_connections": 50}
-    with ThreadPoolExecutor(2) as pool, ExitStack() as stack:
-        opened = pool.map(lambda node: open_node(node, addresses, **options), range(2))
+    with ExitStack() as stack:
+        opened = in_parallel(lambda node: open_node(node, addresses, **options), range(2))
         both = [stack.enter_context(db) for db in opened]
         fill(both[0], range(20), 100_000)
         status = both[0].status()

@@ -10,20 +10,15 @@ from typing import Any
 
 import pytest
 import quorate
-from pyros import PYRO4, PYRO5, SCHEMA, URI, Pyro, both, eventually, held_port
+from kit import held_port, until
+from pyros import PYRO4, PYRO5, URI, Pyro, both
 from quorate import naming, zookeeper
 from quorate.naming import _liveness
 
 
 @pytest.fixture
-def site() -> Iterator[quorate.Database]:
-    with quorate.open("site", SCHEMA, coordination=True) as db:
-        yield db
-
-
-@pytest.fixture
-def server(site: quorate.Database) -> Iterator[naming.NameServer]:
-    with naming.serve(site, "127.0.0.1", 0) as started:
+def server(tree_db: quorate.Database) -> Iterator[naming.NameServer]:
+    with naming.serve(tree_db, "127.0.0.1", 0) as started:
         yield started
 
 
@@ -84,9 +79,9 @@ def test_any_text_is_a_name_of_its_own(server: naming.NameServer) -> None:
 
 @both
 def test_the_name_of_the_name_server_is_the_answering_server(
-    site: quorate.Database, server: naming.NameServer, pyro: Pyro
+    tree_db: quorate.Database, server: naming.NameServer, pyro: Pyro
 ) -> None:
-    with naming.serve(site, "127.0.0.2", 0, nathost="outer.test", natport=7) as other:
+    with naming.serve(tree_db, "127.0.0.2", 0, nathost="outer.test", natport=7) as other:
         with pyro.proxy(f"PYRO:Pyro.NameServer@127.0.0.2:{other.port}") as ns:
             assert str(ns.lookup("Pyro.NameServer")) == "PYRO:Pyro.NameServer@outer.test:7"
             assert ns.remove("Pyro.NameServer") == ns.remove(prefix="Pyro") == 0
@@ -130,27 +125,27 @@ def test_pyro4_works_without_metadata(
 
 
 def test_a_unix_socket_replaces_that_of_a_killed_server(
-    site: quorate.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind("ns")
-    with naming.serve(site, unixsocket="ns"), PYRO5.locate("./u:ns") as ns:
+    with naming.serve(tree_db, unixsocket="ns"), PYRO5.locate("./u:ns") as ns:
         with pytest.raises(OSError, match="cannot listen on 'ns'"):
-            naming.serve(site, unixsocket="ns")
+            naming.serve(tree_db, unixsocket="ns")
         assert ns.list() == {"Pyro.NameServer": "PYRO:Pyro.NameServer@./u:ns"}
     assert not Path("ns").exists()
 
 
-def test_names_at_a_zookeeper_address_belong_to_their_user(site: quorate.Database) -> None:
+def test_names_at_a_zookeeper_address_belong_to_their_user(tree_db: quorate.Database) -> None:
     session = {"auth_data": [("digest", "ann:password")]}
     with (
-        site.serve_zookeeper("127.0.0.1:0") as port,
+        tree_db.serve_zookeeper("127.0.0.1:0") as port,
         naming.serve(port.address, "127.0.0.1", 0, root="/a/b", session=session) as remote,
-        naming.serve(site, "127.0.0.1", 0, root="/a/b", session=session) as local,
+        naming.serve(tree_db, "127.0.0.1", 0, root="/a/b", session=session) as local,
         PYRO4.proxy(remote.uri) as one,
         PYRO5.proxy(local.uri) as other,
-        site.session() as stranger,
+        tree_db.session() as stranger,
     ):
         one.register("tea", URI)
         assert str(other.lookup("tea")) == URI
@@ -158,8 +153,8 @@ def test_names_at_a_zookeeper_address_belong_to_their_user(site: quorate.Databas
             stranger.set("/a/b/names/tea", b"")
 
 
-def test_foreign_znodes_are_no_names(site: quorate.Database, server: naming.NameServer) -> None:
-    with site.session() as session, PYRO5.proxy(server.uri) as ns:
+def test_foreign_znodes_are_no_names(tree_db: quorate.Database, server: naming.NameServer) -> None:
+    with tree_db.session() as session, PYRO5.proxy(server.uri) as ns:
         for part, data in {"a": b"\xff", "b": b"[]", "c": None, "%zz": b"", "é" * 600: b""}.items():
             session.create(f"/pyro/names/{part}", data)
         assert ns.count() == 1
@@ -185,34 +180,34 @@ def test_a_write_whose_answer_is_lost_counts_once(
 
 
 def test_autoclean_removes_only_unreachable_registrations(
-    site: quorate.Database, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(PYRO5.config, "NS_AUTOCLEAN", 0.02)
     monkeypatch.setattr(_liveness, "UNREACHABLE_SECONDS", 0.05)
     monkeypatch.setattr(_liveness, "_CLEANER_PROBE_SECONDS", 60)
     with (
         held_port(socket.SOCK_STREAM, "127.0.0.1") as closed,
-        naming.serve(site, "127.0.0.1", 0) as server,
+        naming.serve(tree_db, "127.0.0.1", 0) as server,
         PYRO5.proxy(server.uri) as ns,
     ):
         ns.register("alive", server.uri)
         ns.register("elsewhere", f"PYRO:a@./u:{uuid.uuid4()}")
         ns.register("dead", f"PYRO:a@127.0.0.1:{closed}")
-        eventually(lambda: "dead" not in ns.list())
+        until(lambda: "dead" not in ns.list())
         assert ns.list().keys() == {"alive", "elsewhere", "Pyro.NameServer"}
 
 
 def test_a_name_server_ends_with_its_database(
-    site: quorate.Database, server: naming.NameServer
+    tree_db: quorate.Database, server: naming.NameServer
 ) -> None:
     with PYRO5.proxy(server.uri) as ns:
         ns.ping()
         sock = ns._pyroConnection.sock
-        site.close()
+        tree_db.close()
         assert sock.recv(1) == b""
 
 
-def test_wrong_parameters_are_named(site: quorate.Database, server: naming.NameServer) -> None:
+def test_wrong_parameters_are_named(tree_db: quorate.Database, server: naming.NameServer) -> None:
     wrongs: list[dict[str, Any]] = [
         {"port": 70000},
         {"natport": 1},
@@ -223,9 +218,9 @@ def test_wrong_parameters_are_named(site: quorate.Database, server: naming.NameS
     ]
     for wrong in wrongs:
         with pytest.raises(quorate.ParameterError, match=next(iter(wrong))):
-            naming.serve(site, **{"host": "127.0.0.1", "port": 0, **wrong})
+            naming.serve(tree_db, **{"host": "127.0.0.1", "port": 0, **wrong})
     with pytest.raises(OSError, match=f"cannot listen on '127.0.0.1:{server.port}'"):
-        naming.serve(site, "127.0.0.1", server.port)
+        naming.serve(tree_db, "127.0.0.1", server.port)
     with quorate.open("plain", "declare database d; class A { string a; };") as plain:
         with pytest.raises(quorate.Error, match="coordination"):
             naming.serve(plain, "127.0.0.1", 0)

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import together
-from pyros import PYRO4, PYRO5, SCHEMA, URI, Pyro, both, eventually, held_port
+from kit import held_port, together, until
+from pyros import PYRO4, PYRO5, SCHEMA, URI, Pyro, both
 from quorate import naming, zookeeper
 from quorate.naming import _broadcast, _directory, _liveness, _offers
 from quorate.testing import LocalCluster
@@ -63,12 +63,6 @@ def servers(cluster: LocalCluster) -> Iterator[list[naming.NameServer]]:
         yield [stack.enter_context(naming.serve(cluster[n], "127.0.0.1", 0)) for n in range(3)]
 
 
-@pytest.fixture
-def site() -> Iterator[quorate.Database]:
-    with quorate.open("site", SCHEMA, coordination=True) as db:
-        yield db
-
-
 def test_another_node_sees_a_change_at_once(servers: list[naming.NameServer]) -> None:
     with ExitStack() as stack:
         proxies = [stack.enter_context(PYRO5.proxy(server.uri, "json")) for server in servers]
@@ -108,10 +102,10 @@ def test_a_call_sees_the_change_made_through_another_node(cluster: LocalCluster)
 @both
 @pytest.mark.parametrize("serializer", ["serpent", "json"])
 def test_an_offer_has_the_public_members(
-    site: quorate.Database, pyro: Pyro, serializer: str
+    tree_db: quorate.Database, pyro: Pyro, serializer: str
 ) -> None:
-    till = site.share("till", Till)
-    with naming.offer(site, till, "a till@home", host="127.0.0.1") as offer:
+    till = tree_db.share("till", Till)
+    with naming.offer(tree_db, till, "a till@home", host="127.0.0.1") as offer:
         with pyro.proxy(offer.uri, serializer) as remote:
             assert remote.add(2, times=3) == remote.read() == till.total == 6
             remote.total = 9
@@ -127,54 +121,56 @@ def test_an_offer_has_the_public_members(
                     remote._pyroInvoke(method, args, {})
 
 
-def test_a_registered_exception_keeps_its_class(site: quorate.Database) -> None:
+def test_a_registered_exception_keeps_its_class(tree_db: quorate.Database) -> None:
     name = f"{__name__}.Closed"
     PYRO5.api.register_dict_to_class(name, lambda _, fields: Closed(*fields["args"]))
     try:
-        with naming.offer(site, site.share("t", Till), host="127.0.0.1", exceptions=[Closed]) as it:
+        with naming.offer(
+            tree_db, tree_db.share("t", Till), host="127.0.0.1", exceptions=[Closed]
+        ) as it:
             with PYRO5.proxy(it.uri) as remote, pytest.raises(Closed, match="^for today$"):
                 remote.add(0)
     finally:
         PYRO5.api.unregister_dict_to_class(name)
 
 
-def test_an_offer_owns_its_name_until_it_is_closed(site: quorate.Database) -> None:
-    till = site.share("till", Till)
-    with naming.serve(site, "127.0.0.1", 0) as server, PYRO5.proxy(server.uri) as ns:
+def test_an_offer_owns_its_name_until_it_is_closed(tree_db: quorate.Database) -> None:
+    till = tree_db.share("till", Till)
+    with naming.serve(tree_db, "127.0.0.1", 0) as server, PYRO5.proxy(server.uri) as ns:
         ns.register("till", URI)
-        with naming.offer(site, till, host="127.0.0.1", metadata=["shop"]) as offer:
+        with naming.offer(tree_db, till, host="127.0.0.1", metadata=["shop"]) as offer:
             assert ns.yplookup({"shop"}) == {"till": (offer.uri, {"shop"})}
             with pytest.raises(PYRO5.errors.NamingError, match="a shared object offers it"):
                 ns.register("till", URI)
             assert ns.remove("till") == 0
             assert str(ns.lookup("till")) == offer.uri
         assert ns.count() == 1
-        with site.session() as session:
+        with tree_db.session() as session:
             assert session.get_children("/pyro/names") == []
     with pytest.raises(quorate.ParameterError, match="cannot connect to the host"):
-        naming.offer(site, till, host="0.0.0.0")
+        naming.offer(tree_db, till, host="0.0.0.0")
 
 
-def test_an_offer_returns_after_its_session_or_znode_is_lost(site: quorate.Database) -> None:
+def test_an_offer_returns_after_its_session_or_znode_is_lost(tree_db: quorate.Database) -> None:
     with (
-        naming.offer(site, site.share("till", Till), host="127.0.0.1") as offer,
-        naming.serve(site, "127.0.0.1", 0) as server,
+        naming.offer(tree_db, tree_db.share("till", Till), host="127.0.0.1") as offer,
+        naming.serve(tree_db, "127.0.0.1", 0) as server,
         PYRO4.proxy(server.uri) as ns,
-        site.session() as session,
+        tree_db.session() as session,
     ):
         offer._directory.session().close()
-        assert str(eventually(lambda: ns.lookup("till"), PYRO4.errors.NamingError)) == offer.uri
+        assert str(until(lambda: ns.lookup("till"), despite=PYRO4.errors.NamingError)) == offer.uri
         session.delete(f"/pyro/names/till/{session.get_children('/pyro/names/till')[0]}")
-        assert str(eventually(lambda: ns.lookup("till"), PYRO4.errors.NamingError)) == offer.uri
+        assert str(until(lambda: ns.lookup("till"), despite=PYRO4.errors.NamingError)) == offer.uri
 
 
-def test_a_look_up_skips_a_dead_offer_before_its_session_expires(site: quorate.Database) -> None:
+def test_a_look_up_skips_a_dead_offer_before_its_session_expires(tree_db: quorate.Database) -> None:
     with (
         held_port(socket.SOCK_STREAM, "127.0.0.1") as closed,
-        naming.offer(site, site.share("till", Till), host="127.0.0.2") as offer,
-        naming.serve(site, "127.0.0.1", 0) as server,
+        naming.offer(tree_db, tree_db.share("till", Till), host="127.0.0.2") as offer,
+        naming.serve(tree_db, "127.0.0.1", 0) as server,
         PYRO5.proxy(server.uri) as ns,
-        site.session() as session,
+        tree_db.session() as session,
     ):
         dead = _directory.Entry(f"PYRO:till@127.0.0.1:{closed}", frozenset())
         session.create("/pyro/names/till/dead", dead.encode(), ephemeral=True)
@@ -191,18 +187,18 @@ def test_a_proxy_by_name_moves_to_a_living_node_and_a_minority_refuses() -> None
         ]
         server = stack.enter_context(naming.serve(cluster[2], "127.0.0.1", 0))
         remote = stack.enter_context(PYRO5.proxy(f"PYRONAME:till@127.0.0.1:{server.port}"))
-        eventually(lambda: remote.read() == 0, PYRO5.errors.PyroError)
+        until(lambda: remote.read() == 0, despite=PYRO5.errors.PyroError)
         assert remote.add(5) == 5
         used = int(offers[1].uri.endswith(f":{remote._pyroConnection.sock.getpeername()[1]}"))
         cluster.kill(used)
-        assert eventually(lambda: remote.read(), PYRO5.errors.PyroError) == 5
+        assert until(lambda: remote.read(), despite=PYRO5.errors.PyroError) == 5
         session = stack.enter_context(cluster[2].session())
-        eventually(lambda: len(session.get_children("/pyro/names/till")) == 1)
+        until(lambda: len(session.get_children("/pyro/names/till")) == 1)
 
         def impatient() -> naming.NameServer:
             return naming.serve(cluster[2], "127.0.0.1", 0, session={"request_limit": 0.3})
 
-        alone = stack.enter_context(eventually(impatient, quorate.Error))
+        alone = stack.enter_context(until(impatient, despite=quorate.Error))
         cluster.kill(1 - used)
         with PYRO5.proxy(alone.uri) as ns:
 
@@ -213,13 +209,13 @@ def test_a_proxy_by_name_moves_to_a_living_node_and_a_minority_refuses() -> None
                     return "cannot reach its cluster" in str(error)
                 return False
 
-            eventually(is_refused)
+            until(is_refused)
         cluster.kill(2)  # its sessions would wait for a quorum as they close
 
 
 @both
 def test_a_search_goes_from_localhost_to_the_servers_that_answer(
-    site: quorate.Database, pyro: Pyro, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, pyro: Pyro, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def found() -> Any:
         with pyro.locate() as ns:
@@ -230,7 +226,7 @@ def test_a_search_goes_from_localhost_to_the_servers_that_answer(
 
     with held_port(socket.SOCK_DGRAM, "127.0.0.9") as bcport, ExitStack() as stack:
         local, other = (
-            stack.enter_context(naming.serve(site, host, 0, bchost=host, bcport=bcport))
+            stack.enter_context(naming.serve(tree_db, host, 0, bchost=host, bcport=bcport))
             for host in ("127.0.0.1", "127.0.0.2")
         )
         pyro.search(monkeypatch, local.port, ["127.0.0.1", "127.0.0.2"], bcport)
@@ -242,15 +238,15 @@ def test_a_search_goes_from_localhost_to_the_servers_that_answer(
             type(directory), "is_connected", property(lambda it: it is not directory)
         )
         monkeypatch.setattr(_broadcast, "LATE_SECONDS", 600)
-        assert {eventually(found, pyro.errors.NamingError) for _ in range(5)} == {other.uri}
+        assert {until(found, despite=pyro.errors.NamingError) for _ in range(5)} == {other.uri}
 
 
 def test_a_server_without_its_cluster_still_answers_a_search(
-    site: quorate.Database, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(zookeeper.Session, "connected", False)
     monkeypatch.setattr(_broadcast, "LATE_SECONDS", 0.01)
-    with naming.serve(site, "127.0.0.1", 0, bchost="127.0.0.1", bcport=0) as server:
+    with naming.serve(tree_db, "127.0.0.1", 0, bchost="127.0.0.1", bcport=0) as server:
         assert server.broadcast_address
         with socket.socket(type=socket.SOCK_DGRAM) as sock:
             sock.settimeout(60)

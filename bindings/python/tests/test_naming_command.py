@@ -5,15 +5,14 @@ from __future__ import annotations
 import os
 import re
 import socket
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 import pytest
-from pyros import PYRO4, PYRO5, SCHEMA, URI, eventually, held_port
+from kit import Child, held_port, run_python, until
+from pyros import PYRO4, PYRO5, SCHEMA, URI
 from quorate.naming.__main__ import main
 from quorate.testing import free_addresses
 
@@ -48,13 +47,8 @@ for line in sys.stdin:
 
 
 class Processes(ExitStack):
-    def start(self, *arguments: str, **variables: str) -> subprocess.Popen[str]:
-        pipe, environment = subprocess.PIPE, {**os.environ, **variables}
-        command = [sys.executable, *arguments]
-        process = subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment)
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
+    def start(self, *arguments: str, **variables: str) -> Child:
+        return self.enter_context(Child.python(*arguments, env={**os.environ, **variables}))
 
 
 @pytest.fixture
@@ -63,13 +57,7 @@ def processes() -> Iterator[Processes]:
         yield started
 
 
-def ask(process: subprocess.Popen[str], line: str) -> str:
-    assert process.stdin and process.stdout
-    print(line, file=process.stdin, flush=True)
-    return process.stdout.readline().strip()
-
-
-def uri_of(server: subprocess.Popen[str]) -> str:
+def uri_of(server: Child) -> str:
     assert server.stdout
     return next(line.split()[-1] for line in server.stdout if line.startswith("URI = "))
 
@@ -100,17 +88,17 @@ def test_unchanged_programs_outlive_the_first_name_server(processes: Processes) 
 
     def register(module: str, name: str) -> bool:
         daemon = processes.start("-Wignore", "-c", DAEMON.format(module), **search)
-        return ask(daemon, name) == "ready"
+        return daemon.ask(name) == "ready"
 
     def check(when: str) -> None:
         # Pyro gives a search two seconds, so a stalled machine needs another attempt.
         for module, client in zip(modules, clients, strict=True):
-            eventually(partial(register, module, f"{when}.{module}"))
+            until(partial(register, module, f"{when}.{module}"))
             for name in {"before", when}:
-                eventually(partial(greets, client, f"{name}.{module}"))
+                until(partial(greets, client, f"{name}.{module}"))
 
-    def greets(client: subprocess.Popen[str], name: str) -> bool:
-        return ask(client, name) == "Hello, Ann"
+    def greets(client: Child, name: str) -> bool:
+        return client.ask(name) == "Hello, Ann"
 
     check("before")
     with PYRO4.proxy(uris[0]) as first:
@@ -185,16 +173,14 @@ os._exit(0)
 
 def test_pyro_is_optional() -> None:
     program = "import sys, quorate.naming; print([m for m in sys.modules if m.startswith('Pyro')])"
-    assert subprocess.check_output([sys.executable, "-c", program], timeout=90) == b"[]\n"
-    command = [sys.executable, *without("Pyro4", "Pyro5"), "-n", "127.0.0.1", "-p", "0"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=90)
+    assert run_python("-c", program, check=True).stdout == "[]\n"
+    done = run_python(*without("Pyro4", "Pyro5"), "-n", "127.0.0.1", "-p", "0")
     assert done.returncode == 1
-    assert re.fullmatch(r'error: .* pip install "quorate\[pyro\]"\n', done.stderr)
+    assert re.fullmatch(r"error: .* pip install Pyro4 Pyro5\n", done.stderr)
 
 
 def test_the_sample_goes_on_after_its_first_machine_is_killed() -> None:
-    command = [sys.executable, str(PACKAGE / "samples/pyro_metadata.py")]
-    said = subprocess.check_output(command, text=True, timeout=240)
+    said = run_python(PACKAGE / "samples/pyro_metadata.py", check=True).stdout
     assert said.count("is disabled") == 6
     assert f"```text\n{said}```" in (PACKAGE.parents[1] / "docs/pyro.md").read_text()
 
@@ -202,5 +188,5 @@ def test_the_sample_goes_on_after_its_first_machine_is_killed() -> None:
 def test_the_programs_of_the_documentation_run() -> None:
     text = (PACKAGE.parents[1] / "docs/pyro.md").read_text()
     program = "\n".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL))
-    said = subprocess.check_output([sys.executable, "-Werror", "-c", program], timeout=90)
-    assert said == b"PYRO:clock@127.0.0.1:4444\nTrue ['backup']\n"
+    said = run_python("-Werror", "-c", program, check=True).stdout
+    assert said == "PYRO:clock@127.0.0.1:4444\nTrue ['backup']\n"

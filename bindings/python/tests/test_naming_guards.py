@@ -6,8 +6,6 @@ import marshal
 import os
 import socket
 import struct
-import subprocess
-import sys
 import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
@@ -18,20 +16,15 @@ import pytest
 import quorate
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from pyros import PYRO4, PYRO5, SCHEMA, URI, Pyro, both, eventually
+from kit import run_python, self_signed, until
+from pyros import PYRO4, PYRO5, URI, Pyro, both
 from quorate import naming
 from quorate.naming import _calls, _marshal, _patterns
 
 
 @pytest.fixture
-def site() -> Iterator[quorate.Database]:
-    with quorate.open("site", SCHEMA, coordination=True) as db:
-        yield db
-
-
-@pytest.fixture
-def server(site: quorate.Database) -> Iterator[naming.NameServer]:
-    with naming.serve(site, "127.0.0.1", 0, max_names=3) as started:
+def server(tree_db: quorate.Database) -> Iterator[naming.NameServer]:
+    with naming.serve(tree_db, "127.0.0.1", 0, max_names=3) as started:
         yield started
 
 
@@ -87,10 +80,10 @@ def test_a_silent_client_is_disconnected(
 
 
 def test_one_address_holds_half_of_the_connections(
-    site: quorate.Database, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_calls, "HANDSHAKE_SECONDS", 600)
-    with naming.serve(site, "127.0.0.1", 0, max_connections=4) as server, ExitStack() as held:
+    with naming.serve(tree_db, "127.0.0.1", 0, max_connections=4) as server, ExitStack() as held:
 
         def is_served(source: str) -> bool:
             sock = socket.create_connection(("127.0.0.1", server.port), 60, (source, 0))
@@ -102,7 +95,7 @@ def test_one_address_holds_half_of_the_connections(
         served = [is_served(f"127.0.0.{last}") for last in (1, 1, 1, 2, 2, 3)]
         assert served == [True, True, False, True, True, False]
         held.close()
-        eventually(lambda: is_served("127.0.0.1"))
+        until(lambda: is_served("127.0.0.1"))
 
 
 def test_names_metadata_uris_and_batches_have_limits(
@@ -166,7 +159,7 @@ class Trap:
 
 
 def test_pickle_is_read_only_if_it_is_configured(
-    site: quorate.Database,
+    tree_db: quorate.Database,
     server: naming.NameServer,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -182,7 +175,10 @@ def test_pickle_is_read_only_if_it_is_configured(
             ns.lookup(Trap(tmp_path / "ran"))
     assert not (tmp_path / "ran").exists()
     monkeypatch.setattr(PYRO4.config, "SERIALIZERS_ACCEPTED", {"pickle"})
-    with naming.serve(site, "127.0.0.1", 0) as trusting, PYRO4.proxy(trusting.uri, "pickle") as ns:
+    with (
+        naming.serve(tree_db, "127.0.0.1", 0) as trusting,
+        PYRO4.proxy(trusting.uri, "pickle") as ns,
+    ):
         ns.register("a", PYRO4.api.URI(URI))
         assert ns.lookup("a") == PYRO4.api.URI(URI)
         batch = PYRO4.batch(ns)
@@ -191,8 +187,8 @@ def test_pickle_is_read_only_if_it_is_configured(
             list(batch())
 
 
-def test_an_hmac_key_admits_only_its_holders(site: quorate.Database) -> None:
-    with naming.serve(site, "127.0.0.1", 0, key="right") as server:
+def test_an_hmac_key_admits_only_its_holders(tree_db: quorate.Database) -> None:
+    with naming.serve(tree_db, "127.0.0.1", 0, key="right") as server:
         with PYRO4.proxy(server.uri) as ns:
             ns._pyroHmacKey = "right"
             ns.register("a", URI)
@@ -210,24 +206,21 @@ def test_an_hmac_key_admits_only_its_holders(site: quorate.Database) -> None:
 
 
 def test_tls_can_demand_a_certificate(
-    site: quorate.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cert, key = str(tmp_path / "cert"), str(tmp_path / "key")
-    make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test"
     more = "-addext subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign"
-    command = [*make.split(), *more.split(), "-out", cert, "-keyout", key]
-    subprocess.run(command, check=True, capture_output=True)
+    self_signed(cert, key, *more.split())
     items = {"": True, "_SERVERCERT": cert, "_SERVERKEY": key, "_CACERTS": cert}
     for name, value in {**items, "_REQUIRECLIENTCERT": True}.items():
         monkeypatch.setattr(PYRO5.config, f"SSL{name}", value)
-    with naming.serve(site, "127.0.0.1", 0) as server:
+    with naming.serve(tree_db, "127.0.0.1", 0) as server:
         # In processes of their own, because Pyro keeps its first TLS context for ever.
         program = f"import Pyro5.api; print(Pyro5.api.Proxy({server.uri!r}).count())"
         trusting = {**os.environ, "PYRO_SSL": "1", "PYRO_SSL_CACERTS": cert}
         known = {**trusting, "PYRO_SSL_CLIENTCERT": cert, "PYRO_SSL_CLIENTKEY": key}
-        for environment, expected in ((known, b"1\n"), (trusting, b"")):
-            command = [sys.executable, "-c", program]
-            done = subprocess.run(command, env=environment, capture_output=True, timeout=90)
+        for environment, expected in ((known, "1\n"), (trusting, "")):
+            done = run_python("-c", program, env=environment)
             assert done.stdout == expected, done.stderr
         assert b"hello" not in answers(server.port, HELLO)
 

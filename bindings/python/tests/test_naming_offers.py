@@ -8,15 +8,9 @@ from typing import Any
 
 import pytest
 import quorate
-from pyros import PYRO4, PYRO5, SCHEMA, Pyro, both
+from pyros import PYRO4, PYRO5, Pyro, both
 from quorate import naming
 from quorate._objects import classes
-
-
-@pytest.fixture
-def site() -> Iterator[quorate.Database]:
-    with quorate.open("site", SCHEMA, coordination=True) as db:
-        yield db
 
 
 def gate(pyro: Pyro, released: threading.Event) -> Any:
@@ -51,20 +45,20 @@ def gate(pyro: Pyro, released: threading.Event) -> Any:
 @both
 @pytest.mark.parametrize("has_class", [True, False])
 def test_an_offer_honours_expose_and_oneway(
-    site: quorate.Database,
+    tree_db: quorate.Database,
     pyro: Pyro,
     has_class: bool,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     released = threading.Event()
-    shared = site.share("gate", gate(pyro, released))
+    shared = tree_db.share("gate", gate(pyro, released))
     if not has_class:
         with monkeypatch.context() as patch:
             patch.setattr(classes, "_by_name", {})
-            patch.setattr(site._objects._link.runner, "classes", {})
-            shared = site.shared("gate")
-    with naming.offer(site, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
+            patch.setattr(tree_db._objects._link.runner, "classes", {})
+            shared = tree_db.shared("gate")
+    with naming.offer(tree_db, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
         assert remote.add("b") is None and shared.names == ["a"], "the client has not waited"
         released.set()
         remote.add("")
@@ -77,16 +71,16 @@ def test_an_offer_honours_expose_and_oneway(
 
 @both
 def test_an_exposed_class_offers_its_own_methods_and_properties(
-    site: quorate.Database, pyro: Pyro, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, pyro: Pyro, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    shared = site.share("gate", pyro.api.expose(gate(pyro, threading.Event())))
-    with naming.offer(site, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
+    shared = tree_db.share("gate", pyro.api.expose(gate(pyro, threading.Event())))
+    with naming.offer(tree_db, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
         remote._pyroBind()
         remote.state = "open"
         assert (remote.state, remote._pyroInvoke("__len__", [], {})) == ("open", 1)
         assert (remote._pyroMethods, remote._pyroAttrs) == ({"add", "__len__"}, {"state"})
     monkeypatch.setattr(PYRO4.config, "REQUIRE_EXPOSE", False)
-    with naming.offer(site, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
+    with naming.offer(tree_db, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
         assert remote.reset() is None
 
 
@@ -111,8 +105,8 @@ class Shelf:
 
 
 @pytest.mark.parametrize("serializer", ["marshal", "serpent", "json"])
-def test_results_have_plain_containers(site: quorate.Database, serializer: str) -> None:
-    with naming.offer(site, site.share("shelf", Shelf), host="127.0.0.1") as offer:
+def test_results_have_plain_containers(tree_db: quorate.Database, serializer: str) -> None:
+    with naming.offer(tree_db, tree_db.share("shelf", Shelf), host="127.0.0.1") as offer:
         with PYRO5.proxy(offer.uri, serializer) as remote:
             remote._pyroBind()
             assert remote.each() == remote.values() == [remote.first()] == [{"tags": ["x"]}]
@@ -121,10 +115,10 @@ def test_results_have_plain_containers(site: quorate.Database, serializer: str) 
 @both
 @pytest.mark.parametrize("compresses", [False, True])
 def test_a_request_above_the_limit_is_told_the_limit(
-    site: quorate.Database, pyro: Pyro, compresses: bool, monkeypatch: pytest.MonkeyPatch
+    tree_db: quorate.Database, pyro: Pyro, compresses: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(pyro.config, "COMPRESSION", compresses)
-    with naming.offer(site, site.share("shelf", Shelf), host="127.0.0.1") as offer:
+    with naming.offer(tree_db, tree_db.share("shelf", Shelf), host="127.0.0.1") as offer:
         with pyro.proxy(offer.uri, "json") as remote:
             with pytest.raises(pyro.errors.MessageTooLargeError, match="limit of 1048576 bytes"):
                 remote.put("x" * (12 << 20))

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import gc
 import signal
-import subprocess
-import sys
 import time
 import weakref
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +14,7 @@ from typing import Any
 import pytest
 import quorate
 from conftest import SCHEMA
+from kit import Child, in_parallel, leader_of, run_python
 from quorate.testing import LocalCluster, free_addresses
 
 kept: list[Any] = []
@@ -133,9 +132,7 @@ def test_calls_of_all_nodes_never_conflict_and_outlive_their_leader() -> None:
             calls = range(60)
             answers = pool.map(lambda call: cluster[call % 3].call("stock", "tea", 1), calls)
             assert sorted(answers) == list(range(1, 61))
-            status = cluster[0].status()
-            assert status is not None
-            leader = status["leader"]
+            leader = leader_of(cluster[0])
             others = [cluster[node] for node in range(3) if node != leader]
             calls = range(400)
             answers = pool.map(lambda call: others[call % 2].call("stock", "tea", 1), calls)
@@ -168,15 +165,14 @@ def test_calls_outlive_the_program_of_their_leader() -> None:
         cluster = quorate.Cluster(node, ranked, commit_limit_ms=20_000)
         return quorate.open(f"other{node}", SCHEMA, cluster=cluster, procedures=[stock])
 
-    command = [sys.executable, "-c", LEADER, *addresses]
-    program = subprocess.Popen(command, stdin=subprocess.PIPE, cwd=Path(__file__).parent)
-    with ThreadPoolExecutor(6) as pool:
-        nodes = list(pool.map(start, (1, 2)))
+    program = Child.python("-c", LEADER, *addresses, cwd=Path(__file__).parent)
+    with ThreadPoolExecutor(6) as pool, program:
+        nodes = in_parallel(start, (1, 2))
         answers = pool.map(lambda call: nodes[call % 2].call("stock", "tea", 1), range(600))
         first = next(answers)
         status = nodes[0].status()
         assert status is not None and status["leader"] == 0
-        program.communicate(b"end\n", timeout=60)
+        program.communicate("end\n", timeout=60)
         assert sorted([first, *answers]) == list(range(1, 601))
     assert program.returncode == 0
     for node in nodes:
@@ -205,10 +201,7 @@ db.call("endless")
 
 
 def test_a_program_ends_though_a_procedure_does_not() -> None:
-    command = [sys.executable, "-c", ENDLESS]
-    ended = subprocess.run(
-        command, capture_output=True, text=True, timeout=60, cwd=Path(__file__).parent
-    )
+    ended = run_python("-c", ENDLESS, cwd=Path(__file__).parent)
     assert "the interrupted operation goes on" in ended.stderr
     assert "Fatal" not in ended.stderr
     assert ended.returncode == -signal.SIGINT

@@ -5,40 +5,23 @@ from __future__ import annotations
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from queue import Queue
 from typing import Any
 
 import pytest
 import quorate
-from conftest import together
+from kit import LIMIT, started, threads_named, together, until
 from quorate import recipes
 from quorate import zookeeper as zk
 from quorate.testing import LocalCluster
-from recipes_kit import (
-    LIMIT,
-    SCHEMA,
-    Faults,
-    Send,
-    Site,
-    open_site,
-    started,
-    threads_named,
-    until,
-    watched_paths,
-)
+from recipes_kit import SCHEMA, Faults, Send, Site, watched_paths
 
 Exclusive = recipes.Lock | recipes.Semaphore
 Make = Callable[[zk.Session, str], Exclusive]
 both_kinds = pytest.mark.parametrize("make", [recipes.Lock, recipes.Semaphore])
 both_links = pytest.mark.parametrize("site", [False, True], ids=["local", "tcp"], indirect=True)
-
-
-@pytest.fixture
-def site(request: pytest.FixtureRequest) -> Iterator[Site]:
-    with open_site(getattr(request, "param", False)) as opened:
-        yield opened
 
 
 def ephemerals(session: zk.Session) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import signal
 import subprocess
-import sys
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -13,10 +12,11 @@ from queue import Queue
 from typing import Any
 
 import pytest
+from kit import LIMIT, Child, Relay, started, until
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry
 from quorate.testing import LocalCluster
-from recipes_kit import LIMIT, SCHEMA, Relay, Site, open_site, started, until
+from recipes_kit import SCHEMA, Site
 
 #: Takes locks, and says what they tell at once after a line of input.
 PAUSED = """
@@ -31,12 +31,6 @@ sys.stdin.readline()
 print(lock.is_acquired, lock.wait_lost(0), flush=True)
 sys.stdin.readline()
 """
-
-
-@pytest.fixture
-def site() -> Iterator[Site]:
-    with open_site() as opened:
-        yield opened
 
 
 def test_every_holder_that_is_cut_off_knows_it_when_another_takes_over(site: Site) -> None:
@@ -67,20 +61,14 @@ def test_a_holder_on_a_node_without_a_quorum_knows_it_without_having_looked() ->
 
 
 def test_a_paused_holder_knows_at_once_and_the_log_tells_of_the_expiry(site: Site) -> None:
-    command = [sys.executable, "-c", PAUSED, site.address]
-    pipe = subprocess.PIPE
-    with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as holder:
-        assert holder.stdin and holder.stdout and holder.stderr
-        try:
-            assert holder.stdout.readline() == "held\n"
-            holder.send_signal(signal.SIGSTOP)
-            assert site.local().Lock("/lock").acquire(timeout=LIMIT)
-            print(file=holder.stdin, flush=True)
-            holder.send_signal(signal.SIGCONT)
-            assert holder.stdout.readline() == "False True\n"
-            assert "has expired" in started(holder.stderr.readline).result(LIMIT)
-        finally:
-            holder.kill()
+    with Child.python("-c", PAUSED, site.address, stderr=subprocess.PIPE) as holder:
+        assert holder.stderr and holder.hear() == "held"
+        holder.send_signal(signal.SIGSTOP)
+        assert site.local().Lock("/lock").acquire(timeout=LIMIT)
+        holder.tell()
+        holder.send_signal(signal.SIGCONT)
+        assert holder.hear() == "False True"
+        assert "has expired" in started(holder.stderr.readline).result(LIMIT)
 
 
 @pytest.mark.parametrize("is_remote", [False, True], ids=["local", "tcp"])

@@ -7,14 +7,15 @@ from collections.abc import Callable, Iterator
 
 import pytest
 import quorate
+from kit import LIMIT, until
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry
-from recipes_kit import LIMIT, SCHEMA, Faults, until
+from recipes_kit import SCHEMA, Faults
 
 
 @pytest.fixture
 def db() -> Iterator[quorate.Database]:
-    options = {"heartbeat": 0.02, "collect_interval": 0.02}
+    options: quorate.options.TreeOptions = {"heartbeat": 0.02, "collect_interval": 0.02}
     with quorate.open("paths", SCHEMA, coordination=options) as opened:
         yield opened
 

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-import sys
 import threading
 from pathlib import Path
 
+from kit import Child, until
 from quorate.testing import free_addresses
-from recipes_kit import until
 
 
 class Node:
@@ -18,12 +16,7 @@ class Node:
 
     def __init__(self, number: int, addresses: list[str]) -> None:
         program = Path(__file__).with_name("recipes_node.py")
-        self.process = subprocess.Popen(
-            [sys.executable, program, str(number), *addresses],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
+        self.process = Child.python(program, number, *addresses)
         self._lines: list[list[str]] = []
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
@@ -36,7 +29,7 @@ class Node:
         return [int(it) for line in self._lines[:] if line[0] == word for it in line[1:]]
 
     def order(self, word: str, answer: str | None = None) -> list[int]:
-        print(word, file=self.process.stdin, flush=True)
+        self.process.tell(word)
         until(lambda: self.said(answer or word))
         return self.said(answer or word)
 

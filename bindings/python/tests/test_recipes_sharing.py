@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 import pytest
 import quorate
-from conftest import together
+from kit import LIMIT, started, together, until
 from quorate import recipes
 from quorate import zookeeper as zk
-from recipes_kit import LIMIT, Faults, Site, open_site, started, until, watched_paths
+from recipes_kit import Faults, Site, watched_paths
 
 both_links = pytest.mark.parametrize("site", [False, True], ids=["local", "tcp"], indirect=True)
 both_queues = pytest.mark.parametrize("kind", ["Queue", "LockingQueue"])
-
-
-@pytest.fixture
-def site(request: pytest.FixtureRequest) -> Iterator[Site]:
-    with open_site(getattr(request, "param", False)) as opened:
-        yield opened
 
 
 def test_a_barrier_holds_until_it_is_removed(site: Site) -> None:

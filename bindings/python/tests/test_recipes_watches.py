@@ -4,24 +4,18 @@ from __future__ import annotations
 
 import random
 import threading
-from collections.abc import Iterator
 from contextlib import suppress
 from queue import Queue
 from typing import Any
 
 import pytest
 import quorate
+from kit import LIMIT, until
 from quorate import zookeeper as zk
 from quorate.recipes import TreeCache, TreeEvent
-from recipes_kit import LIMIT, Faults, Site, open_site, until, watched_paths
+from recipes_kit import Faults, Site, watched_paths
 
 both_links = pytest.mark.parametrize("site", [False, True], ids=["local", "tcp"], indirect=True)
-
-
-@pytest.fixture
-def site(request: pytest.FixtureRequest) -> Iterator[Site]:
-    with open_site(getattr(request, "param", False)) as opened:
-        yield opened
 
 
 @both_links

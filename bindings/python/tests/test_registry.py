@@ -7,36 +7,23 @@ import os
 import re
 import sys
 import threading
-from collections.abc import Iterator
 from pathlib import Path
 from queue import Queue
 from typing import Any
 
 import pytest
 import quorate
-from conftest import together
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
+from kit import LIMIT, together, until
 from quorate import registry
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry, exceptions, funcs
 from quorate.registry.__main__ import main
 from quorate.registry.contrib.django import utils as django
-from registry_rig import LIMIT, SCHEMA, Rig, owner, stored, until
-
-
-@pytest.fixture(params=["database", "address"])
-def both(request: pytest.FixtureRequest) -> Iterator[Rig]:
-    with Rig(request.param == "address") as made:
-        yield made
-
-
-@pytest.fixture
-def rig() -> Iterator[Rig]:
-    with Rig() as made:
-        yield made
+from registry_rig import SCHEMA, Rig, owner, stored
 
 
 def test_a_program_reads_its_own_registrations_at_once(both: Rig) -> None:

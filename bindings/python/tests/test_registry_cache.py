@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import together
+from kit import LIMIT, together
 from quorate.registry import _cache, funcs
 from quorate.zookeeper import ZnodeStat
-from registry_rig import LIMIT, Rig
+from registry_rig import Rig
 
 ENTRY = {"path": "/web", "data": None, "children": ["a"], "stat": ZnodeStat(*range(11))}
 WHOLE = json.dumps({"/web": ENTRY}).encode()

@@ -5,21 +5,15 @@ from __future__ import annotations
 import copy
 import json
 import pickle
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
+from kit import until
 from quorate import zookeeper as zk
 from quorate.registry import watcher
 from quorate.testing import free_addresses
-from registry_rig import Rig, until
-
-
-@pytest.fixture
-def rig() -> Iterator[Rig]:
-    with Rig() as made:
-        yield made
+from registry_rig import Rig
 
 
 def test_children_are_a_list_that_gives_data_by_name(rig: Rig) -> None:

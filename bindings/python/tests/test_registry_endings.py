@@ -2,17 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
+from kit import until
 from quorate.registry import EphemeralNode, KazooServiceRegistry, NoConnection
-from registry_rig import Rig, stored, until
-
-
-@pytest.fixture
-def rig() -> Iterator[Rig]:
-    with Rig() as made:
-        yield made
+from registry_rig import Rig, stored
 
 
 def is_forgotten(nd: KazooServiceRegistry) -> bool:

@@ -2,28 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
+from kit import LIMIT, until
 from quorate import zookeeper as zk
 from quorate.registry import KazooServiceRegistry, NoConnection, funcs
 from quorate.testing import LocalCluster, free_addresses
-from registry_rig import LIMIT, SCHEMA, Rig, owner, stored, until
-
-
-@pytest.fixture(params=["database", "address"])
-def both(request: pytest.FixtureRequest) -> Iterator[Rig]:
-    with Rig(request.param == "address") as made:
-        yield made
-
-
-@pytest.fixture
-def rig() -> Iterator[Rig]:
-    with Rig() as made:
-        yield made
+from registry_rig import SCHEMA, Rig, owner, stored
 
 
 def insist(nd: KazooServiceRegistry, path: str, data: str) -> None:

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import json
 import signal
-import subprocess
-import sys
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-import pytest
+from kit import LIMIT, Child, Word, until
 from quorate import zookeeper as zk
 from quorate.registry import NoConnection
 from quorate.testing import free_addresses
-from registry_rig import LIMIT, SCHEMA, Rig, owner, stored, until
+from registry_rig import SCHEMA, Rig, owner, stored
 
 #: Registers its name, and publishes the names that its watcher shows.
 SERVICE = """
@@ -108,18 +105,8 @@ sys.exit(os.wait()[1] != 0)
 """
 
 
-@pytest.fixture
-def rig() -> Iterator[Rig]:
-    with Rig() as made:
-        yield made
-
-
-def start(rig: Rig, program: str, *arguments: object) -> subprocess.Popen[str]:
-    command = [sys.executable, "-Wignore", "-c", program, *map(str, arguments)]
-    process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    rig.enter_context(process)
-    rig.callback(process.kill)
-    return process
+def start(rig: Rig, program: str, *arguments: Word) -> Child:
+    return rig.enter_context(Child.python("-Wignore", "-c", program, *arguments))
 
 
 def all_agree(tree: zk.Session, names: str) -> None:

@@ -57,18 +57,18 @@ def test_a_local_cluster_is_open_to_its_user() -> None:
 @pytest.mark.parametrize(
     "key", [KEY, KEY.encode(), KEY.replace("\n", ""), KEY.split("\n")[1], [KEY]]
 )
-def test_no_exception_shows_a_key_or_a_secret(key: object) -> None:
-    files = {"cert_file_pem": "node.pem", "pkey_file_pem": "node.key", "ca_file_pem": "ca.pem"}
+def test_no_exception_shows_a_key_or_a_secret(key: Any) -> None:
+    files: Any = {"cert_file_pem": "node.pem", "pkey_file_pem": "node.key", "ca_file_pem": "ca.pem"}
     node = ["127.0.0.1:1"]
     clusters: list[Callable[[], quorate.Cluster]] = [
         lambda: quorate.Cluster(0, node, tls=key),
-        lambda: quorate.Cluster(0, node, secret=[key]),
-        lambda: quorate.Cluster(0, node, former_secret={"a": key}),
+        lambda: quorate.Cluster(0, node, secret=[key]),  # type: ignore[arg-type]
+        lambda: quorate.Cluster(0, node, former_secret={"a": key}),  # type: ignore[arg-type]
         *(
-            lambda field=field: quorate.Cluster(0, node, tls={**files, field: key})
+            lambda field=field: quorate.Cluster(0, node, tls=files | {field: key})
             for field in files
         ),
-        lambda: quorate.Cluster(0, node, tls={**files, "cipher_list": key}),
+        lambda: quorate.Cluster(0, node, tls=files | {"cipher_list": key}),
     ]
     for make in clusters:
         cluster = make()

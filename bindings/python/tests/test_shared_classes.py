@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import together
+from kit import leader_of, together
 from quorate._objects import classes, runner
 from quorate.testing import LocalCluster
 
@@ -80,7 +80,7 @@ def test_private_attributes_outlive_the_leader() -> None:
             return self.__seen, self._class, self._log.name
 
     with LocalCluster(3, SCHEMA, coordination=True) as nodes:
-        leader = (nodes[0].status() or {})["leader"]
+        leader = leader_of(nodes[0])
         nodes[leader].share("roles", Roles).role = "lab"
         roles = nodes[(leader + 1) % 3].shared("roles", timeout=60, freshness="linearizable")
         assert roles.role == "lab"
@@ -377,7 +377,7 @@ def test_each_object_runs_its_own_class(
     monkeypatch.setattr(classes, "_by_name", {})
     kinds = {"billing": config(monkeypatch, "billing", "credit")}
     kinds["mail"] = config(monkeypatch, "mail", attribute)
-    follower = ((cluster[0].status() or {})["leader"] + 1) % 3
+    follower = (leader_of(cluster[0]) + 1) % 3
     for name, kind in kinds.items():
         assert cluster[follower].share(name + attribute, kind).reset() == name
         for node in range(3):

@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 import quorate
 import quorate.aio
-from conftest import together
+from kit import leader_of, together
 from quorate._objects import interface
 from quorate.testing import LocalCluster
 
@@ -420,7 +420,7 @@ def test_constants_belong_to_a_version_and_a_failing_init_stays_on_its_node(
 
         return Till
 
-    leader = (cluster[0].status() or {})["leader"]
+    leader = leader_of(cluster[0])
     follower = cluster[(leader + 1) % 3]
     assert follower.share("till", priced(1)).sell() == 1, "the leader's __init__ fails"
     cluster[leader].share("till", priced(10))

@@ -5,26 +5,22 @@ from __future__ import annotations
 import json
 import queue
 import signal
-import subprocess
-import sys
 import threading
-import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 from conftest import HAS_LOCK
+from kit import Child, until
 from quorate.testing import free_addresses
 
 
 class Node:
     def __init__(self, number: int, has_class: bool, addresses: list[str]) -> None:
-        program = [sys.executable, str(Path(__file__).with_name("shared_node.py"))]
-        arguments = [*program, str(number), "yes" if has_class else "no", *addresses]
-        pipe = subprocess.PIPE
-        self.process = subprocess.Popen(arguments, stdin=pipe, stdout=pipe, text=True)
+        program = Path(__file__).with_name("shared_node.py")
+        self.process = Child.python(program, number, "yes" if has_class else "no", *addresses)
         self.told: dict[str, list[Any]] = {"added": [], "open": [], "wrong": []}
         self._results: queue.Queue[Any] = queue.Queue()
         self._reader = threading.Thread(target=self._read)
@@ -38,7 +34,7 @@ class Node:
         self._results.put("the process has ended")
 
     def __call__(self, expression: str) -> Any:
-        print(expression, file=self.process.stdin, flush=True)
+        self.process.tell(expression)
         return self._results.get(timeout=120)
 
     def ledger(self, use: str) -> Any:
@@ -59,13 +55,6 @@ def three(*has_class: bool) -> Iterator[tuple[list[Node], list[str]]]:
     finally:
         for node in nodes:
             node.kill()
-
-
-def until(condition: Callable[[], object]) -> None:
-    end = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.01)
 
 
 def lead(nodes: list[Node], leader: int) -> None:

@@ -8,8 +8,6 @@ import pickle
 import shutil
 import signal
 import socket
-import subprocess
-import sys
 import tempfile
 import textwrap
 import threading
@@ -26,6 +24,7 @@ import quorate
 import test_exdb
 import test_objects
 from conftest import SCHEMA
+from kit import Child, until
 from quorate import (
     BusyError,
     ClosedError,
@@ -63,15 +62,12 @@ def count(con, times):
 """
 
 
-def run(program: str) -> subprocess.Popen[str]:
+def run(program: str) -> Child:
     """Another process, which prints a line once it is ready."""
-    program = PROGRAM + textwrap.dedent(program)
-    pipe = subprocess.PIPE
-    started = subprocess.Popen([sys.executable, "-c", program], text=True, stdout=pipe)
-    assert started.stdout is not None
-    assert started.stdout.readline() == "ready\n"
-    started.stdout.close()
-    return started
+    child = Child.python("-c", PROGRAM + textwrap.dedent(program), stdin=None)
+    assert child.stdout and child.hear() == "ready"
+    child.stdout.close()
+    return child
 
 
 @pytest.fixture
@@ -83,14 +79,11 @@ def db() -> Iterator[exdb.Database]:
 
 
 def close(database: exdb.Database) -> None:
-    deadline = time.monotonic() + 30
-    while True:
-        try:
-            return database.close()
-        except BusyError:  # the owner has not noticed a guest's end yet
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(0.01)
+    def is_closed() -> bool:
+        database.close()
+        return True
+
+    until(is_closed, despite=BusyError)  # the owner may not have noticed a guest's end yet
 
 
 class Guests:
@@ -166,8 +159,7 @@ def test_writers_of_all_processes_take_turns() -> None:
             ("all", 100)
         ]
         con.rollback()
-    while database._connections:
-        time.sleep(0.01)
+    until(lambda: not database._connections)
     database.close()
 
 
@@ -293,8 +285,7 @@ def test_fields_may_have_any_name() -> None:
             setattr(found, name, getattr(found, name) + 10)
         assert [getattr(found, name) for name in names] == list(range(10, 10 + len(names)))
         con.rollback()
-    while database._connections:
-        time.sleep(0.01)
+    until(lambda: not database._connections)
     database.close()
 
 
@@ -368,10 +359,7 @@ def test_a_child_does_not_keep_its_parents_connection(db: exdb.Database) -> None
         signal.pause()
     try:
         con.close()
-        deadline = time.monotonic() + 30
-        while db._connections:
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        until(lambda: not db._connections)
     finally:
         os.kill(child, signal.SIGKILL)
         os.waitpid(child, 0)
@@ -384,10 +372,7 @@ def test_a_connection_that_is_forgotten_ends(db: exdb.Database) -> None:
         con.startTransaction()
         assert db._connections
         del con
-        deadline = time.monotonic() + 30
-        while db._connections:
-            assert time.monotonic() < deadline
-            time.sleep(0.01)
+        until(lambda: not db._connections)
     finally:
         gc.enable()
 
@@ -407,8 +392,7 @@ def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Pa
         con.commit()
         with guests.connect(), pytest.raises(BusyError, match="other connections are open"):
             con.restoreBackup(file)
-        while len(db._connections) > 1:
-            time.sleep(0.01)
+        until(lambda: len(db._connections) <= 1)
         with pytest.raises(UsageError, match="another schema"):
             con.restoreBackup(other)
         con.restoreBackup(file)
@@ -463,8 +447,7 @@ def test_any_name_can_be_shared(name: str) -> None:
         with pytest.raises(OpenError, match="another process has"):
             _places.Place(name)
     finally:
-        while database._connections:
-            time.sleep(0.01)
+        until(lambda: not database._connections)
         database.close()
     with pytest.raises(ClosedError, match="no other one shares it"):
         exdb.connect(name)
@@ -550,8 +533,7 @@ def test_another_user_comes_in_nowhere(
         folder.chmod(0o700)
         Guests(NAME).connect().close()
     finally:
-        while database._connections:
-            time.sleep(0.01)
+        until(lambda: not database._connections)
         database.close()
         shutil.rmtree(folder.parent)
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import signal
-import subprocess
-import sys
 import threading
 from contextlib import ExitStack
 from pathlib import Path
+
+from kit import Child, run_python
 
 PROLOGUE = """
 import os, signal, socket, sys, threading
@@ -71,26 +71,18 @@ with naming.serve(db, unixsocket=sys.argv[1], broadcast=False) as server:
 
 
 def output(program: str, *arguments: str) -> str:
-    command = [sys.executable, "-c", PROLOGUE + program, *arguments]
-    done = subprocess.run(command, input="", capture_output=True, text=True, timeout=120)
+    done = run_python("-c", PROLOGUE + program, *arguments, input="")
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
 def test_nodes_outlive_a_killed_node(tmp_path: Path) -> None:
-    def start(me: int) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-c", PROLOGUE + NODE, str(me), str(tmp_path)]
-        pipe = subprocess.PIPE
-        node = ending.enter_context(subprocess.Popen(command, 0, stdin=pipe, stdout=pipe))
-        ending.callback(node.kill)
-        return node
+    def start(me: int) -> Child:
+        return ending.enter_context(Child.python("-c", PROLOGUE + NODE, me, tmp_path))
 
     def expect_commits() -> None:
         for node in nodes:
-            assert node.stdin
-            assert node.stdout
-            node.stdin.write(b"\n")
-            assert node.stdout.readline() == b"alive\n", [it.poll() for it in nodes]
+            assert node.ask() == "alive", [it.poll() for it in nodes]
 
     def kill_all() -> None:
         for node in nodes:

@@ -12,7 +12,7 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
@@ -21,7 +21,8 @@ import numpy
 import pandas
 import pytest
 import quorate
-from conftest import FULL, HAS_LOCK, SCHEMA, local_zone, together
+from conftest import FULL, HAS_LOCK, SCHEMA, local_zone
+from kit import run_python, together, until
 from quorate import aio, dbapi
 from quorate.testing import LocalCluster
 
@@ -209,9 +210,8 @@ def interrupted(when: Callable[[], bool]) -> Iterator[pytest.ExceptionInfo[Keybo
     """Presses Ctrl-C once ``when`` holds, from a thread that must be able to run meanwhile."""
 
     def press() -> None:
-        end = time.monotonic() + 60
-        while not when() and time.monotonic() < end:
-            time.sleep(0.005)
+        with suppress(TimeoutError):  # the statement must end in any case
+            until(when)
         os.kill(os.getpid(), signal.SIGINT)
 
     thread = threading.Thread(target=press)
@@ -339,15 +339,13 @@ for rest in ("SELECT zeroblob(99999) FROM c", "SELECT n FROM c", "INSERT INTO T 
 
 
 def test_a_statement_without_an_end_stays_within_the_memory_of_its_process() -> None:
-    command = [sys.executable, "-c", WITHIN_A_ULIMIT]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=300)
+    ended = run_python("-c", WITHIN_A_ULIMIT)
     assert (ended.returncode, ended.stdout) == (0, "True 0\n" * 3), ended.stderr
 
 
 def test_the_command_warns_and_leaves_nothing_of_an_open_transaction(tmp_path: Path) -> None:
     def query(*statements: str) -> subprocess.CompletedProcess[str]:
-        command = [sys.executable, "-m", "quorate", "query", "--db", str(tmp_path / "db"), "--csv"]
-        return subprocess.run([*command, *statements], capture_output=True, text=True, timeout=300)
+        return run_python("-m", "quorate", "query", "--db", tmp_path / "db", "--csv", *statements)
 
     made = query("PRAGMA foreign_keys = OFF", "CREATE TABLE kept (n INT REFERENCES other)")
     assert made.returncode == 0 and "warning: the foreign keys of kept" in made.stderr

@@ -5,29 +5,17 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
-import time
-from collections.abc import Callable
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
 
 import pytest
 import quorate
+from kit import when
 from quorate import aio
+from quorate.status import Status
 from quorate.testing import LocalCluster
 
 SCHEMA = "declare database notes; class Note { string text; list; };"
-
-
-def status_when(db: quorate.Database, holds: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
-    end = time.monotonic() + 60
-    while True:
-        status = db.status()
-        assert status is not None
-        if holds(status):
-            return status
-        assert time.monotonic() < end, status
-        time.sleep(0.02)
 
 
 def get(address: str, path: str, host: str | None = None) -> tuple[int, str]:
@@ -50,22 +38,23 @@ def is_free(address: str) -> bool:
 
 
 def test_one_node_tells_the_health_of_all_and_names_a_lost_one() -> None:
-    def is_well(status: dict[str, Any]) -> bool:
+    def is_well(status: Status) -> bool:
         others = status["members"][1:]
         has_heard = all(one["health"] and one["round_trip"] is not None for one in others)
         is_calm = status["can_lose"] == 1 and not status["problems"]
         return has_heard and is_calm and all(one["lag"] == 0 for one in others)
 
     with LocalCluster(3, SCHEMA) as cluster:
-        status = status_when(cluster[0], is_well)
+        status = when(cluster[0].status, is_well)
         for member in status["members"]:
+            assert member["health"] is not None
             assert member["health"]["name"] == cluster[member["node_id"]].name
             assert member["health"]["storage"] == "memory"
         assert status["members"][0]["round_trip"] is None
         cluster.kill(2)
         lost = ("down", 2)
-        status = status_when(
-            cluster[0],
+        status = when(
+            cluster[0].status,
             lambda now: (
                 now["can_lose"] == 0
                 and lost in [(one["kind"], one["node_id"]) for one in now["problems"]]

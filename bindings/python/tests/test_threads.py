@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import SCHEMA, together
+from conftest import SCHEMA
+from kit import together
 
 THREADS = 4
 

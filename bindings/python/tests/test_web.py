@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
-import sys
-import time
 from pathlib import Path
 from urllib.error import URLError
 from urllib.request import Request, urlopen
 
+from kit import Child, until, when
 from quorate.testing import free_addresses
 
 SAMPLES = Path(__file__).parents[1] / "samples"
@@ -24,15 +22,12 @@ def ask(address: str, path: str, method: str = "GET") -> object:
 
 def await_votes(address: str, votes: int) -> None:
     """Waits until ten answers in a row have this many votes: workers take turns."""
-    deadline, agreed = time.monotonic() + 60, 0
-    while agreed < 10:
-        try:
-            seen = ask(address, "/votes")
-        except (URLError, ConnectionError):
-            seen = "nobody answers"
-        agreed = agreed + 1 if seen == {"tea": votes} or (votes, seen) == (0, {}) else 0
-        assert time.monotonic() < deadline, seen
-        time.sleep(0.02)
+    right = [{"tea": votes}] if votes else [{"tea": 0}, {}]
+    until(
+        lambda: all(ask(address, "/votes") in right for _ in range(10)),
+        f"{votes} votes",
+        despite=(URLError, ConnectionError),
+    )
 
 
 def workers(master: int) -> list[int]:
@@ -41,14 +36,11 @@ def workers(master: int) -> list[int]:
 
 def test_a_worker_that_is_killed_costs_no_vote() -> None:
     address, *nodes = free_addresses(4)
-    gunicorn = subprocess.Popen(
-        [
-            *(sys.executable, "-m", "gunicorn", "web:app", "--bind", address, "--workers", "3"),
-            *("--worker-class", "uvicorn_worker.UvicornWorker", "--chdir", SAMPLES),
-        ],
-        env={**os.environ, "NODES": ",".join(nodes)},
-    )
-    try:
+    command = ["-m", "gunicorn", "web:app", "--bind", address, "--workers", "3"]
+    command += ["--worker-class", "uvicorn_worker.UvicornWorker", "--chdir", str(SAMPLES)]
+    with Child.python(
+        *command, env={**os.environ, "NODES": ",".join(nodes)}, stdout=None
+    ) as gunicorn:
         await_votes(address, 0)
         for _ in range(20):
             ask(address, "/votes/tea", "POST")
@@ -57,11 +49,7 @@ def test_a_worker_that_is_killed_costs_no_vote() -> None:
         os.kill(before[0], signal.SIGKILL)
         for _ in range(20):
             ask(address, "/votes/tea", "POST")
-        while len(workers(gunicorn.pid)) < 3 or before[0] in workers(gunicorn.pid):
-            time.sleep(0.05)
+        when(lambda: workers(gunicorn.pid), lambda now: len(now) >= 3 and before[0] not in now)
         await_votes(address, 40)
         gunicorn.terminate()
         assert gunicorn.wait(timeout=60) == 0
-    finally:
-        gunicorn.kill()
-        gunicorn.wait()

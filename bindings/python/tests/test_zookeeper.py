@@ -7,7 +7,6 @@ import gc
 import json
 import pickle
 import socket
-import subprocess
 import sys
 import threading
 from collections.abc import Iterator
@@ -19,15 +18,14 @@ from typing import Any
 
 import pytest
 import quorate
-from conftest import together
 from kazoo.client import KazooClient
+from kit import LIMIT, run, run_python, together
 from quorate import aio
 from quorate import zookeeper as zk
 from quorate.testing import LocalCluster
 
 SCHEMA = "declare database shop; class Order { string item; list; };"
 ANY_PORT = "127.0.0.1:0"
-LIMIT = 60
 
 
 def order(tx: quorate.Transaction, item: str) -> str:
@@ -193,7 +191,7 @@ def test_kazoo_shares_the_tree_and_its_lock_fences_transactions(db: quorate.Data
 
 
 def test_a_killed_node_loses_its_sessions_and_can_come_back() -> None:
-    options = {"heartbeat": 0.05}
+    options: quorate.options.TreeOptions = {"heartbeat": 0.05}
     with LocalCluster(3, SCHEMA, coordination=options, procedures=[order]) as cluster:
         doomed = cluster[0].session(timeout=2)
         doomed.create("/doomed", ephemeral=True)
@@ -265,11 +263,11 @@ def test_a_database_without_a_tree_says_so() -> None:
 def test_wrong_options_are_refused_without_their_values(db: quorate.Database) -> None:
     for name, value in [("colour", 1), ("max_watches", -1), ("sasl_users", "sesame"), ("tls", {})]:
         with pytest.raises(quorate.ParameterError, match=name) as refused:
-            db.serve_zookeeper(ANY_PORT, **{name: value})
+            db.serve_zookeeper(ANY_PORT, **{name: value})  # type: ignore[arg-type]
         assert "sesame" not in str(refused.value)
     for timeout in (-1, 0, float("nan"), "1"):
         with pytest.raises(quorate.ParameterError, match="timeout"):
-            db.session(timeout=timeout)
+            db.session(timeout=timeout)  # type: ignore[arg-type]
     with pytest.raises(quorate.ParameterError, match="heartbeat"):
         quorate.open("other", SCHEMA, coordination={"heartbeat": 5})
     with pytest.raises(OSError, match="cannot listen"):
@@ -281,9 +279,9 @@ def test_a_server_has_tls_and_an_admin_port(db: quorate.Database, tmp_path: Path
         "openssl req -x509 -newkey ed25519 -nodes -subj /CN=app -keyout key -out own"
         " -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
     )
-    subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    run(*command.split(), cwd=tmp_path, check=True)
     own = tmp_path / "own"
-    tls = {"key_store": own, "key_file": tmp_path / "key", "trust_store": own}
+    tls: Any = {"key_store": own, "key_file": tmp_path / "key", "trust_store": own}
     server = db.serve_zookeeper(ANY_PORT, tls=tls, admin=ANY_PORT, linearizable=True)
     with zk.connect(server.address, tls=tls) as client:
         client.create("/a", acl=[zk.ACL(31, zk.Id("auth", ""))])
@@ -292,9 +290,9 @@ def test_a_server_has_tls_and_an_admin_port(db: quorate.Database, tmp_path: Path
         client.set("/a", large)
         together(*[lambda: client.set("/a", client.get("/a")[0])] * 4)
         assert client.get("/a")[0] == large
-    open_to_all = db.serve_zookeeper(ANY_PORT, tls={**tls, "client_auth": "none"})
+    open_to_all = db.serve_zookeeper(ANY_PORT, tls=tls | {"client_auth": "none"})
     assert zk.connect(open_to_all.address, tls={"trust_store": own}).close()
-    subprocess.run(command.split(), cwd=tmp_path, check=True, capture_output=True)
+    run(*command.split(), cwd=tmp_path, check=True)
     with pytest.raises(OSError, match="cannot open a session"):  # another key is trusted now
         zk.connect(open_to_all.address, tls={"trust_store": own}, request_limit=0.5)
     with closing(HTTPConnection(str(server.admin_address), timeout=LIMIT)) as admin:
@@ -349,8 +347,7 @@ for session in sessions:
 
 def test_forks_signals_and_the_end_of_a_program(db: quorate.Database) -> None:
     address = db.serve_zookeeper(ANY_PORT).address
-    command = [sys.executable, "-Wignore", "-c", MANNERS, SCHEMA, address]
-    ended = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT)
+    ended = run_python("-Wignore", "-c", MANNERS, SCHEMA, address)
     assert (ended.returncode, ended.stderr) == (0, "")
     assert ended.stdout.split() == ["forked"] * 4 + ["interrupted"] * 2
     assert db.session().exists("/mine") is None

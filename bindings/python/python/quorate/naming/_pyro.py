@@ -32,7 +32,7 @@ class Libraries:
             raise ParameterError(f"Pyro refuses its environment variables: {refused}") from refused
         if not self._modules:
             raise PyroMissingError(
-                'quorate.naming needs Pyro4 or Pyro5: run pip install "quorate[pyro]"'
+                "quorate.naming needs Pyro4 or Pyro5: run pip install Pyro4 Pyro5"
             )
 
     def setting(self, name: str, default: Any) -> Any:
