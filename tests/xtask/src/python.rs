@@ -25,6 +25,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let bench = args.split_first().filter(|(first, _)| *first == "bench");
     let is_shipped = args == ["shipped"] || bench.is_some();
     tools.run("maturin", &develop(if is_shipped { "shipped" } else { "release" }))?;
+    if bench.is_none() {
+        build_recipe_peer()?;
+    }
     if args == ["newest"] {
         return newest(&tools);
     }
@@ -66,6 +69,13 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     tools.run("python", &[&stubs[..], &["--mypy-config-file", "pyproject.toml"]].concat())?;
     tools.run("ruff", &["check", "--quiet"])?;
     tools.run("ruff", &["format", "--check", "--quiet"])
+}
+
+/// Builds the Rust side of `test_recipes_rust.py`, with the flags of the part `tests`, so that
+/// nothing is compiled twice.
+fn build_recipe_peer() -> Result<(), String> {
+    let build = ["build", "--profile=test", "--workspace", crate::parts::PLANTED, "--locked"];
+    process::run(process::cargo(&build).args(["--example", "recipe_peer"]))
 }
 
 /// Runs the tests under the newest Pythons, if they can be installed. The Python with a global lock
