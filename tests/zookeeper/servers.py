@@ -5,12 +5,17 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
-from kit import free_port, until
 from wire import Address, digest
+
+# The helpers of all tests in Python. conftest.py imports this module before any test does.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings" / "python" / "tests"))
+
+from kit import free_port, until
 
 Kind = Literal["quorate", "zookeeper"]
 

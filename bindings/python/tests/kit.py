@@ -1,7 +1,7 @@
 """The helpers of all tests and benchmarks in Python: waits, threads, processes, ports and relays.
 
-``tests/zookeeper/kit.py`` is a link to this file. Those tests run without the package, so this
-module needs only the standard library. Clusters and their addresses come from ``quorate.testing``.
+The tests in ``tests/zookeeper`` use it too. They run without the package, so this module needs
+only the standard library. Clusters and their addresses come from ``quorate.testing``.
 """
 
 from __future__ import annotations

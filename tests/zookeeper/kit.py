@@ -1,1 +1,0 @@
-../../bindings/python/tests/kit.py
