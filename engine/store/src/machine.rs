@@ -8,6 +8,8 @@ use std::{
     path::{Component, Path},
 };
 
+use crate::pages::physical_bytes;
+
 /// The memory that this process may take, in bytes; none if the system does not tell.
 pub fn memory_bytes() -> Option<u64> {
     // No data: settings of the system, which tells them in no other way.
@@ -28,11 +30,9 @@ fn bytes_in(text: &str, label: &str) -> Option<u64> {
 }
 
 fn least_limit(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    /// Each machine on which this is tried has as much, and the system is not asked so easily.
-    const MAC_BYTES: u64 = 8 << 30;
+    // The file comes first, as some containers show their limit in it. macOS has no such file.
     let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| bytes_in(&text, "MemTotal:"));
-    let of_machine = of_machine.or(cfg!(target_os = "macos").then_some(MAC_BYTES));
-    of_machine.into_iter().chain(limits_of_groups(read)).min()
+    of_machine.or_else(physical_bytes).into_iter().chain(limits_of_groups(read)).min()
 }
 
 /// All limits of the groups that this process is in.
@@ -117,10 +117,14 @@ mod tests {
     #[test]
     fn a_machine_without_groups_is_limited_by_its_memory() {
         assert_eq!(of(&[MACHINE]), Some(16 * GIB));
-        if cfg!(target_os = "linux") {
-            assert_eq!(of(&[]), None);
-            assert!(memory_bytes().is_some_and(|bytes| bytes > 0));
-        }
+    }
+
+    #[test]
+    #[cfg(all(any(target_os = "linux", target_os = "macos"), not(miri)))]
+    fn a_system_without_the_files_is_asked_for_its_memory() {
+        let asked = of(&[]).expect("the system tells");
+        let allowed = memory_bytes().expect("the system tells");
+        assert!((1..=asked).contains(&allowed), "{allowed} of {asked} bytes");
     }
 
     #[test]

@@ -33,6 +33,20 @@ pub fn address_limit_bytes() -> Option<u64> {
     None
 }
 
+/// The memory of the machine, bytes; none if the system does not tell.
+pub(crate) fn physical_bytes() -> Option<u64> {
+    #[cfg(all(any(target_os = "linux", target_os = "macos"), not(miri)))]
+    {
+        use nix::libc::{_SC_PAGESIZE, _SC_PHYS_PAGES, sysconf};
+        // SAFETY: `sysconf` takes a number and touches no memory of ours. nix wraps this question
+        // for Linux only.
+        let ask = |name| u64::try_from(unsafe { sysconf(name) }).ok().filter(|value| *value > 0);
+        ask(_SC_PHYS_PAGES)?.checked_mul(ask(_SC_PAGESIZE)?)
+    }
+    #[cfg(not(all(any(target_os = "linux", target_os = "macos"), not(miri))))]
+    None
+}
+
 /// Whether a contiguous range of `bytes` addresses is free. On some machines a process has only 256
 /// GiB of addresses.
 pub fn has_addresses(bytes: u64) -> bool {
