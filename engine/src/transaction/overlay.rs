@@ -10,8 +10,6 @@
 //!   `inserted` and older than all marks, and no other own entry is in their indexes. The methods
 //!   here unpack it before they read or change either.
 
-mod invariants;
-
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref, DerefMut};
@@ -570,6 +568,32 @@ impl Overlay {
         assert!(of_snapshot, "own record {record:?} is not in index {index:?} under its key");
         self.removed.entry(index).or_default().insert(entry.clone());
         false
+    }
+
+    /// In debug builds, panics if an invariant is broken. Call it at the end of an operation. No
+    /// check may take time linear in the writes: they run after every write and rollback.
+    #[inline]
+    pub(super) fn assert_invariants(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        self.load.assert_invariants();
+        self.changed.assert_invariants();
+        self.undo.assert_invariants();
+        assert!(self.is_empty() || self.kind.is_some(), "writes without a kind of classes");
+        let marked = self.undo.marks.last().map_or(0, |mark| mark.dependencies);
+        assert!(marked <= self.dependencies.len(), "some of {marked} marked dependencies are gone");
+        let newest = self.inserted.up_to(&Bound::Unbounded).next().map(|(number, _)| *number);
+        assert!(newest < Some(self.next_number), "number {newest:?} was not given out");
+        if self.load.is_empty() {
+            return;
+        }
+        let (first, count) = (self.load.first, self.load.records.len() as u64);
+        assert!(newest < Some(first), "record {newest:?} is newer than the load at {first}");
+        assert_eq!(first + count, self.next_number, "the load is not the newest inserts");
+        for index in self.load.indexes.clone().map(IndexId) {
+            assert!(self.has_only_loaded(index), "{index:?} has own entries beside the load");
+        }
     }
 }
 

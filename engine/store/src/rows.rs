@@ -25,9 +25,7 @@
 //! page that is no copy, and `irregular` counts the pages that are not regular.
 #![allow(unsafe_code)]
 
-mod beside;
 mod bundles;
-mod dropped;
 mod listed;
 mod quick;
 mod runs;
@@ -35,11 +33,11 @@ mod runs;
 use std::ops::Range;
 
 use crate::radix::{Radix, value_in};
+use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Segment, UNIT_BYTES};
 use crate::space::Space;
 use bundles::Bundles;
 pub(crate) use bundles::{Walk, take_bundle_apart};
-pub(crate) use dropped::take_page_apart;
 use runs::Runs;
 
 /// Records of a page; at most 8, a bit for each.
@@ -566,4 +564,69 @@ impl Rows {
         let outer = space.create_from([&[0; BIRTH_BYTES], &image]);
         self.write(space, id, creation, image.len() as u32 | OUTER, &outer.0.to_ne_bytes());
     }
+
+    /// The first record from `id` on. An empty place must never end the search.
+    pub(crate) fn next_from<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
+        if self.bundles.are_used() {
+            return self.bundles.next_from(segment, id);
+        }
+        let (mut number, mut places) = (id / PLACES as u64, u8::MAX << (id % PLACES as u64));
+        loop {
+            let (found, page) = self.pages.next_from(segment, number)?;
+            let places_there = if found == number { places } else { u8::MAX };
+            let held = head(segment, Address(page)).held & places_there;
+            if held != 0 {
+                return self.with_id(segment, found, Address(page), held.trailing_zeros());
+            }
+            (number, places) = (found + 1, u8::MAX);
+        }
+    }
+
+    /// The last record up to `id`.
+    pub(crate) fn last_to<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
+        if self.bundles.are_used() {
+            return self.bundles.last_to(segment, id);
+        }
+        let above = u8::MAX << (id % PLACES as u64) << 1;
+        let (mut number, mut places) = (id / PLACES as u64, !above);
+        loop {
+            let (found, page) = self.pages.last_to(segment, number)?;
+            let places_there = if found == number { places } else { u8::MAX };
+            let held = head(segment, Address(page)).held & places_there;
+            if held != 0 {
+                return self.with_id(segment, found, Address(page), held.ilog2());
+            }
+            (number, places) = (found.checked_sub(1)?, u8::MAX);
+        }
+    }
+
+    fn with_id<'s>(
+        &self,
+        segment: &'s Segment,
+        number: u64,
+        page: Address,
+        place: u32,
+    ) -> Option<(u64, Stored<'s>)> {
+        let stored = self.at(segment, Spot { page, place: place as u8 })?;
+        Some((number * PLACES as u64 + u64::from(place), stored))
+    }
+
+    /// Adds the roots of all its objects to `pieces`. No copy of it may be changed afterwards.
+    pub(crate) fn give_up(self, space: &mut Space, pieces: &mut Vec<Piece>) {
+        pieces.extend(self.pages.piece(Values::Pages));
+        pieces.extend(self.runs.give_up(space));
+        pieces.extend(self.bundles.pieces());
+    }
+}
+
+/// Retires a page of a dropped table, with the objects of its long records.
+pub(crate) fn take_page_apart(space: &mut Space, page: Address) {
+    let head = head(space.segment(), page);
+    for place in (0..PLACES).filter(|place| head.holds(*place)) {
+        let row = bytes_of(space.segment(), page, head.start(place), ROW_MIN);
+        if let Some((outer, units)) = outer_of(row) {
+            space.retire(outer, units);
+        }
+    }
+    space.retire(page, head.units());
 }
