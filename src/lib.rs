@@ -172,3 +172,7 @@ pub use quorate_cluster::{
     RestoreError, Role, StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, printable,
     user_secret,
 };
+
+// For the crates that are built on this one.
+#[doc(hidden)]
+pub use quorate_engine::MultiplyHasher;

@@ -32,6 +32,7 @@ mod digest;
 mod error;
 mod events;
 mod guest;
+mod hashing;
 mod ids;
 mod image;
 mod keys;
@@ -68,6 +69,7 @@ pub use events::{
     DeliveryError, Event, EventKind, Interest, Lagged, Observer, ObserverPanicked, Subscription,
 };
 pub use guest::{Tap, TapEnd, Tapped};
+pub use hashing::MultiplyHasher;
 pub use ids::{Access, Handle, Index, Isolation, TransactionId};
 pub use image::{Image, ImageBuilder, ImageStream};
 pub use lookup::Lookup;

@@ -12,8 +12,8 @@ use std::hash::BuildHasherDefault;
 use std::ops::{Bound, RangeBounds};
 
 use super::ascending::Ascending;
-use super::hashed::{Hashed, hash};
 use super::overlay::{EntryKey, RecordKey};
+use crate::hashing::{MultiplyHasher, hash};
 use crate::store::KeyBytes;
 
 /// A transaction's own entries in one index.
@@ -22,7 +22,7 @@ pub(super) struct Added {
     sorted: Ascending<EntryKey, ()>,
     waiting: Vec<EntryKey>,
     /// Positions in `waiting`, by the hash of the key.
-    places: HashMap<u64, usize, BuildHasherDefault<Hashed>>,
+    places: HashMap<u64, usize, BuildHasherDefault<MultiplyHasher>>,
 }
 
 impl Added {

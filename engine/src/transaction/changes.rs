@@ -9,8 +9,8 @@ use std::hash::BuildHasherDefault;
 
 use quorate_schema::ClassId;
 
-use super::hashed::Hashed;
 use super::overlay::Changed;
+use crate::hashing::MultiplyHasher;
 
 /// The longest list that is searched linearly.
 const SEARCHED_MAX: usize = 8;
@@ -20,7 +20,7 @@ const SEARCHED_MAX: usize = 8;
 pub(super) struct Changes {
     /// In the order of their first writes.
     list: Vec<((ClassId, u64), Changed)>,
-    places: HashMap<(ClassId, u64), usize, BuildHasherDefault<Hashed>>,
+    places: HashMap<(ClassId, u64), usize, BuildHasherDefault<MultiplyHasher>>,
 }
 
 impl Changes {

@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use quorate_schema::{ClassDef, ClassId, IndexId, Key};
 
-use super::hashed::{Hashed, hash};
+use crate::hashing::{MultiplyHasher, hash};
 
 /// A buffer that took more than this is not kept for the next transaction.
 pub(super) const KEPT_BYTES: usize = 2 << 20;
@@ -85,7 +85,7 @@ pub(super) struct Load {
 #[derive(Debug, Default)]
 struct Seen {
     /// Empty as long as the keys ascend, since a greater key is then known to be new.
-    hashes: HashSet<u64, BuildHasherDefault<Hashed>>,
+    hashes: HashSet<u64, BuildHasherDefault<MultiplyHasher>>,
 }
 
 impl Default for Load {

@@ -35,7 +35,6 @@ mod autoid;
 mod batch;
 mod changes;
 mod handle;
-mod hashed;
 mod load;
 mod overlay;
 mod record;

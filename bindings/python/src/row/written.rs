@@ -13,13 +13,13 @@
 //! write in the count, because it joins the group before it compares.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
+use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
-use quorate::Handle;
+use quorate::{Handle, MultiplyHasher};
 
 use crate::transaction::Transaction;
 
@@ -29,32 +29,9 @@ const GROUPS: usize = 16;
 /// See the module.
 pub(crate) struct Written {
     groups: [Group; GROUPS],
-    records: Mutex<HashMap<Handle, Newest, BuildHasherDefault<Places>>>,
+    records: Mutex<HashMap<Handle, Newest, BuildHasherDefault<MultiplyHasher>>>,
     /// False while `records` is empty.
     has_records: AtomicBool,
-}
-
-/// Hashes handles. Users cannot choose them, so a multiplication is enough.
-#[derive(Default)]
-struct Places(u64);
-
-impl Hasher for Places {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        bytes.iter().for_each(|byte| self.write_u64((*byte).into()));
-    }
-
-    fn write_u32(&mut self, number: u32) {
-        self.write_u64(number.into());
-    }
-
-    fn write_u64(&mut self, number: u64) {
-        const ODD: u64 = 0x9e37_79b9_7f4a_7c15; // 2^64 by the golden ratio
-        self.0 = (self.0 ^ number).wrapping_mul(ODD).rotate_left(32);
-    }
 }
 
 /// A record as the newest write left it.
