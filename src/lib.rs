@@ -1,8 +1,8 @@
 //! Quorate: an embedded, replicated, in-memory database engine.
 //!
-//! This crate re-exports the public interface and holds no logic. Its parts are [`schema`]
-//! (classes, fields and indexes), `quorate-engine` (one node's transactions) and `quorate-cluster`
-//! (many nodes).
+//! This crate is the whole interface: a program needs none of the crates that it re-exports from.
+//! SQL, ZooKeeper's protocol and metrics are in `quorate-sql`, `quorate-coordination` and
+//! `quorate-monitor`.
 //!
 //! # Where to begin
 //!
@@ -12,12 +12,13 @@
 //!   [`ClusterParams`].
 //! * Keeping the data on disk: [`Options::durable`], [`Durability`], and
 //!   [schema changes](#schema-changes). [`doctor`] finds damage in a folder and saves the rest.
-//! * Backups, full and incremental, while the database is in use: `backup` and `backup_since` of a
-//!   [`Database`]; [`Database::restore`].
+//! * Backups, full and incremental, while the database is in use: [`Database::backup`],
+//!   [`Database::backup_since`], [`Database::restore`].
 //! * Running a node: [`Database::spawn_listener`] or [`Connection::listen`]; [`Connection::stop`],
 //!   [`Connection::detach`]. [`Database::cluster`] and [`ClusterEvent`] report the cluster's state.
-//! * Changing data: `transact` of a [`Database`] or a [`Connection`], which retries after
-//!   conflicts; or `begin`, the methods of [`Transaction`], and [`Transaction::commit`].
+//! * Changing data: [`Database::transact`] or [`Connection::transact`], which retry after
+//!   conflicts; or [`Connection::begin`], the methods of [`Transaction`], and
+//!   [`Transaction::commit`].
 //! * Undoing some writes: [`Transaction::attempt`], [`Transaction::savepoint`].
 //! * Procedures, which the leader runs: [`Database::register`], [`Database::register_in`],
 //!   [`Connection::call`], [`Database::call_async`].
@@ -25,7 +26,7 @@
 //!   [`Transaction::find_record`], [`Transaction::record`].
 //! * Reading quickly: [`Lookup`], [`Transaction::look_up_by`], [`View`], [`Accessor`]; the page
 //!   [`speed`] shows them.
-//! * Following changes: `subscribe` and `observe` of a [`Database`], with an [`Interest`].
+//! * Following changes: [`Database::subscribe`] and [`Database::observe`], with an [`Interest`].
 //! * Reading and writing a running cluster's data without being a member: [`Database::visit`].
 //! * Operating a node from outside, as the `quorate` command does: [`AdminClient`].
 //! * Errors: [`Error`], [`CommitError`], [`OpenError`], [`ClusterError`].
@@ -119,7 +120,7 @@
 //! * [`CommitError::NoQuorum`], on disk [`CommitError::NotStored`]: the transaction entered no log
 //!   and will never commit.
 //! * [`CommitError::InDoubt`]: a leader had the transaction, and its outcome was not known within
-//!   the commit limit. It may commit yet; `database.outcome(id)` gives the final answer. If the
+//!   the commit limit. It may commit yet; [`Database::outcome`] gives the final answer. If the
 //!   disk of a database alone has failed for good, only opening the database again can tell.
 //!
 //! `docs/guarantees.md` in the sources has all guarantees, and `docs/limits.md` the limits.
@@ -153,26 +154,27 @@ pub use quorate_schema::{
 };
 
 pub use quorate_engine::{
-    Access, Accessor, Acknowledge, BeginError, CloseError, CommitError, CommitHandle,
-    CommitOptions, Committed, ConnectError, Cursor, Damage, DatabaseParams, DeliveryError, Error,
-    Event, EventKind, EvolveError, Handle, Index, Interest, Isolation, Lagged, Lookup, Observer,
-    ObserverPanicked, Outcome, Position, Record, Rows, Savepoint, SchemaChangeError, Statistics,
-    Subscription, Transaction, TransactionId, Viewer,
+    Access, Accessor, Acknowledge, BeginError, ClassStatistics, CloseError, CommitError,
+    CommitHandle, CommitOptions, Committed, ConnectError, Cursor, Damage, DatabaseParams,
+    DeliveryError, Error, Event, EventKind, EvolveError, Handle, ImageError, Index,
+    IndexStatistics, Interest, Isolation, Lagged, Lookup, Observer, ObserverPanicked,
+    OpenError as EngineOpenError, Outcome, Position, Record, Rows, Savepoint, Scan,
+    SchemaChangeError, Statistics, Subscription, Transaction, TransactionId, Viewer,
 };
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,
     BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallContext, CallError, CallHandle,
-    CallOptions, CallResult, Canceller, Cluster, ClusterError, ClusterEvent, ClusterMember,
-    ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters, Credentials, Database,
-    Durability, DurabilityMode, DurableError, Epoch, FreshError, Freshness, GuestError,
-    GuestOptions, GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, MpiError,
-    NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, OpenError, Options, OutcomeError,
-    ParamsError, Phase, Problem, ProblemKind, QueueOptions, QuorumReason, Recovery, RejectReason,
-    RestoreError, Role, StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, printable,
-    user_secret,
+    CallOptions, CallResult, Canceller, Checked, Cluster, ClusterError, ClusterEvent,
+    ClusterMember, ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters,
+    Credentials, Database, Durability, DurabilityMode, DurableError, Epoch, FreshError, Freshness,
+    GuestError, GuestOptions, GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle,
+    LogError, MpiError, NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback,
+    OpenError, Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, QueueOptions,
+    QuorumCallback, QuorumReason, RUN_LIMIT, Recovery, RejectReason, RestoreError, Role,
+    StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, user_secret,
 };
 
 // For the crates that are built on this one.
 #[doc(hidden)]
-pub use quorate_engine::MultiplyHasher;
+pub use {quorate_cluster::printable, quorate_engine::MultiplyHasher};

@@ -94,6 +94,7 @@ pub struct Recovery {
 
 impl Recovery {
     /// Describes a recovery.
+    #[doc(hidden)]
     pub fn new(epoch: Epoch, index: Index, survivor_index: Index, may_be_lost: String) -> Self {
         Self { epoch, index, survivor_index, may_be_lost }
     }

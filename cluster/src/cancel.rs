@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// that must stop before its cluster has formed. Clones share one flag.
 ///
 /// ```
-/// use quorate_cluster::{Canceller, ClusterNodeParams, ClusterParams, Database, OpenError};
-/// use quorate_schema::Dictionary;
+/// use quorate::{Canceller, ClusterNodeParams, ClusterParams, Database, Dictionary, OpenError};
 ///
 /// # let here = std::env::temp_dir().join(format!("quorate-cancel-{}", std::process::id()));
 /// # let (own, other) = (format!("unix:{}", here.display()), "unix:/nowhere");

@@ -66,6 +66,7 @@ impl Counters {
     }
 
     /// Sets a count by its name. False if there is none of that name.
+    #[doc(hidden)]
     pub fn set(&mut self, name: &str, count: u64) -> bool {
         let place = self.places().into_iter().find(|(known, _)| *known == name);
         place.map(|(_, place)| *place = count).is_some()

@@ -81,7 +81,7 @@ pub use quorate_durable::{
     Backup, BackupError, BackupInfo, Durability, DurableError, Mode as DurabilityMode, RestoreError,
 };
 pub use quorate_forks as forks;
-pub use quorate_log::NewFile;
+pub use quorate_log::{LogError, NewFile};
 pub use reason::QuorumReason;
 pub use secret::user_secret;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};

@@ -14,7 +14,8 @@ use quorate_schema::{ClassDef, Dictionary, View};
 use crate::names::nearest;
 use crate::{Database, Error, Record};
 
-/// One field of a class, read as a `T`: see [`Database::accessor`].
+/// One field of a class, read as a `T`: see
+/// [`Database::accessor`](struct.Database.html#method.accessor).
 ///
 /// `T` is `&str`, `&[u8]`, an `Option` of them, or any type that a field of a
 /// [`Class`](quorate_schema::Class) can have. `K` is needed for dates and times only, as in
@@ -26,7 +27,8 @@ pub struct Accessor<T, K = kind::Natural> {
     read_as: PhantomData<fn() -> (T, K)>,
 }
 
-/// Reads records as a struct that derives [`View`]: see [`Database::viewer`].
+/// Reads records as a struct that derives [`View`]: see
+/// [`Database::viewer`](struct.Database.html#method.viewer).
 pub struct Viewer<V: View> {
     class: FoundClass,
     places: V::Places,
@@ -41,54 +43,23 @@ struct FoundClass {
 }
 
 impl Database {
-    /// Looks up a field by class and field name, for reading it from many records.
-    ///
-    /// The accessor works for every record of a class of that name that has the field, also after a
-    /// schema change or in another database. In those cases it looks the field up for each record,
-    /// so make a new accessor after a schema change to get its speed back.
-    ///
-    /// ```
-    /// # use quorate_engine::{Accessor, Database, DatabaseParams, Isolation};
-    /// # let ddl = "declare database air; class Airport { string icao; list; };";
-    /// # let dictionary = quorate_schema::Dictionary::parse(ddl)?;
-    /// # let db = Database::open("air", dictionary, DatabaseParams::default())?;
-    /// let icao: Accessor<&str> = db.accessor("Airport", "icao")?; // once
-    /// db.connect()?.transact(Isolation::Snapshot, |tx| {
-    ///     tx.insert_values("Airport", &[("icao", "LOWW".into())])?;
-    ///     for (_, record) in tx.scan("Airport")? {
-    ///         assert_eq!(icao.read(&record)?, "LOWW");
-    ///     }
-    ///     Ok(())
-    /// })?;
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// [`Error::UnknownClass`], [`Error::UnknownField`]; [`Error::Value`] if the field is of a type
-    /// that cannot be read as `T`.
+    /// Documented as `quorate::Database::accessor`.
     pub fn accessor<T: FieldView<K>, K>(
         &self,
         class: &str,
         field: &str,
     ) -> Result<Accessor<T, K>, Error> {
         let dictionary = &self.shared.dictionaries.visible().dictionary;
-        let class = self.class_named(dictionary, class)?;
+        let class = self.shared.class_named(dictionary, class)?;
         let place = Accessor::<T, K>::find(dictionary, class, field)?;
         let class = FoundClass::new(dictionary, class);
         Ok(Accessor { class, field: field.into(), place, read_as: PhantomData })
     }
 
-    /// Looks up the fields of a [`View`] in its class. The viewer works wherever an
-    /// [accessor](Database::accessor) does.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::UnknownClass`]; [`Error::Value`] if the class lacks a field of the view, or has it
-    /// with a type that the view cannot read.
+    /// Documented as `quorate::Database::viewer`.
     pub fn viewer<V: View>(&self) -> Result<Viewer<V>, Error> {
         let dictionary = &self.shared.dictionaries.visible().dictionary;
-        let class = self.class_named(dictionary, V::CLASS)?;
+        let class = self.shared.class_named(dictionary, V::CLASS)?;
         let places = V::places(dictionary, class)?;
         Ok(Viewer { class: FoundClass::new(dictionary, class), places })
     }
@@ -99,7 +70,7 @@ impl<T: FieldView<K>, K> Accessor<T, K> {
     ///
     /// Errors: [`Error::WrongClass`]; [`Error::AutoidPending`] and [`Error::Value`] for a value
     /// that `T` cannot hold, such as null outside of an `Option`; under another dictionary those of
-    /// [`Database::accessor`].
+    /// [`Database::accessor`](struct.Database.html#method.accessor).
     #[inline]
     pub fn read<'r>(&self, record: &'r Record<'_>) -> Result<T::Of<'r>, Error> {
         if self.class.is_that_of(record)
@@ -131,7 +102,8 @@ impl<T: FieldView<K>, K> Accessor<T, K> {
 impl<V: View> Viewer<V> {
     /// The fields of the view. Text and bytes are borrowed from `record`.
     ///
-    /// Errors as [`Accessor::read`]; under another dictionary those of [`Database::viewer`].
+    /// Errors as [`Accessor::read`]; under another dictionary those of
+    /// [`Database::viewer`](struct.Database.html#method.viewer).
     #[inline]
     pub fn read<'r>(&self, record: &'r Record<'_>) -> Result<V::Of<'r>, Error> {
         let again;

@@ -124,8 +124,9 @@ impl From<Index> for Acknowledged {
 /// The acknowledgement that a commit waits for, and its time limit.
 ///
 /// ```
+/// # use quorate_engine as quorate;
 /// use std::time::Duration;
-/// use quorate_engine::{Acknowledge, CommitOptions};
+/// use quorate::{Acknowledge, CommitOptions};
 ///
 /// let patient = CommitOptions::default().limit(Duration::from_secs(60));
 /// let thorough = CommitOptions::default().acknowledge(Acknowledge::AllLive);

@@ -32,12 +32,12 @@ impl Connection {
     }
 
     /// The database it belongs to.
+    #[doc(hidden)]
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    /// Begins a transaction on the newest visible state. Never blocks, except briefly before
-    /// [`BeginError::OldSnapshots`].
+    /// Documented as `quorate::Connection::begin`.
     #[inline]
     pub fn begin(
         &mut self,
@@ -76,16 +76,7 @@ impl Connection {
         Ok(transaction)
     }
 
-    /// Runs `body` in a read-write transaction and commits it.
-    ///
-    /// If the commit ends with `Conflict` or `SnapshotTooOld`, `body` runs again on a new snapshot,
-    /// after a pause that grows from nothing to a few milliseconds. After `transact_attempts` runs
-    /// the result is [`Error::Exhausted`]. So `body` may run many times and must have no other
-    /// effects. An error from `body` rolls back and is returned, as is any other error of the
-    /// commit.
-    ///
-    /// In a cluster, a transaction that has lost six times gets its data reserved for a while, so
-    /// that a long transaction gets its turn among short ones.
+    /// Documented as `quorate::Connection::transact`.
     pub fn transact<R>(
         &mut self,
         isolation: Isolation,
@@ -94,8 +85,7 @@ impl Connection {
         transact::transact(self, isolation, body).map(|(result, _)| result)
     }
 
-    /// As [`Connection::transact`], and also returns the commit, with its log index and the
-    /// permanent handles of inserted records.
+    /// Documented as `quorate::Connection::transact_committed`.
     pub fn transact_committed<R>(
         &mut self,
         isolation: Isolation,

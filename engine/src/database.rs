@@ -27,40 +27,8 @@ use crate::{
 };
 
 /// An open database. Cheap to clone; all clones are the same database, which lives as long as one
-/// of them, or a connection, does.
-///
-/// ```
-/// use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-/// use quorate_schema::{Class, Dictionary, Value};
-///
-/// #[derive(Class, Debug, PartialEq)]
-/// #[class(crate = "quorate_schema", index(unique, hash(icao)), index(tree(elevation)))]
-/// struct Airport {
-///     icao: String,
-///     elevation: i32,
-/// }
-///
-/// let dictionary = Dictionary::builder("air").class::<Airport>().build()?;
-/// let db = Database::open("air", dictionary, DatabaseParams::default())?;
-/// let mut con = db.connect()?;
-///
-/// con.transact(Isolation::Serializable, |tx| {
-///     tx.insert(&Airport { icao: "LOWW".into(), elevation: 600 })?;
-///     tx.insert(&Airport { icao: "LOWI".into(), elevation: 1906 })
-/// })?;
-///
-/// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
-/// let key = [Value::Text("LOWI".into())];
-/// let (handle, innsbruck) = tx.find::<Airport>("by_icao", &key)?.expect("it was inserted");
-/// assert_eq!(innsbruck.elevation, 1906);
-/// let mut highest = tx.cursor("Airport", "by_elevation")?;
-/// assert_eq!(highest.last().map(|(found, _)| found), Some(handle));
-/// # drop(highest);
-/// # tx.rollback();
-/// # drop(con);
-/// db.close()?;
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
+/// of them, or a connection, does. Programs use it through `quorate::Database`.
+// Other types link to the methods by a relative address, which in `quorate` leads to that type.
 #[derive(Clone)]
 pub struct Database {
     pub(crate) shared: Arc<Shared>,
@@ -128,6 +96,7 @@ impl Database {
 
     /// Opens an empty database that lets `commit_path` order the commits of replicated classes. The
     /// ordered write sets come back through the [`Applier`]. Local classes are ordered here.
+    #[doc(hidden)]
     pub fn open_with(
         name: &str,
         dictionary: Dictionary,
@@ -183,8 +152,7 @@ impl Database {
         &self.shared.name
     }
 
-    /// The dictionary of transactions that begin now. A schema change, which in a cluster a newer
-    /// program may also cause, replaces it while the database is open; a transaction keeps its own.
+    /// Documented as `quorate::Database::dictionary`.
     pub fn dictionary(&self) -> &Dictionary {
         &self.shared.dictionaries.visible().dictionary
     }
@@ -219,6 +187,7 @@ impl Database {
     /// Refuses a new snapshot while transactions that were asked to end keep too much memory; waits
     /// a tenth of a second for them first. [`Connection::begin`] calls this, except on an internal
     /// connection: a library calls it before a transaction that its caller may leave open.
+    #[doc(hidden)]
     #[inline]
     pub fn admit_snapshot(&self) -> Result<(), BeginError> {
         if self.shared.is_crowded.0.load(Ordering::Relaxed) {
@@ -247,17 +216,14 @@ impl Database {
         Index(self.shared.visible.load(Ordering::Acquire))
     }
 
-    /// A 128-bit hash of all replicated records, free places and counters at the visible log index.
-    /// Databases at the same log index of the same log have equal hashes.
+    /// Documented as `quorate::Database::state_hash`.
     pub fn state_hash(&self) -> u128 {
         let (version, root) = self.shared.newest_with_digest();
         let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
         store::state_hash(dictionary, &root, version.reader(REPLICATED))
     }
 
-    /// The outcome of a transaction according to the visible state. Contacts no other node, but may
-    /// wait for a commit that is being applied: use it for transactions in doubt, not for every
-    /// commit.
+    /// Documented as `quorate::Database::known_outcome`.
     pub fn known_outcome(&self, id: TransactionId) -> Outcome {
         if self.shared.commit_path.is_none()
             && let own @ Outcome::Committed(_) = alone::outcome(id, self.visible_index())
@@ -273,8 +239,7 @@ impl Database {
         }
     }
 
-    /// Counts and sizes, at one moment. Also frees old versions that have no readers, and commits
-    /// wait for that: call it now and then, not at each commit.
+    /// Documented as `quorate::Database::statistics`.
     pub fn statistics(&self) -> Statistics {
         let Shared { dictionaries, counters, .. } = &*self.shared;
         let mut writer = self.shared.writer.lock();
@@ -288,16 +253,13 @@ impl Database {
         counters.statistics(dictionary, allowed, &version, (memory, oldest), feed)
     }
 
-    /// Verifies the visible state: the entries of every index are exactly the keys of the live
-    /// records, unique keys are unique, all sums are right. Takes time linear in the data and
-    /// blocks neither readers nor writers.
+    /// Documented as `quorate::Database::check`.
     pub fn check(&self) -> Result<(), Damage> {
         let (version, root) = self.shared.newest_with_digest();
         store::check(&version, &root, &self.shared.dictionaries.of(root.dictionary).dictionary)
     }
 
-    /// Closes the database: it accepts no new connections, and subscribers get no further changes.
-    /// Refused while connections are open.
+    /// Documented as `quorate::Database::close`.
     pub fn close(&self) -> Result<(), CloseError> {
         let connections = &self.shared.connections;
         match connections.compare_exchange(0, CLOSED, Ordering::AcqRel, Ordering::Acquire) {
@@ -312,6 +274,7 @@ impl Database {
 
     /// The entry point for ordered write sets. Only the code that runs the node may use it: one
     /// thread at a time, and only with a database opened by [`Database::open_with`].
+    #[doc(hidden)]
     pub fn applier(&self) -> Applier {
         Applier::new(self.clone())
     }

@@ -4,12 +4,14 @@
 
 use quorate_schema::{ClassDef, ClassId, Dictionary, IndexDef, IndexId, KeyForm};
 
+use crate::database::Shared;
 use crate::dictionaries::{Dictionaries, Known};
 use crate::names::nearest;
 use crate::store::ClassView;
 use crate::{Database, Error};
 
-/// An index of a class of one database: see [`Database::lookup`].
+/// An index of a class of one database: see
+/// [`Database::lookup`](struct.Database.html#method.lookup).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// The digest of the dictionary in which it was found.
@@ -74,22 +76,18 @@ impl Lookup {
 }
 
 impl Database {
-    /// Finds an index by class and index name, for
-    /// [`Transaction::look_up`](crate::Transaction::look_up). The lookup works for this database,
-    /// also after a schema change that keeps the index, and for every other database with the same
-    /// dictionary.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::UnknownClass`], [`Error::UnknownIndex`].
+    /// Documented as `quorate::Database::lookup`.
     pub fn lookup(&self, class: &str, index: &str) -> Result<Lookup, Error> {
         let known = self.shared.dictionaries.visible();
-        let class = self.class_named(&known.dictionary, class)?;
+        let class = self.shared.class_named(&known.dictionary, class)?;
         let index = class.index(index).ok_or_else(|| unknown_index(class, index))?;
         Ok(Lookup::new(known, index))
     }
+}
 
+impl Shared {
     /// The class of this name, if the database holds its records.
+    #[inline]
     pub(crate) fn class_named<'d>(
         &self,
         dictionary: &'d Dictionary,
@@ -100,7 +98,7 @@ impl Database {
             let hint = nearest(name, known).map(str::to_owned);
             Error::UnknownClass { name: name.to_owned(), hint }
         })?;
-        self.shared.chosen.expect(class)?;
+        self.chosen.expect(class)?;
         Ok(class)
     }
 }

@@ -87,8 +87,8 @@ impl DatabaseParams {
     /// by default.
     ///
     /// ```
-    /// use quorate_engine::{Database, DatabaseParams};
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use {quorate_engine::*, quorate_schema::*}; }
+    /// use quorate::{Database, DatabaseParams, Dictionary};
     ///
     /// let dictionary = Dictionary::parse("declare database d; class A { signed<4> x; list; };")?;
     /// let params = DatabaseParams::default().with_half_of_memory();

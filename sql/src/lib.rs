@@ -66,7 +66,9 @@ mod vtab;
 mod walk;
 mod write;
 
-pub use convert::{declared_type, to_sql, to_value};
+#[doc(hidden)]
+pub use convert::declared_type;
+pub use convert::{to_sql, to_value};
 pub use error::{Error, ErrorKind};
 pub use interrupt::InterruptHandle;
 pub use numeric::{expect_exact, is_marked as is_numeric};

@@ -279,7 +279,10 @@ pub(crate) fn check_manifest(path: &str, text: &str, findings: &mut Vec<Finding>
         }
         let Some(layer) = layer_of(path) else { continue };
         let is_kit = name == "quorate-kit" && (dependency.for_tests || !ships(path));
-        if is_ours(name) && !is_kit && !layer.ours.contains(&name) {
+        // The examples of `cluster` say `use quorate::`; that crate adds no code to compile.
+        let is_for_examples =
+            name == "quorate" && dependency.for_tests && path == "cluster/Cargo.toml";
+        if is_ours(name) && !is_kit && !is_for_examples && !layer.ours.contains(&name) {
             let message = format!("{} may not depend on {name}", layer.folder);
             findings.push(Finding::new(path, 0, message));
         }

@@ -24,8 +24,7 @@ impl Database {
     /// is written, so use a fast destination.
     ///
     /// ```
-    /// use quorate_cluster::{Backup, Database, Options};
-    /// use quorate_schema::Dictionary;
+    /// use quorate::{Backup, Database, Dictionary, Options};
     ///
     /// let ddl = "declare database air; class A { unsigned<4> x; list; };";
     /// let db = Database::open("air", Dictionary::parse(ddl)?, Options::default())?;

@@ -21,14 +21,14 @@ use crate::transport::posts::POST_BYTES_MAX;
 /// on.
 ///
 /// ```no_run
-/// # fn example(db: &quorate_cluster::Database) -> Result<(), Box<dyn std::error::Error>> {
+/// # fn example(db: &quorate::Database) -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = db.cluster().ok_or("this database is alone")?;
 /// let (fourth, _) = cluster.add_node("10.0.0.4:7000", 1)?;
 /// // Start a process there with `node_id = fourth` and the list with it at the end: it is taken
 /// // in, gets the state, then its rank. Later:
 /// cluster.set_rank(fourth, 2)?;
 /// cluster.transfer_leadership(fourth)?;
-/// cluster.remove_node(quorate_consensus::NodeId(0))?;
+/// cluster.remove_node(quorate::NodeId(0))?;
 /// # Ok(())
 /// # }
 /// ```

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_durable::Keeper;
-use quorate_engine::{Access, Index, Isolation, Transaction};
+use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Transaction};
 
 use super::node::Node;
 use super::route::Route;
@@ -13,8 +13,10 @@ use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 
-/// A connection to a [`Database`](crate::Database). Transactions are begun on it as on the
-/// [engine's](quorate_engine::Connection).
+/// A connection to a [`Database`](crate::Database), from [`connect`](crate::Database::connect). It
+/// counts against `max_connections` until it is dropped.
+///
+/// It may move between threads, and serves one transaction at a time.
 #[derive(Debug)]
 pub struct Connection {
     engine: quorate_engine::Connection,
@@ -32,6 +34,74 @@ impl Connection {
         route: Route,
     ) -> Self {
         Self { engine, node, _keeper: keeper, route }
+    }
+
+    /// Runs `body` in a read-write transaction and commits it.
+    ///
+    /// If the commit ends with `Conflict` or `SnapshotTooOld`, `body` runs again on a new snapshot,
+    /// after a pause that grows from nothing to a few milliseconds. After `transact_attempts` runs
+    /// the result is [`Error::Exhausted`]. So `body` may run many times and must have no other
+    /// effects. An error from `body` rolls back and is returned, as is any other error of the
+    /// commit.
+    ///
+    /// In a cluster, a transaction that has lost six times gets its data reserved for a while, so
+    /// that a long transaction gets its turn among short ones.
+    ///
+    /// ```
+    /// use quorate::{Database, Dictionary, Isolation, Options};
+    ///
+    /// let ddl = "declare database demo; class Note { string text; };";
+    /// let db = Database::open("demo", Dictionary::parse(ddl)?, Options::default())?;
+    /// let mut con = db.connect()?;
+    /// let notes = con.transact(Isolation::Serializable, |tx| {
+    ///     tx.insert_values("Note", &[("text", "hello".into())])?;
+    ///     Ok(tx.scan("Note")?.count())
+    /// })?;
+    /// assert_eq!(notes, 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[inline]
+    pub fn transact<R>(
+        &mut self,
+        isolation: Isolation,
+        body: impl FnMut(&Transaction<'_>) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        self.engine.transact(isolation, body)
+    }
+
+    /// As [`Connection::transact`], and also returns the commit, with its log index and the
+    /// permanent handles of inserted records.
+    #[inline]
+    pub fn transact_committed<R>(
+        &mut self,
+        isolation: Isolation,
+        body: impl FnMut(&Transaction<'_>) -> Result<R, Error>,
+    ) -> Result<(R, Committed), Error> {
+        self.engine.transact_committed(isolation, body)
+    }
+
+    /// Begins a transaction on the newest visible state. Never blocks, except briefly before
+    /// [`BeginError::OldSnapshots`]. Dropping the transaction rolls it back.
+    ///
+    /// ```
+    /// use quorate::{Access, Database, Dictionary, Isolation, Options};
+    ///
+    /// let ddl = "declare database demo; class Note { string text; };";
+    /// let db = Database::open("demo", Dictionary::parse(ddl)?, Options::default())?;
+    /// let mut con = db.connect()?;
+    /// let tx = con.begin(Access::ReadWrite, Isolation::Snapshot)?;
+    /// tx.insert_values("Note", &[("text", "hello".into())])?;
+    /// let committed = tx.commit()?;
+    /// assert_eq!(db.visible_index(), committed.index);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[inline]
+    pub fn begin(
+        &mut self,
+        access: Access,
+        isolation: Isolation,
+    ) -> Result<Transaction<'_>, BeginError> {
+        self.engine.begin(access, isolation)
     }
 
     /// Runs this node's part of the cluster in the calling thread. Blocks until the node's end:
@@ -86,9 +156,7 @@ impl Connection {
     /// A database alone runs the procedure in the calling thread.
     ///
     /// ```
-    /// use quorate_cluster::{CallOptions, Database, Options};
-    /// use quorate_engine::Error;
-    /// use quorate_schema::{Dictionary, Value};
+    /// use quorate::{CallOptions, Database, Dictionary, Error, Options, Value};
     ///
     /// let ddl = "declare database demo; class Line { string text; unsigned<8> at_ms; list; };";
     /// let db = Database::open("demo", Dictionary::parse(ddl)?, Options::default())?;
@@ -176,6 +244,8 @@ impl Connection {
     }
 }
 
+// See the `Deref` of `Database`.
+#[doc(hidden)]
 impl Deref for Connection {
     type Target = quorate_engine::Connection;
 
@@ -184,6 +254,7 @@ impl Deref for Connection {
     }
 }
 
+#[doc(hidden)]
 impl DerefMut for Connection {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.engine

@@ -1,14 +1,18 @@
 //! The public [`Database`]: alone, as a node of a cluster, or as a guest.
 //!
 //! A [`Database`] is an engine's database plus, with [`ClusterParams`](crate::ClusterParams), a
-//! node that keeps it equal to the other copies. All methods for data belong to the engine and are
-//! reached through `Deref`; only the methods that concern the cluster are here.
+//! node that keeps it equal to the other copies. `data` passes the methods for data on to the
+//! engine; the other files have those that concern the cluster or the disk.
+
+// The documentation lists methods in the order of their modules, so the most used come first.
+mod open;
+
+mod data;
 
 mod backup;
 mod cluster;
 mod connection;
 mod node;
-mod open;
 mod route;
 mod schema_change;
 mod stopped;
@@ -44,15 +48,32 @@ pub use stopped::StoppedNode;
 /// dropped, its sockets close without notice to the other nodes; to leave in order, call
 /// [`Connection::stop`] or [`Connection::detach`].
 ///
-/// Transactions, statistics and checks are the [engine's](quorate_engine::Database).
+/// [`open`](Self::open) makes one. [`transact`](Self::transact) changes data; for more control,
+/// [`connect`](Self::connect) and [`begin`](Connection::begin) a [`Transaction`].
 ///
 /// ```
-/// use quorate_cluster::{Database, Options};
-/// use quorate_schema::Dictionary;
+/// use quorate::{Access, Class, Database, Dictionary, Isolation, Options};
 ///
-/// let dictionary = Dictionary::parse("declare database demo; class A { unsigned<4> x; list; };")?;
-/// let db = Database::open("demo", dictionary, Options::default())?;
-/// assert_eq!(db.visible_index().0, 0);
+/// #[derive(Class)]
+/// #[class(index(unique, hash(icao)), index(tree(elevation)))]
+/// struct Airport {
+///     icao: String,
+///     elevation: i32,
+/// }
+///
+/// let dictionary = Dictionary::builder("air").class::<Airport>().build()?;
+/// let db = Database::open("air", dictionary, Options::default())?;
+/// db.transact(Isolation::Serializable, |tx| {
+///     tx.insert(&Airport { icao: "LOWW".into(), elevation: 600 })?;
+///     tx.insert(&Airport { icao: "LOWI".into(), elevation: 1906 })
+/// })?;
+///
+/// let mut con = db.connect()?;
+/// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
+/// let (handle, innsbruck) = tx.find::<Airport>("by_icao", &["LOWI".into()])?.ok_or("missing")?;
+/// assert_eq!(innsbruck.elevation, 1906);
+/// let highest = tx.cursor("Airport", "by_elevation")?.last().map(|(handle, _)| handle);
+/// assert_eq!(highest, Some(handle));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
@@ -156,10 +177,10 @@ impl Database {
     /// depends on another, start it only after the other is answered.
     ///
     /// ```
-    /// # use quorate_cluster::{CallOptions, Database, Options};
-    /// # let ddl = "declare database demo; class A { unsigned<4> x; list; };";
-    /// # let dictionary = quorate_schema::Dictionary::parse(ddl)?;
-    /// # let db = Database::open("demo", dictionary, Options::default())?;
+    /// use quorate::{CallOptions, Database, Dictionary, Options};
+    ///
+    /// let dictionary = Dictionary::parse("declare database demo;")?;
+    /// let db = Database::open("demo", dictionary, Options::default())?;
     /// db.register_in("quick", "echo", |_, args, _| Ok(args.to_vec()));
     /// let handle = db.call_async("echo", b"hello", CallOptions::default());
     /// assert_eq!(handle.wait()?.bytes, b"hello"); // or handle.await
@@ -272,6 +293,8 @@ impl Database {
     }
 }
 
+// Released programs and the crates beside this one reach the engine's other methods this way.
+#[doc(hidden)]
 impl Deref for Database {
     type Target = quorate_engine::Database;
 

@@ -51,8 +51,7 @@ impl Options {
     /// The same options, with the data kept on disk.
     ///
     /// ```
-    /// use quorate_cluster::{Database, Durability, Options};
-    /// use quorate_schema::Dictionary;
+    /// use quorate::{Database, Dictionary, Durability, Options};
     ///
     /// # let folder = std::env::temp_dir().join(format!("quorate-doc-{}", std::process::id()));
     /// let ddl = "declare database kept; class A { unsigned<4> x; list; };";

@@ -29,7 +29,7 @@ impl Database {
     /// Changes the schema `from` into `to` for all connections and nodes, and returns the log index
     /// of the change once it is stored and visible here.
     ///
-    /// `from` is [`dictionary`](quorate_engine::Database::dictionary) as the caller saw it. `to`
+    /// `from` is [`dictionary`](Database::dictionary) as the caller saw it. The new schema `to`
     /// may add classes, fields and indexes, leave out indexes, and `drop` classes and fields: see
     /// [`Dictionary::diff`]. The change stays when programs open the database with their own
     /// schemas. On disk and in a cluster it cannot remove the parts of those schemas.
@@ -39,8 +39,7 @@ impl Database {
     /// write.
     ///
     /// ```
-    /// use quorate_cluster::{Database, Options};
-    /// use quorate_schema::Dictionary;
+    /// use quorate::{Database, Dictionary, Options};
     ///
     /// let empty = Dictionary::parse("declare database d;")?;
     /// let db = Database::open("d", empty, Options::default())?;

@@ -19,7 +19,7 @@ impl Database {
     /// [`Connection::fresh`](crate::Connection::fresh) waits for newer data.
     ///
     /// ```no_run
-    /// use quorate_cluster::{Database, GuestOptions};
+    /// use quorate::{Database, GuestOptions};
     ///
     /// let db = Database::visit("127.0.0.1:7000", GuestOptions::default().with_read_only(true))?;
     /// println!("{}", db.dictionary().to_ddl());

@@ -93,6 +93,7 @@ impl CallContext<'_> {
 
     /// Counts the time limit from now. A binding calls this once it has its interpreter, so that
     /// the wait for it does not count against the procedure.
+    #[doc(hidden)]
     pub fn restart_limit(&self) {
         self.began.set((self.elapsed)());
     }

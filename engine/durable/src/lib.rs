@@ -128,6 +128,7 @@ impl Durability {
     }
 
     /// The log's parameters, with a file length that suits `checkpoint_bytes`.
+    #[doc(hidden)]
     pub fn log_params(&self) -> Params {
         let file_bytes = (self.checkpoint_bytes / 4).clamp(1 << 16, 64 << 20);
         Params {

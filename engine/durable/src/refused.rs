@@ -26,6 +26,7 @@ struct InUse {
 
 impl DurableError {
     /// For `map_err`, where a folder of the database in `home` cannot be used.
+    #[doc(hidden)]
     pub fn of_folder(home: &Path, part: &str) -> impl Fn(io::Error) -> DurableError {
         let path = if part.is_empty() { home.to_owned() } else { home.join(part) };
         move |error| {
@@ -47,6 +48,7 @@ impl DurableError {
     }
 
     /// Adds the folder's path to a disk error, so that the user can find it.
+    #[doc(hidden)]
     #[must_use]
     pub fn in_folder(self, folder: &Path) -> DurableError {
         let named = |error: &io::Error| {

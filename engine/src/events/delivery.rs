@@ -231,7 +231,7 @@ impl Delivery {
 }
 
 /// An observer: while it lives, its callback is called. See
-/// [`Database::observe`](crate::Database::observe).
+/// [`Database::observe`](struct.Database.html#method.observe).
 ///
 /// Dropping it ends the calls without waiting: a call in progress runs to its end.
 #[must_use = "dropping it ends the calls"]
@@ -281,7 +281,7 @@ pub struct ObserverPanicked {
     pub message: String,
 }
 
-/// Why [`Database::wait_delivered`](crate::Database::wait_delivered) gave up.
+/// Why [`Database::wait_delivered`](struct.Database.html#method.wait_delivered) gave up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DeliveryError {

@@ -7,14 +7,16 @@ use super::queue::Limits;
 use crate::Error;
 use crate::names::nearest;
 
-/// Selects the changes that [`Database::subscribe`](crate::Database::subscribe) and
-/// [`Database::observe`](crate::Database::observe) deliver, and limits how many may wait.
+/// Selects the changes that [`Database::subscribe`](struct.Database.html#method.subscribe) and
+/// [`Database::observe`](struct.Database.html#method.observe) deliver, and limits how many may
+/// wait.
 ///
 /// A class without a kind of change selects all its changes. Each method that names a kind of
 /// change adds it to the class named last.
 ///
 /// ```
-/// use quorate_engine::Interest;
+/// # use quorate_engine as quorate;
+/// use quorate::Interest;
 ///
 /// let movers = Interest::class("Airport").inserts().updates_of(&["latitude", "longitude"]);
 /// let both = movers.and(Interest::class("Runway")).max_events(1_000);

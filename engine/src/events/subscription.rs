@@ -47,7 +47,7 @@ impl Drop for Source {
 }
 
 /// The changes that a subscriber asked for, in order. See
-/// [`Database::subscribe`](crate::Database::subscribe).
+/// [`Database::subscribe`](struct.Database.html#method.subscribe).
 ///
 /// As an iterator it blocks for the next event, and ends when the database is closed or dropped and
 /// all events were taken.

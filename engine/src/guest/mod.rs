@@ -45,8 +45,7 @@ impl Chosen {
 }
 
 impl Database {
-    /// The replicated classes that a guest chose. `None` if the database holds all classes of its
-    /// dictionary.
+    /// Documented as `quorate::Database::chosen_classes`.
     pub fn chosen_classes(&self) -> Option<&[String]> {
         self.shared.chosen.0.get().map(Vec::as_slice)
     }

@@ -101,10 +101,11 @@ impl<'c> Transaction<'c> {
     /// other. The numbers of a transaction that is rolled back may be given out again.
     ///
     /// ```
-    /// # use quorate_engine::{Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::{Dictionary, Value};
-    /// # let ddl = "declare database d; class Team { autoid; }; class Person { uint8 team; };";
-    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
+    /// # mod quorate { pub use {quorate_engine::*, quorate_schema::*}; }
+    /// use quorate::{Database, DatabaseParams, Dictionary, Isolation, Value};
+    ///
+    /// let ddl = "declare database d; class Team { autoid; }; class Person { uint8 team; };";
+    /// let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
     /// db.transact(Isolation::Snapshot, |tx| {
     ///     let team = tx.autoid(tx.insert_values("Team", &[])?)?;
     ///     assert_eq!(team, Some(1));

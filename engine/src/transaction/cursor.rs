@@ -40,20 +40,17 @@ use crate::{Error, Handle, Lookup, keys};
 /// records too. In that case collect the handles first:
 ///
 /// ```
-/// # use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation};
-/// # use quorate_schema::{Dictionary, Value};
-/// # let ddl = "declare database d; class N { unsigned<4> n; tree<n> by_n; };";
-/// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
-/// # let mut con = db.connect()?;
-/// # let tx = con.begin(Access::ReadWrite, Isolation::Snapshot)?;
-/// # (0..3_u32).try_for_each(|n| tx.insert_values("N", &[("n", n.into())]).map(drop))?;
-/// let all: Vec<Handle> = tx.cursor("N", "by_n")?.rows().map(|(handle, _)| handle).collect();
+#[doc = include_str!("../example.txt")]
+/// use quorate::{Access, Handle, Isolation};
+///
+/// let tx = con.begin(Access::ReadWrite, Isolation::Snapshot)?;
+/// let rows = tx.cursor("Airport", "by_elevation")?.rows();
+/// let all: Vec<Handle> = rows.map(|(handle, _)| handle).collect();
 /// for handle in all {
-///     let Some(record) = tx.record(handle)? else { continue }; // the loop has deleted it
-///     let Value::Unsigned(n) = record.value("n")? else { continue };
-///     tx.insert_values("N", &[("n", Value::Unsigned(n + 10))])?;
+///     let Some(old) = tx.get::<Airport>(handle)? else { continue }; // the loop has deleted it
+///     tx.insert(&Airport { icao: old.icao + "2", elevation: old.elevation + 10 })?;
 /// }
-/// # assert_eq!(tx.scan("N")?.count(), 6);
+/// assert_eq!(tx.scan("Airport")?.count(), 4);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone)]
@@ -105,6 +102,20 @@ impl Transaction<'_> {
     /// A hash index has no order. A cursor on it meets all records of the class as
     /// [`Transaction::scan`] does. After [`Cursor::prefix`] with a value for each part, it meets
     /// the records with that key, in order of their places. It has no ranges and cannot seek.
+    ///
+    /// ```
+    #[doc = include_str!("../example.txt")]
+    /// use std::ops::Bound;
+    /// use quorate::{Access, Isolation};
+    ///
+    /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
+    /// let all = tx.cursor("Airport", "by_elevation")?;
+    /// let high = all.range(Bound::Included(&[1000.into()]), Bound::Unbounded)?;
+    /// for (_handle, record) in high.rows() {
+    ///     assert_eq!(record.to::<Airport>()?.icao, "LOWI");
+    /// }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn cursor(&self, class: &str, index: &str) -> Result<Cursor<'_>, Error> {
         let class = self.class(class)?;
         let index = self.index(class, index)?;
@@ -301,20 +312,16 @@ impl<'t> Cursor<'t> {
     /// record is gone: the next step continues the same pass from there.
     ///
     /// ```
-    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::{Dictionary, Value};
-    /// # let ddl = "declare database d; class N { unsigned<4> n; tree<n> by_n; };";
-    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
-    /// # let mut con = db.connect()?;
-    /// # let tx = con.begin(Access::ReadWrite, Isolation::Snapshot)?;
-    /// # for n in 0..3 {
-    /// #     tx.insert_values("N", &[("n", Value::Unsigned(n))])?;
-    /// # }
-    /// let mut cursor = tx.cursor("N", "by_n")?;
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::{Access, Isolation};
+    ///
+    /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
+    /// let mut cursor = tx.cursor("Airport", "by_elevation")?;
     /// cursor.next();
     /// let after_the_first = cursor.position();
-    /// let mut again = tx.cursor("N", "by_n")?.at(&after_the_first);
-    /// assert_eq!(again.next().map(|(_, record)| record.value("n").ok()), Some(Some(1u32.into())));
+    /// let mut again = tx.cursor("Airport", "by_elevation")?.at(&after_the_first);
+    /// let (_, second) = again.next().ok_or("missing")?;
+    /// assert_eq!(second.value("icao")?, "LOWI".into());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     #[must_use]

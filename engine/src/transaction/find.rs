@@ -43,17 +43,13 @@ impl<'c> Transaction<'c> {
     /// record.
     ///
     /// ```
-    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::{Dictionary, Value};
-    /// # let airport = "class Airport { string icao; unique hash<icao> by_icao; };";
-    /// # let ddl = format!("declare database air; {airport}");
-    /// # let dictionary = Dictionary::parse(&ddl)?;
-    /// # let db = Database::open("air", dictionary, DatabaseParams::default())?;
-    /// # let mut con = db.connect()?;
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::{Access, Isolation, Value};
+    ///
     /// let by_icao = db.lookup("Airport", "by_icao")?; // once
     /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
-    /// assert!(tx.look_up(&by_icao, &[Value::Text("LOWW".into())])?.is_none());
-    /// assert!(tx.look_up_by(&by_icao, "LOWW")?.is_none()); // the same without a `String`
+    /// assert!(tx.look_up(&by_icao, &[Value::Text("LOWW".into())])?.is_some());
+    /// assert!(tx.look_up_by(&by_icao, "LOWW")?.is_some()); // the same without a `String`
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///

@@ -65,7 +65,6 @@ use crate::clock::Age;
 use crate::database::Shared;
 use crate::dictionaries::Known;
 use crate::lookup::unknown_index;
-use crate::names::nearest;
 use crate::open_writers::OpenWriter;
 use crate::store::{HeldSnapshot, PausedSnapshot, Root, Snapshot};
 use crate::write_set::Kind;
@@ -77,9 +76,27 @@ use overlay::Writes;
 /// It reads the state that was visible when it began, with its own writes in it. An operation that
 /// fails changes nothing, and the transaction goes on.
 ///
-/// Records are accessed by name and [`Value`](quorate_schema::Value) (`insert_values`,
-/// `update_fields`, `record`, `find_record`), or as Rust types that derive
-/// [`Class`](quorate_schema::Class) (`insert`, `update`, `get`, `find`); cursors walk any index.
+/// Records are accessed as Rust types that derive [`Class`](quorate_schema::Class)
+/// ([`insert`](Self::insert), [`update`](Self::update), [`get`](Self::get), [`find`](Self::find)),
+/// or by name and [`Value`](quorate_schema::Value) ([`insert_values`](Self::insert_values),
+/// [`update_fields`](Self::update_fields), [`record`](Self::record),
+/// [`find_record`](Self::find_record)). A [`cursor`](Self::cursor) walks any index.
+///
+/// The examples go on from that of [`Database`](struct.Database.html): `db` has two airports, and
+/// `con` is a connection to it.
+///
+/// ```
+#[doc = include_str!("../example.txt")]
+/// use quorate::Isolation;
+///
+/// db.transact(Isolation::Serializable, |tx| {
+///     let graz = tx.insert(&Airport { icao: "LOWG".into(), elevation: 1100 })?;
+///     tx.update_fields(graz, &[("elevation", 1115.into())])?;
+///     assert_eq!(tx.get::<Airport>(graz)?.map(|graz| graz.elevation), Some(1115));
+///     tx.delete(graz)
+/// })?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Transaction<'c> {
     shared: &'c Arc<Shared>,
     /// The dictionary of the snapshot.
@@ -205,6 +222,7 @@ impl<'c> Transaction<'c> {
 
     /// From now on writes of local classes are refused with [`Error::MixedTransaction`], even as
     /// the transaction's first write.
+    #[doc(hidden)]
     pub fn write_replicated_only(&self) {
         self.state.borrow_mut().overlay.only = Some(Kind::Replicated);
     }
@@ -214,14 +232,7 @@ impl<'c> Transaction<'c> {
 
     fn class(&self, name: &str) -> Result<&'c ClassDef, Error> {
         self.expect_snapshot()?;
-        let dictionary = self.dictionary();
-        let class = dictionary.class_by_name(name).ok_or_else(|| {
-            let known = dictionary.classes().iter().map(|class| class.name.as_str());
-            let hint = nearest(name, known).map(str::to_owned);
-            Error::UnknownClass { name: name.to_owned(), hint }
-        })?;
-        self.shared.chosen.expect(class)?;
-        Ok(class)
+        self.shared.class_named(self.dictionary(), name)
     }
 
     fn index(&self, class: &'c ClassDef, name: &str) -> Result<&'c IndexDef, Error> {

@@ -13,16 +13,14 @@ impl Transaction<'_> {
     /// it has resumed panics.
     ///
     /// ```
-    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-    /// # let ddl = "declare database d; class A { int8 k; };";
-    /// # let dictionary = quorate_schema::Dictionary::parse(ddl)?;
-    /// # let db = Database::open("d", dictionary, DatabaseParams::default())?;
-    /// # let mut con = db.connect()?;
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::{Access, Isolation};
+    ///
     /// let mut tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
     /// tx.pause();
     /// // Much later:
     /// tx.resume()?;
-    /// assert_eq!(tx.scan("A")?.count(), 0);
+    /// assert_eq!(tx.scan("Airport")?.count(), 2);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     #[inline]

@@ -28,12 +28,14 @@ impl<'c> Transaction<'c> {
 
     /// Separates earlier from later inserts of this transaction: the provisional handles of later
     /// inserts have at least this `id`.
+    #[doc(hidden)]
     pub fn next_id(&self) -> u64 {
         self.state.borrow().overlay.next_number
     }
 
     /// True if this transaction has written to the record. So a program that held a copy of it from
     /// before can tell whether another transaction changed it since.
+    #[doc(hidden)]
     pub fn has_written(&self, handle: Handle) -> bool {
         let changed = &self.state.borrow().overlay.changed;
         handle.is_provisional() || changed.contains_key(&(handle.class, handle.id))

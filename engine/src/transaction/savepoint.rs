@@ -30,16 +30,15 @@ impl Transaction<'_> {
     /// [`Transaction::rollback_to`] does. The error or the panic is passed on. Attempts nest.
     ///
     /// ```
-    /// # use quorate_engine::{Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::Dictionary;
-    /// # let ddl = "declare database d; class Seat { string name; unique hash<name> by_name; };";
-    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::Isolation;
+    ///
     /// db.transact(Isolation::Serializable, |tx| {
-    ///     let book = |name: &str| tx.insert_values("Seat", &[("name", name.into())]);
-    ///     book("1B")?;
-    ///     let pair = tx.attempt(|| book("1A").and_then(|_| book("1B")));
+    ///     let add = |icao: &str| tx.insert_values("Airport", &[("icao", icao.into())]);
+    ///     add("LOWG")?;
+    ///     let pair = tx.attempt(|| add("LOWL").and_then(|_| add("LOWG")));
     ///     assert!(pair.is_err());
-    ///     assert_eq!(tx.scan("Seat")?.count(), 1); // 1A is free again
+    ///     assert_eq!(tx.scan("Airport")?.count(), 3); // LOWL is undone
     ///     Ok(())
     /// })?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())

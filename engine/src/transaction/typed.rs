@@ -11,6 +11,17 @@ impl<'c> Transaction<'c> {
     /// An `autoid` field must be 0 or `None`. The class may have more fields than the type, if each
     /// of them has a default or may be null: the dictionary of a cluster can be newer than the
     /// program.
+    ///
+    /// ```
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::Isolation;
+    ///
+    /// let graz = Airport { icao: "LOWG".into(), elevation: 1115 };
+    /// let (handle, commit) = con.transact_committed(Isolation::Snapshot, |tx| tx.insert(&graz))?;
+    /// let permanent = commit.resolve(handle); // for later transactions
+    /// assert!(permanent.is_some_and(|handle| !handle.is_provisional()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn insert<T: Class>(&self, record: &T) -> Result<Handle, Error> {
         let class = self.class(T::NAME)?;
         let values = record.to_values_for(class, self.dictionary());
@@ -33,6 +44,20 @@ impl<'c> Transaction<'c> {
     /// as [`Transaction::update_fields`], and [`Error::WrongClass`].
     ///
     /// An `autoid` field must be as it was, or 0 or `None`.
+    ///
+    /// ```
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::Isolation;
+    ///
+    /// db.transact(Isolation::Snapshot, |tx| {
+    ///     if let Some((handle, mut vienna)) = tx.find::<Airport>("by_icao", &["LOWW".into()])? {
+    ///         vienna.elevation += 1;
+    ///         tx.update(handle, &vienna)?;
+    ///     }
+    ///     Ok(())
+    /// })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn update<T: Class>(&self, handle: Handle, record: &T) -> Result<(), Error> {
         let class = self.class_of_type::<T>()?;
         self.expect_class(class, handle)?;
@@ -57,6 +82,16 @@ impl<'c> Transaction<'c> {
 
     /// The first record with exactly this key in an index of the class: see
     /// [`Transaction::find_record`].
+    ///
+    /// ```
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::{Access, Isolation};
+    ///
+    /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
+    /// let found = tx.find::<Airport>("by_icao", &["LOWW".into()])?;
+    /// assert_eq!(found.map(|(_handle, vienna)| vienna.elevation), Some(600));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn find<T: Class>(
         &self,
         index: &str,

@@ -49,16 +49,15 @@ impl<'c> Transaction<'c> {
     /// last change, so records can exchange them. All changes are made, or none.
     ///
     /// ```
-    /// # use quorate_engine::{Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::Dictionary;
-    /// # let ddl = "declare database d; class Seat { string name; unique hash<name> by_name; };";
-    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
+    #[doc = include_str!("../example.txt")]
+    /// use quorate::Isolation;
+    ///
     /// db.transact(Isolation::Snapshot, |tx| {
-    ///     let name = |name: &str| [("name", name.into())];
-    ///     let aisle = tx.insert_values("Seat", &name("1C"))?;
-    ///     let window = tx.insert_values("Seat", &name("1A"))?;
-    ///     assert!(tx.update_fields(aisle, &name("1A")).is_err());
-    ///     tx.update_together(&[(aisle, name("1A")), (window, name("1C"))])
+    ///     let icao = |icao: &str| [("icao", icao.into())];
+    ///     let graz = tx.insert_values("Airport", &icao("LOWL"))?;
+    ///     let linz = tx.insert_values("Airport", &icao("LOWG"))?;
+    ///     assert!(tx.update_fields(graz, &icao("LOWG")).is_err());
+    ///     tx.update_together(&[(graz, icao("LOWG")), (linz, icao("LOWL"))])
     /// })?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```

@@ -92,6 +92,7 @@ impl<'r> Backup<'r> {
     /// # Errors
     ///
     /// [`RestoreError`]; the database may then hold a part of the backup, and must be discarded.
+    #[doc(hidden)]
     pub fn load(mut self, applier: &Applier) -> Result<Index, RestoreError> {
         let (first, last) = (self.info.index, self.last());
         let wanted = self.up_to.unwrap_or(last);

@@ -124,6 +124,7 @@ pub fn examine(folder: &Path) -> Result<Examination, DoctorError> {
 /// # Errors
 ///
 /// As [`examine`].
+#[doc(hidden)]
 pub fn examine_on(disks: &Disks) -> Result<Examination, DoctorError> {
     Ok(Survey::of(disks)?.examination())
 }

@@ -70,6 +70,7 @@ pub fn salvage(folder: &Path) -> Result<Salvaged, DoctorError> {
 /// # Errors
 ///
 /// As [`salvage`].
+#[doc(hidden)]
 pub fn salvage_on(disks: &Disks, new: Arc<dyn Disk>) -> Result<Salvaged, DoctorError> {
     save(&Survey::of(disks)?, disks, new)
 }

@@ -21,20 +21,17 @@ impl<'t> Cursor<'t> {
     /// see [`Cursor`].
     ///
     /// ```
-    /// # use std::ops::ControlFlow;
-    /// # use quorate_engine::{Access, Database, DatabaseParams, Isolation};
-    /// # use quorate_schema::{Dictionary, FieldId};
-    /// # let ddl = "declare database d; class N { unsigned<4> n; tree<n> by_n; };";
-    /// # let db = Database::open("d", Dictionary::parse(ddl)?, DatabaseParams::default())?;
-    /// # let mut con = db.connect()?;
-    /// # let tx = con.begin(Access::ReadWrite, Isolation::Snapshot)?;
-    /// # (0..9_u32).try_for_each(|n| tx.insert_values("N", &[("n", n.into())]).map(drop))?;
+    #[doc = include_str!("../../example.txt")]
+    /// use std::ops::ControlFlow;
+    /// use quorate::{Access, Isolation, schema::FieldId};
+    ///
+    /// let tx = con.begin(Access::ReadOnly, Isolation::Snapshot)?;
     /// let mut sum = 0;
-    /// let last = tx.cursor("N", "by_n")?.each(|handle, record| {
-    ///     sum += record.view().unsigned(FieldId(0)).unwrap_or(0);
-    ///     if sum < 10 { ControlFlow::Continue(()) } else { ControlFlow::Break(handle) }
+    /// let last = tx.cursor("Airport", "by_elevation")?.each(|handle, record| {
+    ///     sum += record.view().signed(FieldId(1)).unwrap_or(0);
+    ///     if sum < 500 { ControlFlow::Continue(()) } else { ControlFlow::Break(handle) }
     /// });
-    /// assert!(last.is_break() && sum == 10);
+    /// assert!(last.is_break() && sum == 600);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     #[inline]
