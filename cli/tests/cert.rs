@@ -1,22 +1,20 @@
 //! `quorate cert`: its certificates serve nodes and operators, and are never overwritten.
 
+mod support;
+
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
-use quorate::{ClusterNodeParams, ClusterParams, Database, Dictionary, Options, TlsParams};
+use quorate::TlsParams;
+use quorate_kit::cluster::params;
+use quorate_kit::command::finish;
+use quorate_kit::{counters, free_addresses};
 
+/// The exit status, and all that the command printed.
 fn run(arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(arguments).stdin(Stdio::null());
-    for variable in ["NODE", "JSON", "TIMEOUT", "CA", "CERT", "KEY", "DAYS"] {
-        command.env_remove(format!("QUORATE_{variable}"));
-    }
-    let output = command.output().expect("the command runs");
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
+    let (status, stdout, stderr) = support::run(arguments);
+    (status, stdout + &stderr)
 }
 
 fn texts(folder: &Path) -> Vec<(String, Vec<u8>)> {
@@ -53,16 +51,11 @@ fn certificates_serve_a_node_and_its_operator() {
     assert_eq!(texts(&certs), made);
 
     let file = |name: &str| certs.join(name).to_str().expect("text").to_owned();
-    let addr = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-    let addr = addr.expect("a free port").to_string();
+    let addresses = free_addresses(1);
     let tls = TlsParams::new(file("node-0.pem"), file("node-0.key"), file("ca.pem"));
-    let params = ClusterParams::new(0, vec![ClusterNodeParams::new(&addr)]).with_tls(tls);
-    let text = "declare database test; class A { unsigned<4> x; list; };";
-    let dictionary = Dictionary::parse(text).expect("a good schema");
-    let db = Database::open("test", dictionary, Options::from(params)).expect("it opens");
-    let listener = db.spawn_listener().expect("it listens");
+    let node = counters::open(params(&addresses, &[1], 0).with_tls(tls)).expect("it opens");
     let (ca, cert, key) = (file("ca.pem"), file("operator.pem"), file("operator.key"));
-    let ask = ["status", "--node", &addr, "--ca", &ca, "--cert", &cert, "--key", &key];
+    let ask = ["status", "--node", &addresses[0], "--ca", &ca, "--cert", &cert, "--key", &key];
     let (status, text) = run(&ask);
     assert!(status == Some(0) && text.contains("ready to commit"), "{text}");
     assert_eq!(run(&ask[..3]).0, Some(1), "without a certificate");
@@ -71,12 +64,10 @@ fn certificates_serve_a_node_and_its_operator() {
     // The variable may hold the key itself, which is used but never printed.
     let key = fs::read_to_string(&key).expect("a key");
     for (arguments, status) in [(&ask[..7], 0), (&["status", "--help"], 0), (&ask[..1], 2)] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let output = command.args(arguments).env("QUORATE_KEY", &key).output().expect("it runs");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(status), "{text}");
+        let (code, stdout, stderr) = finish(support::quorate(arguments).env("QUORATE_KEY", &key));
+        let text = stdout + &stderr;
+        assert_eq!(code, Some(status), "{text}");
         assert!(!key.lines().any(|line| text.contains(line)), "{text}");
     }
-    drop(db);
-    let _ = listener.join();
+    node.kill();
 }

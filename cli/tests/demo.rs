@@ -1,44 +1,25 @@
 //! The `quorate` command from outside: its output, its exit status, and that it leaves no process
 //! behind.
 
-mod described;
+mod support;
 
 use std::io::Read as _;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Child, Command, ExitStatus};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use described::assert_described;
+use quorate_kit::poll;
 use serde_json::Value;
+use support::{assert_described, quorate, run};
 
 /// How long anything here may take before it counts as hanging.
 const LIMIT: Duration = Duration::from_secs(150);
 
-const STEP: Duration = Duration::from_millis(20);
-
-fn quorate(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    for variable in ["NODES", "SECONDS", "KILL", "STAY", "JSON", "QUIET"] {
-        command.env_remove(format!("QUORATE_DEMO_{variable}"));
-    }
-    command
-}
-
-fn output(arguments: &[&str]) -> Output {
-    quorate(arguments).output().expect("the command runs")
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
 /// Runs the demo and returns its JSON object, after the checks that hold for every run.
 fn demo(arguments: &[&str]) -> Value {
-    let output = output(&[&["demo", "--json"], arguments].concat());
-    let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
-    assert!(output.status.success(), "{arguments:?}: {}\n{stdout}\n{stderr}", output.status);
+    let (code, stdout, stderr) = run(&[&["demo", "--json"], arguments].concat());
+    assert_eq!(code, Some(0), "{arguments:?}:\n{stdout}\n{stderr}");
     assert_eq!(stderr, "", "with --json nothing else is printed");
     let summary: Value = serde_json::from_str(&stdout).expect("one JSON object");
     assert_described(&["demo"], &summary);
@@ -95,10 +76,9 @@ fn one_and_two_nodes_say_why_no_node_is_killed() {
 
 #[test]
 fn the_tables_are_for_people() {
-    let output = output(&["demo", "--nodes", "1", "--seconds", "1", "--quiet"]);
-    let stdout = text(&output.stdout);
-    assert!(output.status.success(), "{stdout}");
-    assert_eq!(text(&output.stderr), "", "quiet");
+    let (code, stdout, stderr) = run(&["demo", "--nodes", "1", "--seconds", "1", "--quiet"]);
+    assert_eq!(code, Some(0), "{stdout}");
+    assert_eq!(stderr, "", "quiet");
     assert!(stdout.contains("commits/s") && stdout.contains("checks held"), "{stdout}");
 }
 
@@ -127,20 +107,19 @@ fn wrong_arguments_are_refused_with_status_2() {
         &[],
     ];
     for arguments in wrong {
-        let output = output(arguments);
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}");
-        assert!(text(&output.stderr).contains("--help"), "{arguments:?}");
+        let (code, _, stderr) = run(arguments);
+        assert_eq!(code, Some(2), "{arguments:?}");
+        assert!(stderr.contains("--help"), "{arguments:?}");
     }
 }
 
 #[test]
 fn version_and_help_go_to_standard_output() {
-    let version = output(&["--version"]);
-    assert_eq!(text(&version.stdout), format!("quorate {}\n", env!("CARGO_PKG_VERSION")));
+    let (_, version, _) = run(&["--version"]);
+    assert_eq!(version, format!("quorate {}\n", env!("CARGO_PKG_VERSION")));
     for arguments in [&["--help"][..], &["demo", "--help"]] {
-        let help = output(arguments);
-        assert!(help.status.success());
-        let help = text(&help.stdout);
+        let (code, help, _) = run(arguments);
+        assert_eq!(code, Some(0));
         assert!(help.contains("demo") && !help.contains("internal-node"));
     }
 }
@@ -159,25 +138,15 @@ mod endings {
         fn start() -> Self {
             let demo = quorate(&["demo", "--seconds", "30", "--json"]).spawn().expect("runs");
             let mut running = Self { demo, nodes: Vec::new() };
-            let start = Instant::now();
-            while running.nodes.len() < 3 {
-                assert!(start.elapsed() < LIMIT, "no nodes were started");
-                sleep(STEP);
-                running.nodes = children(running.demo.id());
-            }
+            let all = || Some(children(running.demo.id())).filter(|nodes| nodes.len() >= 3);
+            running.nodes = poll(LIMIT, all).expect("the nodes start");
             sleep(Duration::from_secs(1)); // any phase will do
             running
         }
 
         fn wait(&mut self) -> ExitStatus {
-            let start = Instant::now();
-            loop {
-                if let Some(status) = self.demo.try_wait().expect("a child can be waited for") {
-                    return status;
-                }
-                assert!(start.elapsed() < LIMIT, "the demo hangs");
-                sleep(STEP);
-            }
+            poll(LIMIT, || self.demo.try_wait().expect("a child can be waited for"))
+                .expect("the demo ends")
         }
 
         /// The summary that the demo printed, once it has ended.
@@ -230,11 +199,9 @@ mod endings {
     }
 
     fn assert_all_end(nodes: &[u32]) {
-        let start = Instant::now();
-        while nodes.iter().any(|node| runs(*node)) {
-            assert!(start.elapsed() < Duration::from_secs(20), "left behind: {nodes:?}");
-            sleep(STEP);
-        }
+        let ended =
+            poll(Duration::from_secs(20), || (!nodes.iter().any(|node| runs(*node))).then_some(()));
+        assert!(ended.is_some(), "left behind: {nodes:?}");
     }
 
     #[test]

@@ -1,32 +1,20 @@
 //! `quorate doctor` and `quorate backup`: their output, exit status and files.
 
-mod described;
+mod support;
 
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use described::assert_described;
-use quorate::{
-    ClusterNodeParams, ClusterParams, Database, Dictionary, Durability, Isolation, Options,
-    Value as Data,
-};
+use quorate::{Database, Dictionary, Durability, Isolation, Options, Value as Data};
+use quorate_kit::cluster::{Node, params};
 use quorate_kit::doubles::overwrite_state;
+use quorate_kit::free_addresses;
 use serde_json::Value;
+use support::{assert_described, run};
 
 const DDL: &str = "declare database kept; class A { unsigned<4> x; unique tree<x> by_x; };";
-
-fn quorate(arguments: &[&str]) -> (Option<i32>, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    for variable in ["SALVAGE", "JSON", "MEMORY", "SINCE", "INTO", "TO"] {
-        command.env_remove(format!("QUORATE_{variable}"));
-    }
-    let output = command.args(arguments).stdin(Stdio::null()).output().expect("the command runs");
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("it is text");
-    (output.status.code(), text(output.stdout), text(output.stderr))
-}
 
 fn open(folder: &Path) -> Database {
     let dictionary = Dictionary::parse(DDL).expect("a good schema");
@@ -59,36 +47,36 @@ fn save_verify_and_restore(backup: &str) {
     let place = tempfile::tempdir().expect("a folder");
     let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();
     let [database, full, more, copy] = ["db", "full", "more", "copy"].map(path);
-    let (code, _, error) = quorate(&[backup, "save", &database, &full]);
+    let (code, _, error) = run(&[backup, "save", &database, &full]);
     assert!(code == Some(1) && error.contains("no database"), "{error}");
     assert!(!Path::new(&database).exists() && !Path::new(&full).exists());
 
     fill(database.as_ref(), 0..20);
     let save = [backup, "save", &database, &full];
-    let (code, said, error) = quorate(&save);
+    let (code, said, error) = run(&save);
     assert!(code == Some(0) && said.contains("up to transaction 20"), "{said}{error}");
-    let (code, _, error) = quorate(&save);
+    let (code, _, error) = run(&save);
     assert!(code == Some(1) && error.contains("full: File exists"), "{error}");
     fill(database.as_ref(), 20..30);
     let save = [backup, "save", &database, &more, "--since", "20"];
-    assert_eq!(quorate(&save).0, Some(0));
+    assert_eq!(run(&save).0, Some(0));
 
-    let (code, said, _) = quorate(&[backup, "inspect", &more]);
+    let (code, said, _) = run(&[backup, "inspect", &more]);
     assert!(code == Some(0) && said.contains("behind transaction 20"), "{said}");
     assert!(said.contains("unsigned<4> x"), "{said}");
-    assert_eq!(quorate(&[backup, "verify", &full, &more]).0, Some(0));
-    assert_eq!(quorate(&[backup, "verify", &more]).0, Some(0));
+    assert_eq!(run(&[backup, "verify", &full, &more]).0, Some(0));
+    assert_eq!(run(&[backup, "verify", &more]).0, Some(0));
     let restore = [backup, "restore", &full, &more, "--into", &copy, "--to", "25"];
-    let (code, said, error) = quorate(&restore);
+    let (code, said, error) = run(&restore);
     assert!(code == Some(0) && said.contains("at transaction 25"), "{said}{error}");
     assert_eq!(open(copy.as_ref()).statistics().classes[0].records, 25);
-    let (code, _, error) = quorate(&restore);
+    let (code, _, error) = run(&restore);
     assert!(code == Some(1) && error.contains("a database in the folder already"), "{error}");
 
     let mut bytes = fs::read(&full).expect("it is there");
     bytes.pop();
     fs::write(&full, bytes).expect("it is written");
-    let (code, _, error) = quorate(&[backup, "verify", &full]);
+    let (code, _, error) = run(&[backup, "verify", &full]);
     assert!(code == Some(1) && error.contains("before its end mark"), "{error}");
 }
 
@@ -120,25 +108,25 @@ fn only_the_owner_can_read_backups_and_restored_databases() {
 fn the_doctor_reports_the_intact_part_and_saves_it() {
     let place = tempfile::tempdir().expect("a folder");
     let folder = place.path().to_str().expect("it is text");
-    assert_eq!(quorate(&["doctor", folder]).0, Some(1));
+    assert_eq!(run(&["doctor", folder]).0, Some(1));
     fill(place.path(), 0..10);
-    let (code, said, _) = quorate(&["doctor", folder]);
+    let (code, said, _) = run(&["doctor", folder]);
     assert!(code == Some(0) && said.contains("transactions 1 to 10"), "{said}");
     let file = place.path().join("log/00000001.log");
     let mut bytes = fs::read(&file).expect("it is there");
     bytes[6 * 4096 + 100] ^= 1; // each transaction has a block
     fs::write(&file, bytes).expect("it is written");
 
-    let (code, said, _) = quorate(&["doctor", folder]);
+    let (code, said, _) = run(&["doctor", folder]);
     assert!(code == Some(4) && said.contains("transactions 1 to 6, 8 to 10"), "{said}");
     assert!(said.contains("00000001.log is damaged at byte 24576"), "{said}");
-    let (code, said, _) = quorate(&["doctor", folder, "--salvage", "--json"]);
+    let (code, said, _) = run(&["doctor", folder, "--salvage", "--json"]);
     let said: Value = serde_json::from_str(&said).expect("it is JSON");
     assert_described(&["doctor"], &said);
     assert_eq!((code, &said["index"]), (Some(0), &Value::from(6)), "{said}");
     assert_eq!(said["given_up"], serde_json::json!([[8, 10]]));
     assert!(Path::new(said["aside"][0].as_str().expect("a path")).is_dir());
-    assert_eq!(quorate(&["doctor", folder]).0, Some(0));
+    assert_eq!(run(&["doctor", folder]).0, Some(0));
     assert_eq!(open(place.path()).statistics().classes[0].records, 6);
 }
 
@@ -161,7 +149,7 @@ fn commands_that_read_leave_no_trace_in_the_folder() {
     let [database, full, more] = ["db", "full", "more"].map(path);
     fill(database.as_ref(), 0..3);
     let change = "CREATE TABLE t (a INT); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)";
-    assert_eq!(quorate(&["query", "--db", &database, change]).0, Some(0));
+    assert_eq!(run(&["query", "--db", &database, change]).0, Some(0));
     // A copy may lack the files without data.
     fs::remove_file(place.path().join("db/checkpoint-0/lock")).expect("it is there");
     let before = traces(database.as_ref());
@@ -172,7 +160,7 @@ fn commands_that_read_leave_no_trace_in_the_folder() {
         (&["backup", "save", &database, &more, "--since", "5"], "increment"),
         (&["doctor", &database], "all is whole"),
     ] {
-        let (code, said, error) = quorate(command);
+        let (code, said, error) = run(command);
         assert!(code == Some(0) && said.contains(expected), "{command:?}: {said}{error}");
         assert_eq!(traces(database.as_ref()), before, "{command:?}");
     }
@@ -204,25 +192,21 @@ fn the_folder_of_a_node_is_saved_only_if_the_node_was_contradicted() {
     let place = tempfile::tempdir().expect("a folder");
     let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();
     let [node, file, copy] = ["node", "file", "copy"].map(path);
-    let address = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
-    let nodes = vec![ClusterNodeParams::new(address.expect("a free port").to_string())];
-    let options = Options::from(ClusterParams::new(0, nodes)).durable(Durability::sync(&node));
-    let dictionary = Dictionary::parse(DDL).expect("a good schema");
-    let database = Database::open("kept", dictionary, options).expect("it opens");
-    let listener = database.spawn_listener().expect("it listens");
-    let insert = database.transact(Isolation::Snapshot, |transaction| {
+    let options = Options::from(params(&free_addresses(1), &[1], 0));
+    let running =
+        Node::open("kept", DDL, options.durable(Durability::sync(&node))).expect("it opens");
+    let insert = running.db.transact(Isolation::Snapshot, |transaction| {
         transaction.insert_values("A", &[("x", Data::Unsigned(7))])
     });
     insert.expect("it commits");
-    drop(database);
-    let _ = listener.join();
+    running.kill();
     let save = ["backup", "save", &node, &file];
-    let (code, _, error) = quorate(&save);
+    let (code, _, error) = run(&save);
     assert!(code == Some(1) && error.contains("a cluster's node"), "{error}");
 
     overwrite_state(node.as_ref(), ENDING_AT, &[CONTRADICTED]);
-    let (code, said, error) = quorate(&save);
+    let (code, said, error) = run(&save);
     assert!(code == Some(0) && said.contains("full backup"), "{said}{error}");
-    assert_eq!(quorate(&["backup", "restore", &file, "--into", &copy]).0, Some(0));
+    assert_eq!(run(&["backup", "restore", &file, "--into", &copy]).0, Some(0));
     assert_eq!(open(copy.as_ref()).statistics().classes[0].records, 1);
 }

@@ -4,109 +4,38 @@
 
 #[cfg(test)]
 mod data;
-mod described;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod lock;
+mod support;
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
-use std::time::{Duration, Instant};
 
-use described::assert_described;
-use quorate::{
-    ClusterNodeParams, ClusterParams, Database, Dictionary, ListenerHandle, Options, Value as Data,
-};
+use quorate::{ClusterParams, Database, Dictionary, OpenError, Options, Value as Data};
+use quorate_kit::cluster::{Cluster, Node, params};
+use quorate_kit::command::{ended, finish};
+use quorate_kit::{PATIENCE, eventually, free_addresses, side_by_side};
 use serde_json::Value;
+use support::{assert_described, quorate, run};
 
-/// How long anything here may take before it counts as hanging.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DDL: &str = "declare database test; class A { unsigned<4> x; list; };";
 
-fn quorate(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let variables = "NODE JSON TIMEOUT RANK FROM YES CA CERT KEY SECRET SECRET_FILE CHECK WATCH";
-    for variable in variables.split(' ') {
-        command.env_remove(format!("QUORATE_{variable}"));
-    }
-    command.env_remove("COLUMNS");
-    command
+fn open(params: ClusterParams) -> Result<Node, OpenError> {
+    Node::open("test", DDL, params.with_connect(40_000, 50))
 }
 
-fn run(arguments: &[&str]) -> (Option<i32>, String, String) {
-    ended(quorate(arguments).output().expect("the command runs"))
+fn start(count: usize) -> Cluster {
+    Cluster::start_by(&vec![1; count], open)
 }
 
-fn ended(output: Output) -> (Option<i32>, String, String) {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
-}
-
-/// Some nodes of one cluster.
-struct Nodes {
-    addresses: Vec<String>,
-    open: Vec<Option<(Database, ListenerHandle)>>,
-}
-
-fn free_addresses(count: usize) -> Vec<String> {
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let address = |listener: &TcpListener| listener.local_addr().expect("bound").to_string();
-    listeners.iter().map(address).collect()
-}
-
-fn open(id: u32, addresses: &[String]) -> (Database, ListenerHandle) {
-    let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
-    open_with(ClusterParams::new(id, nodes).with_connect(40_000, 50))
-}
-
-fn open_with(params: ClusterParams) -> (Database, ListenerHandle) {
-    let text = "declare database test; class A { unsigned<4> x; list; };";
-    let dictionary = Dictionary::parse(text).expect("a good schema");
-    let db = Database::open("test", dictionary, Options::from(params)).expect("it opens");
-    let listener = db.spawn_listener().expect("it listens");
-    (db, listener)
-}
-
-impl Nodes {
-    fn start(count: usize) -> Self {
-        let addresses = free_addresses(count);
-        let openers: Vec<_> = (0..count as u32)
-            .map(|id| {
-                let addresses = addresses.clone();
-                thread::spawn(move || open(id, &addresses))
-            })
-            .collect();
-        let open = openers.into_iter().map(|opener| opener.join().ok()).collect();
-        Self { addresses, open }
-    }
-
-    fn db(&self, id: usize) -> &Database {
-        &self.open[id].as_ref().expect("it runs").0
-    }
-
-    fn kill(&mut self, id: usize) {
-        let (db, listener) = self.open[id].take().expect("it runs");
-        drop(db);
-        let _ = listener.join();
-    }
-
-    fn insert(&self, id: usize) {
-        let result = self.db(id).transact(quorate::Isolation::Snapshot, |tx| {
-            tx.insert_values("A", &[("x", Data::Unsigned(1))]).map(|_| ())
-        });
-        result.expect("it commits");
-    }
-
-    fn eventually(&self, what: &str, is_true: impl Fn(&Self) -> bool) {
-        let start = Instant::now();
-        while !is_true(self) {
-            assert!(start.elapsed() < PATIENCE, "in vain: {what}");
-            thread::sleep(Duration::from_millis(5));
-        }
-    }
+fn insert(db: &Database) {
+    let result = db.transact(quorate::Isolation::Snapshot, |tx| {
+        tx.insert_values("A", &[("x", Data::Unsigned(1))]).map(|_| ())
+    });
+    result.expect("it commits");
 }
 
 fn json(arguments: &[&str]) -> (Option<i32>, Value) {
@@ -119,12 +48,12 @@ fn json(arguments: &[&str]) -> (Option<i32>, Value) {
 
 #[test]
 fn the_status_says_how_the_cluster_is() {
-    let mut nodes = Nodes::start(3);
-    nodes.insert(1);
-    nodes.eventually("all hold it", |nodes| (0..3).all(|id| nodes.db(id).visible_index().0 == 1));
+    let mut nodes = start(3);
+    insert(nodes.db(1));
+    eventually("all hold it", || (0..3).all(|id| nodes.db(id).visible_index().0 == 1));
     let leader = nodes.db(0).cluster_status().and_then(|status| status.leader).expect("it leads").0;
     let asked = (leader as usize + 1) % 3;
-    let gone = (leader as usize + 2) % 3;
+    let gone = (leader + 2) % 3;
     let (code, status) = json(&["status", "--node", &nodes.addresses[asked]]);
     assert_eq!(code, Some(0), "{status}");
     assert_eq!(status["version"], env!("CARGO_PKG_VERSION"));
@@ -147,10 +76,13 @@ fn the_status_says_how_the_cluster_is() {
         assert!(screen.contains(part), "{part:?} is not in:\n{screen}");
     }
     // One survivor of three cannot commit, and says so.
-    nodes.kill(leader as usize);
+    nodes.kill(leader);
     nodes.kill(gone);
-    nodes.eventually("it notices", |nodes| {
-        nodes.db(asked).cluster_status().is_some_and(|status| !status.ready && !status.quorum)
+    eventually("it notices", || {
+        nodes
+            .db(asked as u32)
+            .cluster_status()
+            .is_some_and(|status| !status.ready && !status.quorum)
     });
     let (code, screen, _) = run(&["status", "--node", &nodes.addresses[asked]]);
     assert_eq!(code, Some(4));
@@ -164,11 +96,11 @@ fn the_status_says_how_the_cluster_is() {
 
 #[test]
 fn one_status_has_the_figures_of_all_nodes_and_only_check_fails_for_a_lost_node() {
-    let mut nodes = Nodes::start(3);
+    let mut nodes = start(3);
     let asked = nodes.addresses[0].clone();
     let check = ["status", "--node", &asked, "--check"];
-    nodes.insert(1);
-    nodes.eventually("all nodes have reported the commit", |_| {
+    insert(nodes.db(1));
+    eventually("all nodes have reported the commit", || {
         let (code, status) = json(&check);
         let has_it = |id: usize| status["members"][id]["health"]["index"] == 1;
         code == Some(0) && status["can_lose"] == 1 && (0..3).all(has_it)
@@ -176,14 +108,13 @@ fn one_status_has_the_figures_of_all_nodes_and_only_check_fails_for_a_lost_node(
     nodes.kill(2);
     let problem = format!("PROBLEM: node 2 at {} is not connected", nodes.addresses[2]);
     let parts = ["database test", "can lose: 0 more nodes", &problem, "`quorate member remove 2`"];
-    nodes.eventually("the screen names the lost node", |_| {
-        let output = quorate(&check[..3]).env("COLUMNS", "80").output().expect("it runs");
-        let (code, screen, _) = ended(output);
+    eventually("the screen names the lost node", || {
+        let (code, screen, _) = finish(quorate(&check[..3]).env("COLUMNS", "80"));
         assert!(screen.lines().all(|line| line.len() <= 80), "{screen}");
         let has_figures = screen.matches("no disk").count() == 2;
         code == Some(0) && has_figures && parts.iter().all(|part| screen.contains(part))
     });
-    nodes.eventually("the check fails", |_| {
+    eventually("the check fails", || {
         let (code, status) = json(&check);
         let problem = &status["problems"][0];
         code == Some(5) && problem["kind"] == "down" && problem["node"] == 2
@@ -192,7 +123,7 @@ fn one_status_has_the_figures_of_all_nodes_and_only_check_fails_for_a_lost_node(
 
 #[test]
 fn a_watch_outlives_the_node_and_ends_with_its_reader() {
-    let mut nodes = Nodes::start(1);
+    let mut nodes = start(1);
     let arguments = ["status", "--node", &nodes.addresses[0], "--watch", "--json"];
     let mut child = quorate(&arguments).spawn().expect("it runs");
     let lines = BufReader::new(child.stdout.take().expect("piped")).lines().take(60);
@@ -207,16 +138,16 @@ fn a_watch_outlives_the_node_and_ends_with_its_reader() {
 #[test]
 fn a_secret_comes_from_a_file_or_a_variable_and_is_never_shown() {
     const SECRET: &str = "5f1c0b7e9a3d2486";
-    let addr = &free_addresses(1)[0];
-    let params = ClusterParams::new(0, vec![ClusterNodeParams::new(addr)]);
-    let (db, listener) = open_with(params.with_secret(SECRET).with_insecure(true));
+    let addresses = free_addresses(1);
+    let (addr, params) = (&addresses[0], || params(&addresses, &[1], 0));
+    let node = open(params().with_secret(SECRET).with_insecure(true)).expect("it opens");
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("secret");
     std::fs::write(&file, format!("{SECRET}\n")).expect("writable");
     let file = file.to_str().expect("text");
     let ask = |arguments: &[&str], variables: &[(&str, &str)]| {
         let mut command = quorate(&[&["status", "--node", addr], arguments].concat());
-        let told = ended(command.envs(variables.iter().copied()).output().expect("it runs"));
+        let told = finish(command.envs(variables.iter().copied()));
         assert!(!format!("{told:?}").contains(SECRET), "{told:?}");
         told
     };
@@ -237,26 +168,24 @@ fn a_secret_comes_from_a_file_or_a_variable_and_is_never_shown() {
         let (code, _, error) = ask(arguments, variables);
         assert!(code == Some(1) && error.contains(why), "{error}");
     }
-    drop(db);
-    let _ = listener.join();
+    node.kill();
     // A client with a secret refuses a node without one.
-    let (db, listener) = open(0, std::slice::from_ref(addr));
+    let node = open(params()).expect("it opens");
     assert_eq!(ask(&[], &[]).0, Some(0));
     let (code, _, error) = ask(&["--secret-file", file], &[]);
     assert!(code == Some(1) && error.contains("no secret in common"), "{error}");
-    drop(db);
-    let _ = listener.join();
+    node.kill();
 }
 
 #[test]
 fn members_are_listed_and_flags_can_be_variables() {
-    let nodes = Nodes::start(2);
+    let nodes = start(2);
     let addr = nodes.addresses[1].as_str();
     let (code, list) = json(&["member", "list", "--node", addr]);
     assert_eq!((code, list.as_array().map(Vec::len)), (Some(0), Some(2)));
     let mut command = quorate(&["member", "list"]);
     command.envs([("QUORATE_NODE", addr), ("QUORATE_JSON", "1"), ("QUORATE_TIMEOUT", "30")]);
-    let (code, stdout, _) = ended(command.output().expect("runs"));
+    let (code, stdout, _) = finish(&mut command);
     assert_eq!(code, Some(0));
     assert_eq!(serde_json::from_str::<Value>(&stdout).expect("JSON"), list);
     let (code, table, _) = run(&["member", "--node", addr, "list"]);
@@ -266,7 +195,7 @@ fn members_are_listed_and_flags_can_be_variables() {
 
 #[test]
 fn a_refused_change_says_why_and_changes_nothing() {
-    let nodes = Nodes::start(2);
+    let nodes = start(2);
     let addr = nodes.addresses[0].as_str();
     let refused: [&[&str]; 4] = [
         &["member", "add", "nowhere"],
@@ -291,7 +220,7 @@ fn a_refused_change_says_why_and_changes_nothing() {
 
 #[test]
 fn a_recovery_wants_to_be_confirmed() {
-    let nodes = Nodes::start(1);
+    let nodes = start(1);
     let addr = nodes.addresses[0].as_str();
     let before = nodes.db(0).cluster_status().expect("a node");
     for typed in ["", "yes\n", "recover it\n"] {
@@ -353,7 +282,7 @@ fn wrong_arguments_are_refused_with_status_2() {
 
 #[test]
 fn nodes_are_added_changed_and_removed_and_leadership_is_moved() {
-    let mut nodes = Nodes::start(3);
+    let mut nodes = start(3);
     let asked = nodes.addresses[0].clone();
     let change = |arguments: &[&str]| {
         let (code, done) = json(&[&["member", "--node", &asked], arguments].concat());
@@ -364,25 +293,25 @@ fn nodes_are_added_changed_and_removed_and_leadership_is_moved() {
     let done = change(&["add", &new, "--rank", "1"]);
     assert_eq!((&done["done"], &done["node"]), (&"added".into(), &3.into()));
     nodes.addresses.push(new);
-    nodes.open.push(Some(open(3, &nodes.addresses)));
-    nodes.insert(3);
+    nodes.nodes.push(Some(open(params(&nodes.addresses, &[1; 4], 3)).expect("it opens")));
+    insert(nodes.db(3));
     change(&["transfer", "3"]);
-    nodes.eventually("it leads", |nodes| {
+    eventually("it leads", || {
         let status = nodes.db(0).cluster_status().expect("a node");
         status.leader.is_some_and(|leader| leader.0 == 3)
     });
     change(&["rank", "1", "0"]);
     change(&["remove", "2"]);
-    nodes.eventually("ranks are as asked", |nodes| {
+    eventually("ranks are as asked", || {
         let status = nodes.db(0).cluster_status().expect("a node");
         let ranks = status.members.iter().map(|member| (member.info.node_id.0, member.rank));
         ranks.collect::<Vec<_>>() == [(0, 1), (1, 0), (3, 1)]
     });
     let (code, failure) = json(&["member", "--node", &asked, "rank", "2", "5"]);
     assert_eq!((code, &failure["may_still_happen"]), (Some(1), &false.into()), "{failure}");
-    let (_, listener) = nodes.open[2].take().expect("it was there");
+    let Node { listener, .. } = nodes.nodes[2].take().expect("it was there");
     assert!(listener.join().is_err(), "the removed node ends");
-    nodes.insert(0);
+    insert(nodes.db(0));
     let (code, failure) = json(&["recover", "--from", &asked, "--yes"]);
     assert_eq!((code, &failure["may_still_happen"]), (Some(1), &false.into()), "{failure}");
 }
@@ -393,30 +322,23 @@ fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_clus
     let (folder, addresses) = (tempfile::tempdir().expect("a folder"), free_addresses(3));
     let canceller = quorate::Canceller::default();
     let open_first = || {
-        let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
-        let mut params = ClusterParams::new(0, nodes).with_connect(60_000, 50);
+        let mut params = params(&addresses, &[1, 1, 1], 0).with_connect(60_000, 50);
         params.canceller = Some(canceller.clone());
-        let text = "declare database test; class A { unsigned<4> x; list; };";
         let options = Options::from(params).durable(quorate::Durability::sync(folder.path()));
-        Database::open("test", Dictionary::parse(text).expect("a good schema"), options)
+        Node::open("test", DDL, options)
     };
+    let open = |id| if id == 0 { open_first() } else { open(params(&addresses, &[1, 1, 1], id)) };
+    let mut nodes = side_by_side(0..3, |id| open(id).expect("it opens"));
+    insert(&nodes[0].db);
+    nodes.remove(0).kill();
     thread::scope(|scope| {
-        let addresses = &addresses;
-        let others = [1, 2].map(|id| scope.spawn(move || open(id, addresses)));
-        let first = open_first().expect("it opens");
-        let listener = first.spawn_listener().expect("it listens");
-        let others = others.map(|other| other.join().ok());
-        let open = [Some((first, listener))].into_iter().chain(others).collect();
-        let mut nodes = Nodes { addresses: addresses.clone(), open };
-        nodes.insert(0);
-        nodes.kill(0);
         let ask = |node: usize| run(&["status", "--node", &addresses[node]]).1;
-        nodes.eventually("it is removed", |_| {
+        eventually("it is removed", || {
             run(&["member", "--node", &addresses[1], "remove", "0"]);
             [1, 2].into_iter().all(|node| !ask(node).contains(&addresses[0]))
         });
         scope.spawn(open_first);
-        nodes.eventually("it answers", |_| ask(0).contains("NO QUORUM"));
+        eventually("it answers", || ask(0).contains("NO QUORUM"));
         let (said, (code, _, stderr)) =
             (ask(0), run(&["recover", "--from", &addresses[0], "--yes"]));
         canceller.cancel();

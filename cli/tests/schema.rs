@@ -1,13 +1,13 @@
 //! `quorate schema diff`: its output and exit status.
 
-mod described;
+mod support;
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
-use described::assert_described;
+use quorate_kit::command::{Ended, finish};
 use serde_json::Value;
+use support::{assert_described, quorate};
 
 const OLD: &str = "declare database air;
 class Airport { string name; signed<2> elevation; };";
@@ -17,14 +17,10 @@ fn with(members: &str) -> String {
     OLD.replace("signed<2> elevation;", members)
 }
 
-fn diff(folder: &Path, new: &str, more: &[&str]) -> (Option<i32>, String, String) {
+fn diff(folder: &Path, new: &str, more: &[&str]) -> Ended {
     fs::write(folder.join("old.ddl"), OLD).expect("a writable folder");
     fs::write(folder.join("new.ddl"), new).expect("a writable folder");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(["schema", "diff", "old.ddl", "new.ddl"]).args(more).current_dir(folder);
-    let output = command.env_remove("QUORATE_JSON").output().expect("the command runs");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+    finish(quorate(&["schema", "diff", "old.ddl", "new.ddl"]).args(more).current_dir(folder))
 }
 
 #[test]
@@ -77,11 +73,9 @@ fn a_schema_error_names_its_file_and_line() {
     assert_eq!((ended, shown.as_str()), (Some(2), ""));
     assert!(errors.contains("new.ddl:2") && errors.contains("strin"), "{errors}");
     fs::remove_file(folder.path().join("old.ddl")).expect("it was written");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(["schema", "diff", "old.ddl", "new.ddl"]).current_dir(folder.path());
-    let output = command.output().expect("the command runs");
-    assert_eq!((output.status.code(), output.stdout.len()), (Some(2), 0));
-    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+    let mut command = quorate(&["schema", "diff", "old.ddl", "new.ddl"]);
+    let (ended, shown, errors) = finish(command.current_dir(folder.path()));
+    assert_eq!((ended, shown.as_str()), (Some(2), ""));
     assert!(errors.contains("old.ddl") && errors.contains("nothing was compared"), "{errors}");
 }
 
@@ -122,8 +116,7 @@ fn the_output_has_no_terminal_controls() {
         vec!["status", "--node", &missing, "--json"],
     ];
     for arguments in commands {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-        let output = command.args(&arguments).current_dir(folder.path()).output().expect("it runs");
+        let output = quorate(&arguments).current_dir(folder.path()).output().expect("it runs");
         let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
         let is_order = |char: char| char != '\n' && char.is_control() || char == '\u{202e}';
         assert!(text.contains("owned"), "{arguments:?}: {text:?}");

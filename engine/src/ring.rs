@@ -127,11 +127,11 @@ mod tests {
     #[test]
     fn a_ring_behaves_as_an_ordered_map() {
         let (mut ring, mut model) = (Ring::default(), BTreeMap::new());
-        let mut bits = 1_u64;
+        let mut random = quorate_kit::Random::congruential(1, 1);
         for step in 0..20_000_u64 {
-            bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let key = step / 50 + (bits >> 40) % 12;
-            match bits >> 61 {
+            let bits = random.bits();
+            let key = step / 50 + (bits >> 7) % 12;
+            match bits >> 28 {
                 0 => assert_eq!(ring.pop_first(), model.pop_first()),
                 1..=3 => assert_eq!(ring.remove(key), model.remove(&key)),
                 _ => assert_eq!(ring.insert(key, step), *model.entry(key).or_insert(step) == step),

@@ -1,12 +1,9 @@
 //! Runs every sample as its reader would, and checks its output.
 
-use std::net::{Ipv4Addr, TcpListener};
-use std::process::{Child, Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::process::{Child, Output};
 
-/// How long a sample may take before it counts as hanging.
-const LIMIT: Duration = Duration::from_secs(60);
+use quorate_kit::command::isolated;
+use quorate_kit::{eventually, free_ports};
 
 /// A sample that runs; killed if the test fails.
 struct Running {
@@ -16,9 +13,7 @@ struct Running {
 
 impl Running {
     fn start(program: &str, arguments: &[&str]) -> Self {
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let child = command.spawn().expect("the sample is built by cargo");
+        let child = isolated(program, arguments).spawn().expect("the sample is built by cargo");
         Self { name: format!("{program} {arguments:?}"), child: Some(child) }
     }
 
@@ -34,12 +29,9 @@ impl Running {
 
     /// No sample prints more than a pipe holds, so it may be waited for before it is read.
     fn end(&mut self) -> Output {
-        let start = Instant::now();
         let child = self.child.as_mut().expect("taken only below");
-        while child.try_wait().expect("a child can be waited for").is_none() {
-            assert!(start.elapsed() < LIMIT, "{} hangs", self.name);
-            sleep(Duration::from_millis(10));
-        }
+        let has_ended = || child.try_wait().expect("a child can be waited for").is_some();
+        eventually(&format!("{} ends", self.name), has_ended);
         let child = self.child.take().expect("looked at above");
         child.wait_with_output().expect("it has ended")
     }
@@ -65,20 +57,6 @@ fn expect(output: &str, parts: &[&str]) {
     }
 }
 
-/// The first of `count` neighbouring ports that are free, below the range that the system gives
-/// to outgoing connections.
-fn free_ports(count: u16) -> u16 {
-    let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), count);
-    let mut first = 20_000 + (seed % 10_000) as u16;
-    loop {
-        let free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        if (first..first + count).all(free) {
-            return first;
-        }
-        first = 20_000 + (first + count) % 10_000;
-    }
-}
-
 #[test]
 fn quickstart() {
     let output = Running::start(env!("CARGO_BIN_EXE_01_quickstart"), &[]).finish();
@@ -97,7 +75,7 @@ fn typed_classes() {
 #[test]
 fn cluster() {
     for nodes in [1, 3] {
-        let port = free_ports(nodes);
+        let port = free_ports(nodes.into())[0];
         let start = |node: u16| {
             let arguments = [nodes.to_string(), node.to_string(), port.to_string()];
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();

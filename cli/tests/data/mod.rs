@@ -100,17 +100,14 @@ fn a_locked_folder_is_refused_with_the_way_out() {
 fn a_node_is_reached_with_its_secret_and_not_through_its_folder() {
     let (place, address) = (Place::new(), free_addresses(1).remove(0));
     place.write("secret", "5f1c0b7e9a3d2486\n");
-    let params = ClusterParams::new(0, vec![ClusterNodeParams::new(&address)]);
+    let params = params(std::slice::from_ref(&address), &[1], 0);
     let options = Options::from(params.with_secret("5f1c0b7e9a3d2486"))
         .durable(quorate::Durability::sync(place.0.path().join("node")));
-    let dictionary = Dictionary::parse("declare database d;").expect("a good schema");
-    let database = Database::open("d", dictionary, options).expect("it opens");
-    let listener = database.spawn_listener().expect("it listens");
+    let node = Node::open("d", "declare database d;", options).expect("it opens");
     assert!(place.bad(&["backup", "--node", &address, "full"]).contains("secret"));
     place.good(&["snapshot", "save", "--node", &address, "--secret-file", "secret", "full"]);
     assert!(place.bad(&["shell", "node"]).contains("--node ADDR"));
-    drop(database);
-    let _ = listener.join();
+    node.kill();
     for command in [&["shell", "node"][..], &["snapshot", "save", "node", "other"]] {
         assert!(place.bad(command).contains("quorate backup --node ADDR FILE"));
     }
@@ -126,7 +123,7 @@ fn a_closed_pipe_ends_an_endless_result_quietly() {
 
 #[test]
 fn a_cluster_is_asked_changed_and_backed_up_from_outside() {
-    let (place, nodes) = (Place::new(), Nodes::start(2));
+    let (place, nodes) = (Place::new(), start(2));
     let node = nodes.addresses[1].as_str();
     place.write("a.csv", "X\n2\n3\n");
     place.good(&["import", "--node", node, "a.csv"]);
@@ -243,7 +240,7 @@ fn dropped_tables_and_columns_leave_no_trace() {
 
 #[test]
 fn chosen_classes_are_asked_and_the_others_are_refused() {
-    let (place, nodes) = (Place::new(), Nodes::start(1));
+    let (place, nodes) = (Place::new(), start(1));
     let from = nodes.db(0).dictionary();
     let to = from.including("class B { int4 y; tree<y> by_y; };").expect("a good class");
     nodes.db(0).change_schema(from, &to).expect("it changes");

@@ -6,7 +6,6 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
@@ -16,8 +15,11 @@ use quorate_coordination::{
     Acl, ClientTls, Coordination, Id, KeyStore, Port, Server, ServerOptions, Session,
     SessionOptions, TlsOptions, TreeOptions, with_tree,
 };
+use quorate_kit::certificates::Certificate;
+use quorate_kit::command::{Ended, ended, finish};
+use quorate_kit::until;
 
-use super::{PATIENCE, ended, quorate};
+use super::{PATIENCE, quorate};
 
 /// Prints the token and the ids of the warden, the shell and a grandchild that ignores SIGTERM.
 const STUBBORN: &str = "sh -c 'trap \"\" TERM; echo $QUORATE_FENCING_TOKEN $1 $PPID $$; \
@@ -52,9 +54,6 @@ impl Site {
     /// `words` are the arguments before `--`, and `script` is the command for `sh`, if any.
     fn command(&self, words: &str, script: &str) -> Command {
         let mut command = quorate(&Vec::from_iter(words.split(' ')));
-        for variable in ["AUTH", "AUTH_FILE", "TRUST_STORE", "KEY_STORE", "KEY_FILE"] {
-            command.env_remove(format!("QUORATE_{variable}"));
-        }
         command.env("QUORATE_SERVER", self.server.address().to_string());
         command.env("QUORATE_SESSION_TIMEOUT", "40").process_group(0);
         if !script.is_empty() {
@@ -63,8 +62,8 @@ impl Site {
         command
     }
 
-    fn run(&self, words: &str, script: &str) -> (Option<i32>, String, String) {
-        ended(self.command(words, script).output().unwrap())
+    fn run(&self, words: &str, script: &str) -> Ended {
+        finish(&mut self.command(words, script))
     }
 
     fn start(&self, words: &str, script: &str) -> Running {
@@ -106,7 +105,7 @@ impl Running {
     }
 
     fn status(&mut self) -> Option<i32> {
-        eventually(|| self.child.try_wait().unwrap().is_some());
+        until(|| self.child.try_wait().unwrap().is_some());
         self.child.wait().unwrap().code()
     }
 }
@@ -114,15 +113,6 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         let _ = self.child.kill().and_then(|()| self.child.wait());
-    }
-}
-
-#[track_caller]
-fn eventually(mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < PATIENCE, "the condition never held");
-        thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -203,7 +193,7 @@ fn signals_reach_the_command_and_end_a_wait() {
     let mut holder = site.start("lock a", script);
     let step = Pid::from_raw(holder.line().parse().unwrap());
     let mut waiter = site.start("lock a", "echo ran");
-    eventually(|| site.contenders("/a") == 2);
+    until(|| site.contenders("/a") == 2);
     kill(waiter.id(), Signal::SIGTERM).unwrap();
     assert_eq!((waiter.status(), site.contenders("/a")), (Some(143), 1));
     kill(holder.id(), Signal::SIGUSR1).unwrap();
@@ -266,7 +256,7 @@ fn the_command_does_not_outlive_its_warden() {
     let (holder, _, [warden, shell, _]) = site.hold("lock a", OBEDIENT);
     kill(holder.id(), Signal::SIGSTOP).unwrap();
     kill(warden, Signal::SIGKILL).unwrap();
-    eventually(|| is_gone(shell));
+    until(|| is_gone(shell));
     killpg(holder.id(), Signal::SIGKILL).unwrap();
 }
 
@@ -291,9 +281,8 @@ fn credentials_and_certificates_come_from_files_or_variables() {
         fs::write(folder.path().join(name), text).unwrap();
         folder.path().join(name)
     };
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (cert, key) =
-        (file("cert", &made.cert.pem()), file("key", &made.signing_key.serialize_pem()));
+    let made = Certificate::new("127.0.0.1", None, |_| {});
+    let (cert, key) = (file("cert", &made.pem), file("key", &made.key));
     let mut tls = TlsOptions::new(KeyStore::new(&cert).key_file(&key));
     tls.trust = Some(KeyStore::new(&cert));
     let site = Site::with(Port::new("127.0.0.1:0").tls(ClientTls::load(&tls).unwrap()));

@@ -229,51 +229,22 @@ fn wrong(field: &'static str, path: &Path, why: impl ToString) -> ParamsError {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use std::fs;
-    use std::io;
     use std::os::unix::fs::{PermissionsExt, symlink};
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
     use std::thread;
     use std::time::Duration;
 
-    use rcgen::{
-        BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa,
-        KeyPair, date_time_ymd,
-    };
-    use tempfile::TempDir;
-    use tracing::subscriber::with_default;
+    use quorate_kit::Log;
+    use quorate_kit::certificates::{Ca, Certificate, set_years};
+    use rcgen::{ExtendedKeyUsagePurpose, date_time_ymd};
 
     use super::*;
 
-    /// A CA that is valid in these years, and where its files are.
-    struct Ca(TempDir, CertifiedIssuer<'static, KeyPair>);
-
-    fn ca_params(years: (i32, i32)) -> CertificateParams {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.not_before = date_time_ymd(years.0, 1, 1);
-        params.not_after = date_time_ymd(years.1, 1, 1);
-        params
-    }
-
-    impl Ca {
-        fn new(years: (i32, i32)) -> Self {
-            let key = KeyPair::generate().unwrap();
-            let ca = CertifiedIssuer::self_signed(ca_params(years), key).unwrap();
-            let folder = tempfile::tempdir().unwrap();
-            fs::write(folder.path().join("ca"), ca.pem()).unwrap();
-            Self(folder, ca)
-        }
-
-        fn issue(&self, years: (i32, i32)) -> TlsParams {
-            let mut params = CertificateParams::new(["operator.quorate".to_owned()]).unwrap();
-            params.not_before = date_time_ymd(years.0, 1, 1);
-            params.not_after = date_time_ymd(years.1, 1, 1);
-            let key = KeyPair::generate().unwrap();
-            let [own, own_key, ca] = ["own", "key", "ca"].map(|name| self.0.path().join(name));
-            fs::write(&own, params.signed_by(&key, &self.1).unwrap().pem()).unwrap();
-            fs::write(&own_key, key.serialize_pem()).unwrap();
-            TlsParams::new(own, own_key, ca)
-        }
+    /// Issues the operator's certificate. The kit's `TlsParams` are another type than those of
+    /// these unit tests, because the kit links a second build of this crate.
+    fn issue(ca: &Ca, years: (i32, i32)) -> TlsParams {
+        let files = ca.issue("own", &["operator.quorate".to_owned()], &ca.root, years);
+        TlsParams::new(files.cert_file_pem, files.pkey_file_pem, files.ca_file_pem)
     }
 
     fn begin_of(year: i32) -> UnixTime {
@@ -281,36 +252,21 @@ mod tests {
         UnixTime::since_unix_epoch(Duration::from_secs(seconds as u64))
     }
 
-    #[derive(Clone, Default)]
-    struct Log(Arc<Mutex<Vec<u8>>>);
-
-    impl io::Write for Log {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().write(bytes)
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
     /// The first case is the output of `openssl req -x509`, used as both certificate and CA.
     #[test]
     fn a_certificate_of_the_wrong_kind_is_refused_with_advice() {
-        let ca = Ca::new((2020, 3000));
-        let tls = ca.issue((2020, 3000));
+        let ca = Ca::new();
+        let tls = issue(&ca, (2020, 3000));
         let refused = |tls: &TlsParams| Tls::load(tls, Who::Operator).err().unwrap().to_string();
-        let key = KeyPair::generate().unwrap();
-        fs::write(&tls.pkey_file_pem, key.serialize_pem()).unwrap();
-        let own = ca_params((2020, 3000)).self_signed(&key).unwrap();
-        let of_ca = ca.0.path().join("self-signed");
-        fs::write(&of_ca, own.pem()).unwrap();
-        let why = refused(&TlsParams::new(&of_ca, &tls.pkey_file_pem, &of_ca));
+        fs::write(&tls.pkey_file_pem, &ca.root.key).unwrap();
+        let why = refused(&TlsParams::new(&tls.ca_file_pem, &tls.pkey_file_pem, &tls.ca_file_pem));
         assert!(why.contains("that of a CA") && why.contains("`quorate cert node`"), "{why}");
 
-        let mut params = CertificateParams::new(["operator.quorate".to_owned()]).unwrap();
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        fs::write(&tls.cert_file_pem, params.signed_by(&key, &ca.1).unwrap().pem()).unwrap();
+        let for_servers = Certificate::new("operator.quorate", Some(&ca.root), |params| {
+            params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        });
+        fs::write(&tls.cert_file_pem, for_servers.pem).unwrap();
+        fs::write(&tls.pkey_file_pem, for_servers.key).unwrap();
         let why = refused(&tls);
         assert!(why.contains("both servers and clients"), "{why}");
         assert!(why.contains("`quorate cert node`"), "{why}");
@@ -318,22 +274,18 @@ mod tests {
 
     #[test]
     fn a_certificate_that_is_not_valid_yet_is_used_once_it_is() {
-        let ca = Ca::new((2020, 3000));
-        let mut tls = Tls::load(&ca.issue((2020, 2900)), Who::Operator).unwrap();
+        let ca = Ca::new();
+        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::Operator).unwrap();
         let before = Arc::clone(&tls.configs.client);
-        ca.issue((2900, 3000));
+        issue(&ca, (2900, 3000));
         let log = Log::default();
-        let writer = log.clone();
-        with_default(
-            tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(),
-            || {
-                (2890..2900).for_each(|year| tls.refresh(begin_of(year)));
-                assert!(Arc::ptr_eq(&before, &tls.configs.client));
-                tls.refresh(begin_of(2900));
-                assert!(!Arc::ptr_eq(&before, &tls.configs.client));
-            },
-        );
-        let lines = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+        log.of(|| {
+            (2890..2900).for_each(|year| tls.refresh(begin_of(year)));
+            assert!(Arc::ptr_eq(&before, &tls.configs.client));
+            tls.refresh(begin_of(2900));
+            assert!(!Arc::ptr_eq(&before, &tls.configs.client));
+        });
+        let lines = log.text();
         assert_eq!(lines.matches("cannot be used").count(), 1, "{lines}");
     }
 
@@ -341,13 +293,13 @@ mod tests {
     /// a link that is replaced.
     #[test]
     fn relative_names_lead_to_renewed_files_after_a_change_of_directory() {
-        let ca = Ca::new((2020, 3000));
+        let ca = Ca::new();
         let place = tempfile::tempdir().unwrap();
         let renew = |version: &str| {
             let folder = place.path().join(version);
             fs::create_dir(&folder).unwrap();
             let TlsParams { cert_file_pem, pkey_file_pem, ca_file_pem, .. } =
-                ca.issue((2020, 3000));
+                issue(&ca, (2020, 3000));
             for file in [&cert_file_pem, &pkey_file_pem, &ca_file_pem] {
                 fs::copy(file, folder.join(file.file_name().unwrap())).unwrap();
             }
@@ -355,11 +307,11 @@ mod tests {
             fs::rename(place.path().join("new"), place.path().join("data")).unwrap();
         };
         renew("first");
-        for name in ["own", "key", "ca"] {
+        for name in ["own.pem", "own.key", "ca.pem"] {
             symlink(format!("data/{name}"), place.path().join(name)).unwrap();
         }
         std::env::set_current_dir(place.path()).unwrap();
-        let params = TlsParams::new("own", "./key", "ca");
+        let params = TlsParams::new("own.pem", "./own.key", "ca.pem");
         let mut tls = Tls::load(&params, Who::Operator).unwrap();
         std::env::set_current_dir("/").unwrap();
         let before = Arc::clone(&tls.configs.client);
@@ -372,9 +324,9 @@ mod tests {
 
     #[test]
     fn files_that_cannot_be_used_are_not_read_for_every_connection() {
-        let ca = Ca::new((2020, 3000));
-        let mut tls = Tls::load(&ca.issue((2020, 2900)), Who::Operator).unwrap();
-        ca.issue((2900, 3000));
+        let ca = Ca::new();
+        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::Operator).unwrap();
+        issue(&ca, (2900, 3000));
         let at = |seconds| {
             let valid = begin_of(2900).as_secs();
             UnixTime::since_unix_epoch(Duration::from_secs(valid - 1 + seconds))
@@ -390,8 +342,8 @@ mod tests {
 
     #[test]
     fn a_change_of_permissions_is_a_change() {
-        let ca = Ca::new((2020, 3000));
-        let params = ca.issue((2020, 3000));
+        let ca = Ca::new();
+        let params = issue(&ca, (2020, 3000));
         let before = look(&params);
         assert_eq!(look(&params), before);
         thread::sleep(Duration::from_millis(50)); // the time of a change has steps of some ms
@@ -401,8 +353,8 @@ mod tests {
 
     #[test]
     fn a_certificate_is_accepted_only_while_its_ca_is_valid() {
-        let ca = Ca::new((2020, 2900));
-        let params = ca.issue((2020, 3000));
+        let ca = Ca::valid_in((2020, 2900));
+        let params = issue(&ca, (2020, 3000));
         read(&params, Who::Operator, begin_of(2899)).unwrap();
         for (year, why) in [(2019, "is not valid yet"), (2901, "expired")] {
             let error = read(&params, Who::Operator, begin_of(year)).unwrap_err().to_string();
@@ -411,14 +363,13 @@ mod tests {
         let error = read(&params, Who::Operator, begin_of(2901)).unwrap_err().to_string();
         assert!(error.contains("the CA that issued the certificate expired"), "{error}");
         // The CA may be renewed with the same key.
-        let longer = ca_params((2020, 3000));
-        let longer = longer.self_signed(ca.1.key()).unwrap().pem();
-        fs::write(&params.ca_file_pem, ca.1.pem() + &longer).unwrap();
+        let longer = ca.root.renewed(|params| set_years(params, (2020, 3000)));
+        fs::write(&params.ca_file_pem, ca.root.pem + &longer.pem).unwrap();
         read(&params, Who::Operator, begin_of(2901)).unwrap();
         // An expired CA beside its successor does no harm.
-        let new = Ca::new((2020, 3000));
-        let renewed = new.issue((2020, 3000));
-        let both = fs::read_to_string(&params.ca_file_pem).unwrap() + &new.1.pem();
+        let new = Ca::new();
+        let renewed = issue(&new, (2020, 3000));
+        let both = fs::read_to_string(&params.ca_file_pem).unwrap() + &new.root.pem;
         fs::write(&renewed.ca_file_pem, both).unwrap();
         read(&renewed, Who::Operator, begin_of(2901)).unwrap();
     }

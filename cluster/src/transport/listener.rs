@@ -235,12 +235,7 @@ mod tests {
 
     /// Two addresses of this machine with the same port.
     fn two() -> [SocketAddr; 2] {
-        let port = loop {
-            let one = StdTcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-            if StdTcpListener::bind(("127.0.0.2", one)).is_ok() {
-                break one;
-            }
-        };
+        let port = quorate_kit::free_ports(1)[0];
         [SocketAddr::from(([127, 0, 0, 1], port)), SocketAddr::from(([127, 0, 0, 2], port))]
     }
 

@@ -11,8 +11,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 
 use quorate_consensus::{Body, Entry, EntryIndex, Incarnation, Message, MessageBody, Term};
+use quorate_kit::{Log, free_addresses};
 use tempfile::TempDir;
-use tracing::subscriber::with_default;
 
 use super::connection::{Ended, Heard};
 use super::link::slot;
@@ -29,31 +29,6 @@ const TURNS_MAX: usize = 3_000;
 const TURNS_LONG: usize = 100;
 
 const STEP_MS: Ticks = 10;
-
-/// The log of this thread.
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl Log {
-    fn of<T>(&self, run: impl FnOnce() -> T) -> T {
-        let writer = self.clone();
-        with_default(tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(), run)
-    }
-
-    fn text(&self) -> String {
-        String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
-    }
-}
-
-impl Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap().write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// Transports in one folder of unix sockets.
 struct Net {

@@ -102,12 +102,8 @@ mod tests {
 
     #[test]
     fn a_payload_that_would_not_shrink_stays_uncompressed() {
-        let mut x = 1_u64;
-        let mut random = || {
-            x = x.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (x >> 56) as u8
-        };
-        let noise: Vec<u8> = (0..10_000).map(|_| random()).collect();
+        let mut random = quorate_kit::Random::congruential(1, 1);
+        let noise: Vec<u8> = (0..10_000).map(|_| (random.bits() >> 23) as u8).collect();
         assert_eq!(compress(&noise, 0), None);
         assert_eq!(compress(&[], 0), None);
         assert_eq!(compress(b"short", 0), None);

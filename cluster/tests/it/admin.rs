@@ -5,14 +5,11 @@ use std::net::TcpListener;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Cluster, add, eventually, free_addresses};
+use crate::support::{Cluster, PATIENCE, add, eventually, free_addresses};
 use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, ClusterStatus, Epoch,
     Phase,
 };
-
-/// Longer than any answer takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 fn status(client: &mut AdminClient) -> ClusterStatus {
     match client.request(&AdminRequest::Status).unwrap() {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::support::{Cluster, Node, add, dictionary, eventually, free_addresses, params, stop};
+use crate::support::{
+    Cluster, Node, add, dictionary, eventually, free_addresses, open_all, params, stop,
+};
 use quorate_cluster::{ClusterParams, Database, Options};
 use quorate_engine::{CommitError, DatabaseParams, Error, Isolation};
 use quorate_schema::Value;
@@ -67,20 +69,14 @@ fn a_node_without_state_receives_megabytes_while_others_commit() {
 fn big_transactions_travel_until_the_smallest_node_is_full() {
     const SIZES: [Option<u64>; 4] = [None, None, Some(256 << 20), Some(128 << 20)];
     let (addresses, ranks) = (free_addresses(4), [1, 1, 1, 0]);
-    let opening = (0..).zip(SIZES).map(|(id, size)| {
+    let nodes = open_all(0..4, |id| {
+        let size = SIZES[id as usize];
         let given = |bytes| DatabaseParams::default().with_segment_size_bytes(bytes);
         let data = size.map_or_else(|| DatabaseParams::default().with_half_of_memory(), given);
         let mut params = params(&addresses, &ranks, id);
         params.commit_limit_ms = 60_000; // a busy machine takes seconds for 12 MiB
-        let options = Options::from(params).database(data);
-        thread::spawn(move || {
-            let db = Database::open("test", dictionary(), options).unwrap();
-            let listener = db.spawn_listener().unwrap();
-            Node { id, db, listener }
-        })
+        Options::from(params).database(data)
     });
-    let opening: Vec<_> = opening.collect();
-    let nodes: Vec<Node> = opening.into_iter().map(|node| node.join().unwrap()).collect();
     let allowed = |node: &Node| node.db.statistics().allowed_bytes >> 20;
     for node in &nodes[..3] {
         eventually("the nodes agree on how much they hold", || allowed(node) == 166);

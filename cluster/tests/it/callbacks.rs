@@ -4,20 +4,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::support::{Node, add, eventually, free_addresses, open, params, try_add};
+use crate::support::{Node, add, eventually, free_addresses, open, open_all, params, try_add};
 use quorate_cluster::{ClusterError, ClusterEvent, ClusterParams, QuorumReason};
 use quorate_consensus::NodeId;
 use quorate_engine::CommitError;
 
 fn open_three(tweak: impl Fn(u32, ClusterParams) -> ClusterParams) -> (Vec<String>, Vec<Node>) {
     let addresses = free_addresses(3);
-    let openers: Vec<_> = (0..3)
-        .map(|id| {
-            let params = tweak(id, params(&addresses, &[1, 1, 1], id));
-            thread::spawn(move || open(params).unwrap())
-        })
-        .collect();
-    let nodes = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
+    let nodes = open_all(0..3, |id| tweak(id, params(&addresses, &[1, 1, 1], id)));
     (addresses, nodes)
 }
 

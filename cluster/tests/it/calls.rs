@@ -3,10 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::support::mini::{Mini, settings};
-use quorate_cluster::replica::{PeerMessage, ReplicaSettings};
+use crate::support::mini::{Mini, has_entries, others, settings};
+use quorate_cluster::replica::ReplicaSettings;
 use quorate_cluster::{CallContext, CallError};
-use quorate_consensus::{Message, MessageBody};
 use quorate_engine::{Error, Index, Outcome, Transaction};
 use quorate_schema::Value;
 
@@ -48,18 +47,6 @@ fn start(ranks: &[u32]) -> Mini {
     let mini = Mini::start(ranks);
     register(&mini);
     mini
-}
-
-fn others(leader: usize) -> [usize; 2] {
-    [(leader + 1) % 3, (leader + 2) % 3]
-}
-
-fn has_entries(message: &PeerMessage) -> bool {
-    let PeerMessage::Core(Message { body: MessageBody::Append { entries, .. }, .. }) = message
-    else {
-        return false;
-    };
-    !entries.is_empty()
 }
 
 fn facts(mini: &Mini, node: usize) -> u64 {

@@ -2,35 +2,15 @@
 
 use std::thread;
 
-use crate::support::proxy::Proxy;
-use crate::support::{Node, add, amount, eventually, free_addresses, open, params, try_add};
-use quorate_cluster::ClusterParams;
+use crate::support::{Node, Relay, add, amount, behind_relays, eventually, try_add};
 use quorate_engine::CommitError;
 
-struct Setup {
-    nodes: Vec<Node>,
-    wires: [Proxy; 2],
+fn start() -> (Vec<Node>, [Relay; 2]) {
+    behind_relays([1, 1, 1], |params| params.with_commit_limit(1_000))
 }
 
-/// Three nodes; node 2 reaches the others through wires that can be cut.
-fn start() -> Setup {
-    let addresses = free_addresses(3);
-    let wires = [Proxy::to(&addresses[0]), Proxy::to(&addresses[1])];
-    let seen_by_two = [wires[0].addr(), wires[1].addr(), addresses[2].clone()];
-    let impatient = |params: ClusterParams| params.with_commit_limit(1_000);
-    let openers: Vec<_> = (0..3)
-        .map(|id| {
-            let list = if id == 2 { &seen_by_two } else { addresses.first_chunk().unwrap() };
-            let params = impatient(params(list, &[1, 1, 1], id));
-            thread::spawn(move || open(params).unwrap())
-        })
-        .collect();
-    let nodes = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
-    Setup { nodes, wires }
-}
-
-fn check_outage(begin: fn(&Proxy)) {
-    let Setup { nodes, wires } = start();
+fn check_outage(begin: fn(&Relay)) {
+    let (nodes, wires) = start();
     let mut cons: Vec<_> = nodes.iter().map(|node| node.db.connect().unwrap()).collect();
     for con in &mut cons {
         add(con, "before", 1).unwrap();
@@ -67,17 +47,17 @@ fn check_outage(begin: fn(&Proxy)) {
 
 #[test]
 fn a_node_whose_connections_broke_loses_nothing() {
-    check_outage(Proxy::cut);
+    check_outage(Relay::cut);
 }
 
 #[test]
 fn a_node_whose_bytes_stopped_flowing_is_found_out() {
-    check_outage(Proxy::freeze);
+    check_outage(Relay::freeze);
 }
 
 #[test]
 fn connections_that_break_again_and_again_stop_no_node() {
-    let Setup { nodes, wires } = start();
+    let (nodes, wires) = start();
     let writer = {
         let db = nodes[2].db.clone();
         thread::spawn(move || {

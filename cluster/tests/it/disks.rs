@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::{fs, thread};
 
-use crate::support::disks::{Disks, kill};
-use crate::support::{Node, add_times, all_have, dictionary, params, stop};
+use crate::support::disks::Disks;
+use crate::support::{Node, add_times, all_have, dictionary, open_all, params, stop};
 use quorate_cluster::{Database, Durability, OpenError, Options};
 
 #[test]
@@ -15,7 +15,7 @@ fn a_whole_cluster_comes_back_with_all_that_was_acknowledged() {
         let nodes = disks.open_all(&all);
         nodes.iter().for_each(|node| add_times(node, 200));
         all_have(&nodes, 600 * round);
-        if round % 2 == 0 { stop(nodes) } else { nodes.into_iter().for_each(kill) }
+        if round % 2 == 0 { stop(nodes) } else { nodes.into_iter().for_each(Node::kill) }
     }
 }
 
@@ -32,18 +32,12 @@ fn bytes_in(folder: &Path) -> u64 {
 #[test]
 fn a_node_with_few_records_takes_little_room() {
     let disks = Disks::new(2);
-    let open = |id: u32| {
-        let durability = Durability::sync(disks.path(id));
-        let options = Options::default().cluster(params(&disks.addresses, &[1, 1], id));
-        let db = Database::open("test", dictionary(), options.durable(durability)).unwrap();
-        let listener = db.spawn_listener().unwrap();
-        Node { id, db, listener }
+    let options = |id| {
+        Options::from(params(&disks.addresses, &[1, 1], id))
+            .durable(Durability::sync(disks.path(id)))
     };
     for round in 1..=3 {
-        let nodes: Vec<Node> = thread::scope(|scope| {
-            let openers = [0, 1].map(|id| scope.spawn(move || open(id)));
-            openers.into_iter().map(|opener| opener.join().unwrap()).collect()
-        });
+        let nodes = open_all([0, 1], options);
         add_times(&nodes[0], 1);
         all_have(&nodes, round);
         for node in &nodes {
@@ -59,14 +53,14 @@ fn a_node_that_comes_back_is_the_same_and_needs_no_image() {
     let disks = Disks::new(3);
     let mut nodes = disks.open_all(&[0, 1, 2]);
     add_times(&nodes[0], 50);
-    kill(nodes.remove(2));
+    nodes.remove(2).kill();
     add_times(&nodes[1], 50);
     nodes.push(disks.open(2).unwrap());
     all_have(&nodes, 100);
     let status = nodes[2].db.cluster_status().unwrap();
     assert_eq!(status.counters.images_installed, 0);
     // The node is a voter again, so one of the others may die.
-    kill(nodes.remove(0));
+    nodes.remove(0).kill();
     add_times(&nodes[1], 50);
     all_have(&nodes, 150);
 }
@@ -77,7 +71,7 @@ fn a_node_whose_log_is_damaged_takes_the_state_of_the_others() {
     let mut nodes = disks.open_all(&[0, 1, 2]);
     add_times(&nodes[0], 300);
     all_have(&nodes, 300);
-    kill(nodes.remove(1));
+    nodes.remove(1).kill();
     let log = disks.path(1).join("log");
     let is_log = |path: &std::path::PathBuf| path.extension().is_some_and(|end| end == "log");
     let files = std::fs::read_dir(&log).unwrap().map(|entry| entry.unwrap().path());
@@ -91,10 +85,10 @@ fn a_node_whose_log_is_damaged_takes_the_state_of_the_others() {
     all_have(&nodes, 310);
     assert!(log.with_extension("damaged-1").is_dir(), "the damaged log is kept");
     // It counts again, and remembers its new incarnation.
-    kill(nodes.remove(0));
+    nodes.remove(0).kill();
     add_times(&nodes[1], 10);
     all_have(&nodes, 320);
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     let nodes = disks.open_all(&[1, 2]);
     all_have(&nodes, 320);
 }
@@ -126,7 +120,7 @@ fn a_cluster_may_have_nodes_without_a_disk() {
     nodes.push(third);
     add_times(&nodes[2], 100);
     all_have(&nodes, 100);
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     let mut nodes = open_two();
     nodes.push(without());
     all_have(&nodes, 100);
@@ -148,7 +142,7 @@ fn a_folder_belongs_to_one_process() {
     let node = disks.open(0).unwrap();
     assert!(matches!(disks.open(0), Err(OpenError::Durable(_))));
     add_times(&node, 1);
-    kill(node);
+    node.kill();
     all_have(&[disks.open(0).unwrap()], 1);
 }
 
@@ -161,7 +155,7 @@ fn a_node_stays_in_its_folder_when_that_is_renamed() {
     std::fs::rename(disks.path(0), &moved).unwrap();
     add_times(&node, 500); // more than a file of the log holds, and a checkpoint
     assert!(!disks.path(0).exists(), "something was made where the folder was");
-    kill(node);
+    node.kill();
     std::fs::rename(moved, disks.path(0)).unwrap();
     all_have(&[disks.open(0).unwrap()], 510);
 }
@@ -177,14 +171,14 @@ fn a_node_whose_log_cannot_be_renamed_begins_another_in_its_place() {
     let mut nodes = disks.open_all(&[0, 1, 2]);
     add_times(&nodes[0], 300);
     all_have(&nodes, 300);
-    kill(nodes.remove(1));
+    nodes.remove(1).kill();
     std::fs::write(elsewhere.join("state"), [7; 8192]).unwrap();
     nodes.push(disks.open(1).unwrap());
     add_times(&nodes[2], 10);
     all_have(&nodes, 310);
     let kept = std::fs::read(elsewhere.join("damaged-1/state")).unwrap();
     assert_eq!(kept, [7; 8192], "the damaged log is kept");
-    kill(nodes.remove(0));
+    nodes.remove(0).kill();
     add_times(&nodes[1], 10);
     all_have(&nodes, 320);
 }

@@ -1,24 +1,11 @@
 //! Linearizable reads, attacked where they could be stale: replicas in one thread, with the test
 //! controlling the network.
 
-use crate::support::mini::Mini;
+use crate::support::mini::{Mini, has_entries, others};
 use quorate_cluster::replica::{PeerMessage, ReplicaSettings};
 use quorate_cluster::{FreshError, Freshness, QuorumReason};
-use quorate_consensus::{Message, MessageBody, NodeId};
+use quorate_consensus::NodeId;
 use quorate_engine::Index;
-
-/// Whether a message carries log entries.
-fn has_entries(message: &PeerMessage) -> bool {
-    let PeerMessage::Core(Message { body: MessageBody::Append { entries, .. }, .. }) = message
-    else {
-        return false;
-    };
-    !entries.is_empty()
-}
-
-fn others(leader: usize) -> [usize; 2] {
-    [(leader + 1) % 3, (leader + 2) % 3]
-}
 
 /// A follower acknowledges a commit by early commit, and the leader does not know it yet. A reader
 /// at `reader` (0: the leader, 1: the other follower) comes right then. True if it was told it may

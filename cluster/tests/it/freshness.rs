@@ -3,9 +3,9 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::support::proxy::Proxy;
 use crate::support::{
-    Cluster, Node, add, amount, dictionary, eventually, free_addresses, open, params, try_add,
+    Cluster, Node, Relay, add, amount, behind_relays, dictionary, eventually, free_addresses,
+    params, try_add,
 };
 use quorate_cluster::{Database, FreshError, Freshness, Options};
 use quorate_engine::{Access, Index, Isolation};
@@ -102,25 +102,15 @@ fn a_fresh_read_fails_before_the_listener_runs() {
 }
 
 /// Three nodes, of which the last leads unless it was late; it reaches the others through wires.
-fn behind_wires() -> (Vec<Node>, [Proxy; 2]) {
-    let addresses = free_addresses(3);
-    let wires = [Proxy::to(&addresses[0]), Proxy::to(&addresses[1])];
-    let seen_by_two = [wires[0].addr(), wires[1].addr(), addresses[2].clone()];
-    let openers: Vec<_> = (0..3)
-        .map(|id| {
-            let list = if id == 2 { &seen_by_two } else { addresses.first_chunk().unwrap() };
-            let params = params(list, &[2, 2, 3], id);
-            thread::spawn(move || open(params).unwrap())
-        })
-        .collect();
-    (openers.into_iter().map(|opener| opener.join().unwrap()).collect(), wires)
+fn behind_wires() -> (Vec<Node>, [Relay; 2]) {
+    behind_relays([2, 2, 3], |params| params)
 }
 
 #[test]
 fn a_leader_that_is_cut_off_refuses_fresh_reads_and_serves_local_ones() {
     let (nodes, wires) = behind_wires();
     try_add(&nodes[2].db, "before", 1).unwrap();
-    wires.iter().for_each(Proxy::freeze);
+    wires.iter().for_each(Relay::freeze);
     // Read at once, while the node may still believe that it leads, and again later.
     let con = nodes[2].db.connect().unwrap();
     for limit_ms in [100, 300] {
@@ -134,7 +124,7 @@ fn a_leader_that_is_cut_off_refuses_fresh_reads_and_serves_local_ones() {
     assert_eq!(fresh_amount(&nodes[1].db, "newer"), Ok(Some(1)));
     let refused = con.fresh(Freshness::Linearizable, Some(Duration::from_millis(100)));
     assert!(matches!(refused, Err(FreshError::NoQuorum { .. })), "{refused:?}");
-    wires.iter().for_each(Proxy::heal);
+    wires.iter().for_each(Relay::heal);
     eventually("it may read again", || match fresh_amount(&nodes[2].db, "newer") {
         Ok(seen) => {
             assert_eq!(seen, Some(1), "a fresh read missed an acknowledged commit");

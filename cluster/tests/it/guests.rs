@@ -3,7 +3,7 @@
 mod chosen;
 mod doors;
 mod faults;
-mod relay;
+mod wire;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::support::proxy::Proxy;
-use crate::support::{Cluster, add, dictionary, eventually, free_addresses, open, params};
+use crate::support::{
+    Cluster, Relay, add, dictionary, eventually, free_addresses, open, open_all, params,
+};
 use quorate_cluster::{
     AdminAnswer, AdminClient, AdminRequest, ClusterStatus, Database, Durability, NodeId, Options,
     ProblemKind, Role, StorageState,
@@ -82,15 +83,10 @@ fn a_node_at_a_mistyped_address_is_named_by_every_node() {
 #[test]
 fn a_frozen_node_is_silent_and_falls_behind() {
     let addresses = free_addresses(2);
-    let proxy = Proxy::to(&addresses[0]);
+    let proxy = Relay::to(&addresses[0]);
     let listed = [proxy.addr(), addresses[1].clone()];
-    let nodes = std::thread::scope(|scope| {
-        let start = |id: u32| {
-            let params = params(&listed, &[0, 1], id).with_listen(&addresses[id as usize]);
-            scope.spawn(|| open(params).unwrap())
-        };
-        [start(0), start(1)].map(|opening| opening.join().unwrap())
-    });
+    let nodes =
+        open_all([0, 1], |id| params(&listed, &[0, 1], id).with_listen(&addresses[id as usize]));
     let db = &nodes[1].db;
     eventually("a first report", || status(db).members[0].health.is_some());
     proxy.freeze();

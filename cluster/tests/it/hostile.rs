@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Cluster, add, eventually};
+use crate::support::{Cluster, eventually, works};
 use quorate_cluster::replica::{Channel, PeerMessage};
 use quorate_cluster::wire::{
     AdminHello, AdminWelcome, Card, FrameWriter, HEADER_BYTES, Hello, Incoming, Kind, Stamp,
@@ -16,6 +16,7 @@ use quorate_cluster::wire::{
 };
 use quorate_cluster::{AdminRequest, Epoch, RejectReason};
 use quorate_consensus::{Identity, NodeId};
+use quorate_kit::Random;
 use quorate_schema::bytes::Reader;
 use socket2::{Domain, Socket, Type};
 
@@ -129,27 +130,12 @@ fn two_of_three() -> Cluster {
     cluster
 }
 
-/// The cluster works, and the links between its nodes stayed up all the time.
-fn works(cluster: &Cluster) {
-    for node in cluster.live() {
-        add(&mut node.db.connect().unwrap(), "works", 1).unwrap();
-    }
-}
-
 #[test]
 fn random_bytes_and_absurd_lengths_close_their_connection_only() {
     let cluster = two_of_three();
-    let mut x = 0x1234_5678_9ABC_DEF1_u64;
-    let mut random = |length: usize| -> Vec<u8> {
-        let mut byte = || {
-            x ^= x << 13;
-            x ^= x >> 7;
-            x ^= x << 17;
-            x as u8
-        };
-        (0..length).map(|_| byte()).collect()
-    };
-    let mut cases: Vec<Vec<u8>> = (0..20).map(|round| random(HEADER_BYTES + 50 * round)).collect();
+    let mut random = Random::xorshift(0x1234_5678_9ABC_DEF1);
+    let mut cases: Vec<Vec<u8>> =
+        (0..20).map(|round| random.bytes(HEADER_BYTES + 50 * round)).collect();
     cases.push(b"GET / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: somebody lost\r\n\r\n".to_vec());
     let mut frame = FrameWriter::new();
     hello(card()).encode(frame.writer());

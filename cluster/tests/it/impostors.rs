@@ -1,9 +1,8 @@
 //! Two processes under one node id: the second is kept out, told so, and changes nothing.
 
 use std::sync::{Arc, Mutex};
-use std::thread;
 
-use crate::support::{add, eventually, free_addresses, open, params};
+use crate::support::{add, eventually, free_addresses, open, open_all, params};
 use quorate_cluster::{ClusterEvent, OpenError, RejectReason};
 use quorate_consensus::NodeId;
 
@@ -12,16 +11,11 @@ fn a_second_process_under_a_running_nodes_id_changes_nothing_and_both_are_told()
     let heard: Arc<Mutex<Vec<(u32, ClusterEvent)>>> = Arc::default();
     let addresses = free_addresses(4);
     let (places, elsewhere) = addresses.split_at(3);
-    let openers: Vec<_> = (0..3)
-        .map(|id| {
-            let ear = Arc::clone(&heard);
-            let note =
-                move |event: &ClusterEvent, _: &_| ear.lock().unwrap().push((id, event.clone()));
-            let params = params(places, &[1, 1, 1], id).with_notify(note);
-            thread::spawn(move || open(params).unwrap())
-        })
-        .collect();
-    let nodes: Vec<_> = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
+    let nodes = open_all(0..3, |id| {
+        let ear = Arc::clone(&heard);
+        let note = move |event: &ClusterEvent, _: &_| ear.lock().unwrap().push((id, event.clone()));
+        params(places, &[1, 1, 1], id).with_notify(note)
+    });
     add(&mut nodes[0].db.connect().unwrap(), "before", 1).unwrap();
     let status = || nodes[0].db.cluster_status().unwrap();
     let before = status();

@@ -12,13 +12,13 @@ mod seeded;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::support::mini::disk::Chance;
 use crate::support::mini::{Machine, Mini, ready, settings};
 use quorate_cluster::replica::{Input, PeerMessage, Request};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::{Identity, NodeId};
 use quorate_engine::TransactionId;
+use quorate_kit::Random;
 
 fn machines(count: usize) -> Vec<Machine> {
     (0..count).map(|_| Machine::default()).collect()
@@ -259,7 +259,7 @@ fn a_failed_sync_in_async_mode_is_not_forgotten() {
     assert!(mini.nodes[0].storage.as_mut().unwrap().sync().is_err());
     mini.nodes[0].storage = None;
     // The pages were clean to the system, and it needed the memory.
-    disks[0].log.lose_power(&mut Chance(1));
+    disks[0].log.lose_power(&mut Random::for_disk(1));
     let storage = disks[0].open(false, 1);
     assert!(!matches!(storage.past(), Past::Same { .. }), "{:?}", storage.past());
 }

@@ -7,11 +7,11 @@ use std::thread;
 use std::time::Duration;
 
 use crate::support::mini::Mini;
-use crate::support::proxy::Proxy;
 use crate::support::{
-    Cluster, Node, add, amount, dictionary, eventually, free_addresses, open, params, stop,
+    Cluster, Node, Relay, add, amount, counters, eventually, free_addresses, open, open_all,
+    params, side_by_side, stop,
 };
-use quorate_cluster::replica::{Counters, ReplicaSettings};
+use quorate_cluster::replica::ReplicaSettings;
 use quorate_cluster::{ClusterParams, Database, OpenError, Options};
 use quorate_engine::{
     Access, CommitError, CommitHandle, CommitOptions, DatabaseParams, Isolation, Transaction,
@@ -60,19 +60,13 @@ fn submit(db: &Database, number: usize) -> Result<CommitHandle, CommitError> {
 #[test]
 fn conn_pool_factor_is_how_many_commits_are_under_way_before_others_wait() {
     let addresses = free_addresses(2);
-    let wire = Proxy::to(&addresses[0]);
+    let wire = Relay::to(&addresses[0]);
     let seen_by_one = [wire.addr(), addresses[1].clone()];
-    let openers = [(0, &addresses[..]), (1, &seen_by_one[..])].map(|(id, list)| {
+    let nodes = open_all([0, 1], |id| {
+        let list = if id == 0 { &addresses[..] } else { &seen_by_one };
         let params = params(list, &[1, 1], id).with_conn_pool_factor(25).with_commit_limit(60_000);
-        let few = DatabaseParams::default().with_max_connections(20);
-        thread::spawn(move || {
-            let options = Options::from(params).database(few);
-            let db = Database::open("test", dictionary(), options).unwrap();
-            let listener = db.spawn_listener().unwrap();
-            Node { id, db, listener }
-        })
+        Options::from(params).database(DatabaseParams::default().with_max_connections(20))
     });
-    let nodes: Vec<Node> = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
     add(&mut nodes[0].db.connect().unwrap(), "works", 1).unwrap();
     // From now on no commit comes to its end.
     wire.freeze();
@@ -102,10 +96,6 @@ fn conn_pool_factor_is_how_many_commits_are_under_way_before_others_wait() {
     });
     assert_eq!(amount(&nodes[1].db, "works"), Some(1));
     stop(nodes);
-}
-
-fn counters(db: &Database) -> Counters {
-    db.cluster_status().unwrap().counters
 }
 
 /// Inserts `count` pictures of `bytes` bytes each.
@@ -147,21 +137,16 @@ fn sync_rate_holds_the_state_back() {
 /// The bytes that a leader sends to a joining node: the state, and then the committed windows.
 fn sent_to_a_joiner(tweak: fn(ClusterParams) -> ClusterParams) -> u64 {
     let addresses = free_addresses(2);
-    let wire = Proxy::to(&addresses[0]);
+    let wire = Relay::to(&addresses[0]);
     let seen_by_one = [wire.addr(), addresses[1].clone()];
-    let start = |id: u32| {
-        let list = if id == 0 { &addresses[..] } else { &seen_by_one };
-        let params = tweak(params(list, &[1, 0], id));
-        thread::spawn(move || open(params).unwrap())
-    };
-    let mut nodes: Vec<Node> =
-        [start(0), start(1)].into_iter().map(|opener| opener.join().unwrap()).collect();
+    let params = |id| tweak(params(if id == 0 { &addresses } else { &seen_by_one }, &[1, 0], id));
+    let mut nodes = open_all([0, 1], params);
     paint(&nodes[0].db, 200, 5_000);
     let has_all = |nodes: &[Node]| nodes[1].db.visible_index() >= nodes[0].db.visible_index();
     // Commits do not wait for a node without rank.
     eventually("it has all windows", || has_all(&nodes));
     drop(nodes.pop());
-    nodes.push(start(1).join().unwrap());
+    nodes.push(open(params(1)).unwrap());
     eventually("it has all", || has_all(&nodes));
     assert_eq!(nodes[0].db.state_hash(), nodes[1].db.state_hash());
     stop(nodes);
@@ -216,18 +201,12 @@ fn no_more_of_the_log_is_kept_than_a_small_state_is_worth() {
 fn ipv6_addresses_form_a_cluster() {
     let six = |addr: &String| addr.replace("127.0.0.1", "[::1]");
     let addresses: Vec<String> = free_addresses(2).iter().map(six).collect();
-    let openers: Vec<_> = (0..2)
-        .map(|id| {
-            let params = params(&addresses, &[1, 1], id);
-            thread::spawn(move || open(params))
-        })
-        .collect();
-    let opened: Vec<_> = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
+    let opened = side_by_side([0, 1], |id| open(params(&addresses, &[1, 1], id)));
     if TcpListener::bind("[::1]:0").is_err() {
         // A machine without IPv6 says so.
         let refused = |node: &Result<Node, OpenError>| matches!(node, Err(OpenError::Bind { .. }));
         assert!(opened.iter().all(refused));
-        return;
+        return quorate_kit::skip("this machine has no IPv6 on loopback");
     }
     let nodes: Vec<Node> = opened.into_iter().map(Result::unwrap).collect();
     add(&mut nodes[0].db.connect().unwrap(), "six", 6).unwrap();

@@ -1,5 +1,5 @@
 //! The cluster's tests, in one program because each further program would link the whole product
-//! again. The tests over MPI are in `tests/mpi`.
+//! again. The tests over MPI are in `mpi.rs`.
 
 #![allow(clippy::unwrap_used)]
 

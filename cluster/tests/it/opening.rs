@@ -3,19 +3,15 @@
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
-use crate::support::{add, amount, dictionary, free_addresses, open, params};
+use crate::support::{
+    add, amount, dictionary, eventually, free_addresses, open, open_all, params, side_by_side,
+};
 use quorate_cluster::{
     Canceller, ClusterError, ClusterNodeParams, ClusterParams, Database, OpenError, Options,
     ParamsError, RejectReason,
 };
 use quorate_consensus::NodeId;
 use quorate_engine::DatabaseParams;
-
-/// Opens all side by side; the results in order.
-fn open_each(all: Vec<ClusterParams>) -> Vec<Result<crate::support::Node, OpenError>> {
-    let openers: Vec<_> = all.into_iter().map(|one| thread::spawn(move || open(one))).collect();
-    openers.into_iter().map(|opener| opener.join().unwrap()).collect()
-}
 
 fn refused(result: Result<crate::support::Node, OpenError>) -> OpenError {
     match result {
@@ -94,9 +90,7 @@ fn an_open_that_waits_can_be_cancelled() {
     let patient = params(&addresses, &[1, 1], 0).with_connect(86_400_000, 50);
     let patient = patient.with_canceller(&canceller);
     let waits = thread::spawn(move || refused(open(patient)));
-    while TcpStream::connect(&addresses[0]).is_err() {
-        thread::yield_now(); // it does not listen yet
-    }
+    eventually("it listens", || TcpStream::connect(&addresses[0]).is_ok());
     canceller.cancel();
     let error = waits.join().unwrap();
     assert!(matches!(error, OpenError::Cancelled), "{error}");
@@ -110,8 +104,7 @@ fn a_name_and_a_unix_socket_are_addresses_too() {
     let path = directory.path().join("node.sock");
     let addresses = [format!("localhost:{port}"), format!("unix:{}", path.display())];
     for _ in 0..2 {
-        let all = (0..2).map(|id| params(&addresses, &[1, 1], id)).collect();
-        let nodes: Vec<_> = open_each(all).into_iter().map(Result::unwrap).collect();
+        let nodes = open_all([0, 1], |id| params(&addresses, &[1, 1], id));
         add(&mut nodes[0].db.connect().unwrap(), "a", 1).unwrap();
         add(&mut nodes[1].db.connect().unwrap(), "a", 1).unwrap();
         assert_eq!(amount(&nodes[1].db, "a"), Some(2));
@@ -132,10 +125,13 @@ fn a_name_and_a_unix_socket_are_addresses_too() {
 fn node_lists_that_differ_are_refused_by_name() {
     // In length: seen in the handshake.
     let addresses = free_addresses(3);
-    let results = open_each(vec![
-        params(&addresses[..2], &[1, 1], 0).with_connect(2_000, 50),
-        params(&addresses, &[1, 1, 1], 1).with_connect(20_000, 50),
-    ]);
+    let results = side_by_side(
+        vec![
+            params(&addresses[..2], &[1, 1], 0).with_connect(2_000, 50),
+            params(&addresses, &[1, 1, 1], 1).with_connect(20_000, 50),
+        ],
+        open,
+    );
     // Each side is told how long the list of the other one is.
     let errors: Vec<_> = results.into_iter().map(refused).collect();
     assert_eq!(rejected(&errors[0]), (NodeId(1), RejectReason::NodesDiffer { nodes: 3 }));
@@ -144,10 +140,13 @@ fn node_lists_that_differ_are_refused_by_name() {
     assert!(errors[1].to_string().contains("its list has 2 nodes"), "{}", errors[1]);
     // In a rank: seen when the cluster is to be formed.
     let addresses = free_addresses(2);
-    let results = open_each(vec![
-        params(&addresses, &[1, 1], 0).with_connect(3_000, 50),
-        params(&addresses, &[1, 2], 1).with_connect(3_000, 50),
-    ]);
+    let results = side_by_side(
+        vec![
+            params(&addresses, &[1, 1], 0).with_connect(3_000, 50),
+            params(&addresses, &[1, 2], 1).with_connect(3_000, 50),
+        ],
+        open,
+    );
     let errors: Vec<_> = results.into_iter().map(refused).collect();
     let named = |error: &OpenError| {
         matches!(error, OpenError::Cluster(ClusterError::NodesDiffer { node: NodeId(1), .. }))
@@ -159,10 +158,13 @@ fn node_lists_that_differ_are_refused_by_name() {
 fn an_address_of_another_node_is_named_on_both_sides() {
     let addresses = free_addresses(3);
     let swapped = [&addresses[1], &addresses[0], &addresses[2]].map(String::clone);
-    let results = open_each(vec![
-        params(&addresses, &[1, 1, 1], 1).with_connect(2_000, 50),
-        params(&swapped, &[1, 1, 1], 2).with_connect(20_000, 50),
-    ]);
+    let results = side_by_side(
+        vec![
+            params(&addresses, &[1, 1, 1], 1).with_connect(2_000, 50),
+            params(&swapped, &[1, 1, 1], 2).with_connect(20_000, 50),
+        ],
+        open,
+    );
     let errors: Vec<_> = results.into_iter().map(refused).collect();
     let reason = RejectReason::WrongNode { node: NodeId(1) };
     assert_eq!(rejected(&errors[0]), (NodeId(2), reason));
@@ -175,8 +177,7 @@ fn an_address_of_another_node_is_named_on_both_sides() {
 #[test]
 fn a_second_process_under_one_node_id_is_refused_while_the_first_lives() {
     let addresses = free_addresses(2);
-    let nodes: Vec<_> = open_each((0..2).map(|id| params(&addresses, &[1, 1], id)).collect());
-    let nodes: Vec<_> = nodes.into_iter().map(Result::unwrap).collect();
+    let nodes = open_all([0, 1], |id| params(&addresses, &[1, 1], id));
     // The twin has an address of its own, as on another machine.
     let twin = [addresses[0].clone(), free_addresses(1)[0].clone()];
     let error = refused(open(params(&twin, &[1, 1], 1).with_connect(1_000, 50)));

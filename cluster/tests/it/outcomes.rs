@@ -4,25 +4,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::support::mini::{Mini, settings};
+use crate::support::mini::{Mini, has_entries, others, settings};
 use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings, Request, RosterChange};
 use quorate_cluster::{AdminRequest, OutcomeError};
-use quorate_consensus::{Identity, Message, MessageBody, NodeId};
+use quorate_consensus::{Identity, NodeId};
 use quorate_engine::{
     Acknowledge, Acknowledged, CommitError, CommitOptions, Index, Outcome, TransactionId,
 };
-
-fn has_entries(message: &PeerMessage) -> bool {
-    let PeerMessage::Core(Message { body: MessageBody::Append { entries, .. }, .. }) = message
-    else {
-        return false;
-    };
-    !entries.is_empty()
-}
-
-fn others(leader: usize) -> [usize; 2] {
-    [(leader + 1) % 3, (leader + 2) % 3]
-}
 
 fn no_tweak(_: &mut ReplicaSettings) {}
 

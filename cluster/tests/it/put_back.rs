@@ -11,7 +11,7 @@ use quorate_cluster::{AdminAnswer, AdminClient, AdminRequest, OpenError};
 use quorate_consensus::Identity;
 use quorate_engine::{Access, Index, Isolation, Outcome, TransactionId};
 
-use crate::support::disks::{Disks, kill, open};
+use crate::support::disks::{Disks, open};
 use crate::support::mini::{Machine, Mini, ready, settings};
 use crate::support::{Node, add, amount, eventually, params, text};
 
@@ -56,13 +56,13 @@ fn ran(count: u32, later: &[u32]) -> (Disks, std::path::PathBuf) {
     let nodes = disks.open_all(&all);
     add_some(&nodes[0], "early");
     all_have(&nodes, "early");
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
     copy(&disks.path(count - 1), &copied);
     let nodes = disks.open_all(later);
     add_some(&nodes[0], "late");
     all_have(&nodes, "late");
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     (disks, copied)
 }
 
@@ -96,9 +96,9 @@ fn a_node_that_was_put_back_takes_the_state_of_the_others() {
         let mut nodes = disks.open_all(&[0, 1, 2]);
         all_have(&nodes, "late");
         // It counts again.
-        kill(nodes.remove(0));
+        nodes.remove(0).kill();
         add_some(&nodes[1], "afterwards");
-        nodes.into_iter().for_each(kill);
+        nodes.into_iter().for_each(Node::kill);
         all_have(&disks.open_all(&[0, 2]), "afterwards");
     }
 }
@@ -139,7 +139,7 @@ fn a_copied_folder_of_any_rank_can_be_all_that_is_left() {
             vec![open(0), other.join().unwrap()]
         });
         add_some(&nodes[0], "kept");
-        nodes.into_iter().for_each(kill);
+        nodes.into_iter().for_each(Node::kill);
         let moved = disks.folder.path().join("moved");
         copy(&disks.path(0), &moved);
         copy(&moved, &disks.path(0));
@@ -154,7 +154,7 @@ fn a_copied_folder_of_any_rank_can_be_all_that_is_left() {
         });
         assert_eq!(amount(&node.db, "kept"), Some(4));
         add_some(&node, "afterwards");
-        kill(node);
+        node.kill();
     }
 }
 
@@ -169,14 +169,14 @@ fn a_node_that_was_put_back_asks_the_current_incarnations() {
             vec![open(0), other.join().unwrap()]
         })
     };
-    open_both().into_iter().for_each(kill);
+    open_both().into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
     copy(&disks.path(0), &copied);
     fs::remove_dir_all(disks.path(1)).unwrap();
     let nodes = open_both();
     add_some(&nodes[0], "late");
     all_have(&nodes, "late");
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     put_back(&disks, &copied, 0);
     let nodes = open_both();
     all_have(&nodes, "late");
@@ -189,7 +189,7 @@ fn a_node_that_was_put_back_asks_the_current_incarnations() {
 #[test]
 fn a_cluster_does_not_stop_for_the_memory_of_an_old_disk() {
     let disks = Disks::new(3);
-    let run = || disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    let run = || disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     let [first, second] = [1, 2].map(|id| disks.folder.path().join(format!("old {id}")));
     run();
     copy(&disks.path(2), &second);
@@ -201,7 +201,7 @@ fn a_cluster_does_not_stop_for_the_memory_of_an_old_disk() {
     }
     put_back_unseen(&disks, &second, 2);
     let mut nodes = disks.open_all(&[0, 1, 2]);
-    kill(nodes.remove(1));
+    nodes.remove(1).kill();
     put_back(&disks, &first, 1);
     nodes.push(disks.open(1).unwrap());
     add_some(&nodes[1], "afterwards");
@@ -224,12 +224,12 @@ fn commit(node: &Node, names: &str, times: usize) -> Vec<(TransactionId, Index)>
 #[test]
 fn transactions_of_a_node_that_was_put_back_have_ids_of_their_own() {
     let disks = Disks::new(3);
-    disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
     copy(&disks.path(2), &copied);
     let nodes = disks.open_all(&[0, 1, 2]);
     let lost = commit(&nodes[2], "before", 6);
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     for put_back in [put_back, put_back_unseen] {
         put_back(&disks, &copied, 2);
         let nodes = disks.open_all(&[0, 1, 2]);
@@ -243,7 +243,7 @@ fn transactions_of_a_node_that_was_put_back_have_ids_of_their_own() {
             let outcome = nodes[2].db.outcome(*id).unwrap();
             assert!([Outcome::Committed(*index), Outcome::Forgotten].contains(&outcome));
         }
-        nodes.into_iter().for_each(kill);
+        nodes.into_iter().for_each(Node::kill);
     }
 }
 

@@ -7,6 +7,7 @@ use crate::support::mini::{Mini, ready, settings};
 use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings};
 use quorate_consensus::MessageBody;
 use quorate_engine::{CommitError, CommitOptions, Submission, TransactionId};
+use quorate_kit::Random;
 
 /// The schema of each release of the program: each has a field and a class more than the last one,
 /// somewhere, and every other has an index more.
@@ -19,17 +20,6 @@ fn release(number: u32) -> String {
         "declare database mini; {classes} \
          class Fact {{ {fields} string name; {index} unique hash<name> by_name; }};"
     )
-}
-
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        ((self.0 >> 11) % limit as u64) as usize
-    }
 }
 
 /// A cluster under way.
@@ -50,8 +40,8 @@ struct World {
 
 impl World {
     fn new(seed: u64, tweak: fn(&mut ReplicaSettings)) -> Self {
-        let mut random = Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
-        let ranks = vec![1; if random.below(2) == 0 { 3 } else { 5 }];
+        let mut random = Random::xorshift53(seed);
+        let ranks = vec![1; if random.index(2) == 0 { 3 } else { 5 }];
         Self {
             mini: Mini::start_with(&ranks, tweak),
             tweak,
@@ -67,15 +57,15 @@ impl World {
     }
 
     fn any(&mut self) -> usize {
-        self.random.below(self.mini.nodes.len())
+        self.random.index(self.mini.nodes.len())
     }
 
     fn step(&mut self) {
-        match self.random.below(24) {
+        match self.random.index(24) {
             0..8 => self.begin(),
             8..15 => self.submit(),
             15..18 => {
-                let ms = 1 << self.random.below(9);
+                let ms = 1 << self.random.index(9);
                 self.mini.run(ms);
             }
             18 => {
@@ -87,7 +77,7 @@ impl World {
             21 => self.mend(),
             _ => self.restart(),
         }
-        if self.random.below(3) > 0 {
+        if self.random.index(3) > 0 {
             self.mini.settle();
         }
     }
@@ -107,7 +97,7 @@ impl World {
         if self.begun.is_empty() {
             return;
         }
-        let at = self.random.below(self.begun.len());
+        let at = self.random.index(self.begun.len());
         let (node, name, submission) = self.begun.swap_remove(at);
         self.submitted.push((node, name, submission.id));
         self.mini.step(node, Input::Submit((&submission).into(), CommitOptions::default()));
@@ -137,9 +127,9 @@ impl World {
         self.note_told(Some(id));
         self.begun.retain(|(node, ..)| *node != id);
         self.boots += 1;
-        let is_newer = self.random.below(3) > 0;
+        let is_newer = self.random.index(3) > 0;
         self.newest += u32::from(is_newer);
-        let older = self.random.below(self.newest as usize + 1) as u32;
+        let older = self.random.index(self.newest as usize + 1) as u32;
         let number = if is_newer { self.newest } else { older };
         let mut settings = settings(id as u32, &vec![1; count]);
         settings.identity.incarnation.0 = 1_000_000 * self.boots + id as u128;

@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::thread;
 
-use crate::support::disks::kill;
 use crate::support::{
-    Node, add, add_times, all_have, amount, dictionary, free_addresses, params, stop,
+    Node, add, add_times, all_have, amount, dictionary, free_addresses, params, side_by_side, stop,
 };
 use quorate_cluster::{
     Backup, Canceller, ClusterError, Database, Durability, OpenError, Options, RestoreError,
@@ -21,7 +20,7 @@ fn options(addresses: &[String], id: u32, folder: Option<&Path>) -> Options {
 
 /// Opens three nodes side by side; node 1 restores the backup, if there is one.
 fn open(addresses: &[String], folder: Option<&Path>, backup: Option<&[u8]>) -> Vec<Node> {
-    let open = |id: u32| {
+    side_by_side(0..3, |id| {
         let options = options(addresses, id, folder);
         let db = match backup {
             Some(backup) if id == 1 => {
@@ -29,12 +28,7 @@ fn open(addresses: &[String], folder: Option<&Path>, backup: Option<&[u8]>) -> V
             }
             _ => Database::open("test", dictionary(), options),
         };
-        let db = db.unwrap();
-        Node { id, listener: db.spawn_listener().unwrap(), db }
-    };
-    thread::scope(|scope| {
-        let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
-        openers.into_iter().map(|opener| opener.join().unwrap()).collect()
+        Node::listen(db.unwrap())
     })
 }
 
@@ -65,9 +59,7 @@ fn no_cluster_begins_beside_another() {
     let (backup, addresses) = (backup(), free_addresses(3));
     let mut nodes = open(&addresses, None, None);
     add(&mut nodes[0].db.connect().unwrap(), "shared", 7).unwrap();
-    let Node { db, listener, .. } = nodes.remove(1);
-    drop(db);
-    assert!(listener.join().is_err());
+    nodes.remove(1).kill();
     let refused =
         Database::restore("test", Backup::read(&backup[..]).unwrap(), options(&addresses, 1, None));
     let error = refused.unwrap_err();
@@ -97,7 +89,7 @@ fn a_restore_can_be_repeated_until_something_is_committed() {
     let mut other = Vec::new();
     Database::open("test", dictionary(), Options::default()).unwrap().backup(&mut other).unwrap();
     assert!(matches!(restore(&other), Err(OpenError::Restore(RestoreError::NotEmpty))));
-    open(&addresses, Some(folder.path()), Some(&backup)).into_iter().for_each(kill);
+    open(&addresses, Some(folder.path()), Some(&backup)).into_iter().for_each(Node::kill);
     let nodes = open(&addresses, Some(folder.path()), Some(&backup));
     all_have(&nodes, 42);
     add_times(&nodes[1], 1);

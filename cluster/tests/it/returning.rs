@@ -1,12 +1,11 @@
 //! Nodes that come back from their folders: once such a node is ready, the cluster can lose another
 //! node at once.
 
-use std::thread;
-
+use crate::support::disks::Disks;
 use crate::support::mini::{Machine, Mini, ranks, ready, set_rank, settings};
-use crate::support::{Node, add, amount, dictionary, eventually, free_addresses, params};
+use crate::support::{Node, add, amount, eventually};
 use quorate_cluster::replica::{Channel, Input, PeerMessage};
-use quorate_cluster::{AdminAnswer, AdminRequest, Database, Durability, Options};
+use quorate_cluster::{AdminAnswer, AdminRequest};
 
 /// How a node goes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -86,23 +85,11 @@ fn after_a_restart_of_all_no_node_needs_to_be_asked() {
     }
 }
 
-fn open(folder: &std::path::Path, addresses: &[String], id: u32) -> Node {
-    let durability = Durability::sync(folder.join(id.to_string())).checkpoint_bytes(1 << 16);
-    let options = Options::default().cluster(params(addresses, &[1, 1, 1], id)).durable(durability);
-    let db = Database::open("test", dictionary(), options).unwrap();
-    let listener = db.spawn_listener().unwrap();
-    Node { id, db, listener }
-}
-
 /// One node after the other leaves, comes back, and the next one goes as soon as `open` returned.
 #[test]
 fn nodes_are_restarted_one_after_the_other_without_a_pause() {
-    let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(3));
-    let open = |id| open(folder.path(), &addresses, id);
-    let mut nodes: Vec<Node> = thread::scope(|scope| {
-        let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
-        openers.into_iter().map(|opener| opener.join().unwrap()).collect()
-    });
+    let disks = Disks::new(3);
+    let mut nodes = disks.open_all(&[0, 1, 2]);
     let mut sum = 0;
     for round in 0..8 {
         let Node { id, db, listener } = nodes.remove(0);
@@ -118,7 +105,7 @@ fn nodes_are_restarted_one_after_the_other_without_a_pause() {
             sum += 1;
         }
         drop(con);
-        nodes.push(open(id));
+        nodes.push(disks.open(id).unwrap());
         assert!(amount(&nodes[2].db, "shared") >= Some(sum), "round {round}: it lacks commits");
     }
 }

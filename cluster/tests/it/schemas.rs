@@ -4,10 +4,10 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread;
 
-use crate::support::{DDL, Node, add, amount, eventually, free_addresses, params};
-use quorate_cluster::{ClusterError, Database, Durability, OpenError, Options};
+use crate::support::{DDL, Node, add, amount, eventually, free_addresses, params, side_by_side};
+use quorate_cluster::{ClusterError, Durability, OpenError, Options};
 use quorate_engine::{Access, DatabaseParams, Error, EvolveError, Isolation};
-use quorate_schema::{Dictionary, Value};
+use quorate_schema::Value;
 
 /// Other places for all, wider numbers, a class, a field and an index more.
 const NEWER: &str = "declare database test;
@@ -49,9 +49,7 @@ impl Program {
             let durability = Durability::sync(folder.path().join(id.to_string()));
             options = options.durable(durability.checkpoint_bytes(1 << 16));
         }
-        let db = Database::open("test", Dictionary::parse(ddl).unwrap(), options)?;
-        let listener = db.spawn_listener().unwrap();
-        Ok(Node { id, db, listener })
+        Node::open("test", ddl, options)
     }
 
     /// True if each node has a checkpoint with this text, or if none writes any.
@@ -70,11 +68,7 @@ impl Program {
 
     /// Opens these nodes side by side, each with its schema.
     pub(crate) fn open_all(&self, nodes: &[(u32, &str)]) -> Vec<Result<Node, OpenError>> {
-        thread::scope(|scope| {
-            let open = |&(id, ddl)| scope.spawn(move || self.open(id, ddl));
-            let openers: Vec<_> = nodes.iter().map(open).collect();
-            openers.into_iter().map(|opener| opener.join().unwrap()).collect()
-        })
+        side_by_side(nodes, |&(id, ddl)| self.open(id, ddl))
     }
 
     fn start(&self) -> Vec<Option<Node>> {
@@ -85,9 +79,7 @@ impl Program {
 
 /// Ends a node abruptly.
 pub(crate) fn kill(node: &mut Option<Node>) {
-    let Node { db, listener, .. } = node.take().unwrap();
-    drop(db);
-    assert!(listener.join().is_err());
+    node.take().unwrap().kill();
 }
 
 /// Runs `work` while the running nodes add to a counter; also returns the acknowledged sum.
@@ -384,14 +376,9 @@ fn a_schema_that_leaves_no_room_for_more_is_not_taken() {
         let database = quorate_engine::DatabaseParams::default().with_segment_size_bytes(1 << 20);
         let cluster = params(&addresses, &[1, 1, 1], id).with_connect(5_000, 50);
         let options = Options::default().cluster(cluster).database(database);
-        let db = Database::open("test", Dictionary::parse(ddl).unwrap(), options)?;
-        let listener = db.spawn_listener().unwrap();
-        Ok::<Node, OpenError>(Node { id, db, listener })
+        Node::open("test", ddl, options)
     };
-    let mut nodes: Vec<Option<Node>> = thread::scope(|scope| {
-        let all: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id, DDL))).collect();
-        all.into_iter().map(|node| Some(node.join().unwrap().unwrap())).collect()
-    });
+    let mut nodes = side_by_side(0..3, |id| Some(open(id, DDL).unwrap()));
     let mut con = nodes[0].as_ref().unwrap().db.connect().unwrap();
     let mut insert = |from: i64| {
         con.transact(Isolation::Snapshot, |tx| {

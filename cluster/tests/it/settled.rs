@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::proxy::Proxy;
-use crate::support::{Cluster, amount, dictionary, eventually, free_addresses, open, params};
+use crate::support::{Cluster, Relay, amount, behind_relays, dictionary, eventually};
 use quorate_cluster::{Database, Options, OutcomeError};
 use quorate_engine::{
     Access, Acknowledge, CommitError, CommitOptions, Committed, Isolation, Outcome, TransactionId,
@@ -42,19 +41,9 @@ fn an_all_live_commit_is_visible_on_each_node_without_a_fresh_read() {
 
 #[test]
 fn a_stopped_member_is_named_and_a_dead_one_leaves_by_silence() {
-    let addresses = free_addresses(3);
-    let wires = [Proxy::to(&addresses[0]), Proxy::to(&addresses[1])];
-    let seen_by_two = [wires[0].addr(), wires[1].addr(), addresses[2].clone()];
-    let openers: Vec<_> = (0..3)
-        .map(|id| {
-            let list = if id == 2 { &seen_by_two } else { addresses.first_chunk().unwrap() };
-            let params = params(list, &[1, 1, 1], id).with_commit_limit(20_000);
-            thread::spawn(move || open(params).unwrap())
-        })
-        .collect();
-    let mut nodes: Vec<_> = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
+    let (mut nodes, wires) = behind_relays([1, 1, 1], |params| params.with_commit_limit(20_000));
     // As if it were stopped: its connections stay, and nothing comes of them.
-    wires.iter().for_each(Proxy::freeze);
+    wires.iter().for_each(Relay::freeze);
     let quick = all_live().limit(Duration::from_millis(500));
     let mut late = 0;
     // The first may meet an election, if node 2 led.
@@ -78,7 +67,7 @@ fn a_stopped_member_is_named_and_a_dead_one_leaves_by_silence() {
     for round in 0..20 {
         insert(&nodes[0].db, &format!("beside {round}"), CommitOptions::default()).unwrap();
     }
-    wires.iter().for_each(Proxy::heal);
+    wires.iter().for_each(Relay::heal);
     assert_eq!(waiter.join().unwrap().unwrap().applied_by, Some(vec![0, 1, 2]));
     drop(nodes.pop());
     let committed = insert(&nodes[0].db, "without it", all_live()).unwrap();

@@ -83,8 +83,7 @@ fn a_node_that_closes_leaves_its_successor_the_address() {
     fs::remove_file(&path).unwrap(); // another program tidies up
     let second = open_at(&path).unwrap();
     let close = |node: Node| {
-        drop(node.db);
-        node.listener.join().unwrap_err();
+        node.kill();
     };
     close(first);
     assert!(fs::symlink_metadata(&path).unwrap().file_type().is_socket());

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::support::log::Log;
 use crate::support::{Cluster, add, amount, eventually, open, params, try_add};
 use quorate_cluster::{Canceller, ClusterError, ClusterParams, Phase};
 use quorate_engine::{CommitError, Error};
+use quorate_kit::Log;
 
 fn impatient(params: ClusterParams) -> ClusterParams {
     params.with_commit_limit(1_000).with_stop(1_500, 500)

@@ -6,11 +6,11 @@ mod secrets;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Node, add, amount, eventually, free_addresses, node_list};
+use crate::support::{Node, add, amount, eventually, free_addresses, node_list, open_all};
 use quorate_cluster::replica::Channel;
 use quorate_cluster::wire::{
     AdminHello, Card, FrameWriter, Hello, Incoming, Kind, READS, READS_GUESTS, Stamp, decode_reject,
@@ -21,75 +21,20 @@ use quorate_cluster::{
 };
 use quorate_consensus::Identity;
 use quorate_engine::Isolation;
+use quorate_kit::certificates::{AnyServer, Ca, Certificate, as_ca};
+use quorate_kit::{Log, PATIENCE, side_by_side};
 use quorate_schema::Value;
 use quorate_schema::bytes::Reader;
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
-};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, StreamOwned};
-use tempfile::TempDir;
+use tracing::Level;
 
-/// Longer than anything takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-type Issuer = CertifiedIssuer<'static, KeyPair>;
-
-/// A CA, and the folder with its certificates.
-pub(crate) struct Ca {
-    folder: TempDir,
-    issuer: Issuer,
-}
-
-fn ca_params(name: &str) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params
-}
-
-impl Ca {
-    pub(crate) fn new() -> Self {
-        let issuer = Issuer::self_signed(ca_params("test"), KeyPair::generate().unwrap()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("ca.pem"), issuer.pem()).unwrap();
-        Self { folder, issuer }
-    }
-
-    /// Issues a certificate with these names; `file` says where it is, and its key.
-    fn issue(&self, file: &str, names: &[String], by: &Issuer, years: (i32, i32)) -> TlsParams {
-        let mut params = CertificateParams::new(names).unwrap();
-        params.not_before = date_time_ymd(years.0, 1, 1);
-        params.not_after = date_time_ymd(years.1, 1, 1);
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, by).unwrap();
-        let place = |end: &str| self.folder.path().join(format!("{file}{end}"));
-        fs::write(place(".pem"), certificate.pem()).unwrap();
-        fs::write(place(".key"), key.serialize_pem()).unwrap();
-        TlsParams::new(place(".pem"), place(".key"), self.folder.path().join("ca.pem"))
-    }
-
-    pub(crate) fn named(&self, name: &str) -> TlsParams {
-        self.issue(name, &[format!("{name}.quorate")], &self.issuer, (2020, 3000))
-    }
-
-    pub(crate) fn node(&self, id: u32) -> TlsParams {
-        self.named(&format!("node-{id}"))
-    }
-
-    /// Nodes of one cluster, by the side of each other.
-    fn cluster(&self, count: usize) -> Vec<Node> {
-        let addresses = free_addresses(count);
-        let open = |id: u32| {
-            let params = params(&addresses, id).with_tls(self.node(id));
-            thread::spawn(move || crate::support::open(params).unwrap())
-        };
-        let opening: Vec<_> = (0..count as u32).map(open).collect();
-        opening.into_iter().map(|node| node.join().unwrap()).collect()
-    }
+/// The nodes of one cluster, with certificates of this CA.
+fn cluster(ca: &Ca, count: usize) -> Vec<Node> {
+    let addresses = free_addresses(count);
+    open_all(0..count as u32, |id| params(&addresses, id).with_tls(ca.node(id)))
 }
 
 fn params(addresses: &[String], id: u32) -> ClusterParams {
@@ -102,21 +47,7 @@ fn address(node: &Node) -> String {
 
 /// The log of this process's nodes.
 fn log() -> String {
-    static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-    static BEGIN: Once = Once::new();
-    struct Writer;
-    impl Write for Writer {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            LOG.lock().unwrap().write(bytes)
-        }
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-    BEGIN.call_once(|| {
-        tracing_subscriber::fmt().with_ansi(false).with_writer(|| Writer).init();
-    });
-    String::from_utf8_lossy(&LOG.lock().unwrap()).into_owned()
+    Log::start_at(Level::INFO).text()
 }
 
 fn until_traced(what: &str) {
@@ -126,45 +57,6 @@ fn until_traced(what: &str) {
 #[allow(deprecated)] // it lacks post-quantum key exchange, which these tests do not need
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
-}
-
-/// Accepts any certificate.
-#[derive(Debug)]
-struct Careless;
-
-impl ServerCertVerifier for Careless {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        provider().signature_verification_algorithms.supported_schemes()
-    }
 }
 
 fn certificates(tls: &TlsParams) -> Vec<CertificateDer<'static>> {
@@ -177,7 +69,7 @@ fn connect(addr: &str, tls: Option<&TlsParams>) -> StreamOwned<ClientConnection,
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Careless));
+        .with_custom_certificate_verifier(Arc::new(AnyServer));
     let config = match tls {
         None => config.with_no_client_auth(),
         Some(tls) => {
@@ -242,7 +134,7 @@ fn refusal(addr: &str, tls: &TlsParams, hello: &[u8]) -> RejectReason {
 #[test]
 fn three_nodes_form_commit_and_take_one_back() {
     let ca = Ca::new();
-    let mut nodes = ca.cluster(3);
+    let mut nodes = cluster(&ca, 3);
     let addresses: Vec<String> = nodes.iter().map(address).collect();
     for node in &nodes {
         let mut con = node.db.connect().unwrap();
@@ -272,7 +164,7 @@ fn three_nodes_form_commit_and_take_one_back() {
 fn strangers_are_kept_out_with_a_reason_and_the_cluster_goes_on() {
     log();
     let (ca, other) = (Ca::new(), Ca::new());
-    let nodes = ca.cluster(2);
+    let nodes = cluster(&ca, 2);
     let addr = address(&nodes[0]);
     let mut con = nodes[1].db.connect().unwrap();
     let term = || nodes[0].db.cluster_status().unwrap().term;
@@ -281,29 +173,24 @@ fn strangers_are_kept_out_with_a_reason_and_the_cluster_goes_on() {
     let good = (2020, 3000);
 
     // Two CAs between the node and the one that counts; then the same and more than that.
-    let key = || KeyPair::generate().unwrap();
-    let first = Issuer::signed_by(ca_params("first"), key(), &ca.issuer).unwrap();
-    let second = Issuer::signed_by(ca_params("second"), key(), &first).unwrap();
+    let first = Certificate::new("first", Some(&ca.root), as_ca);
+    let second = Certificate::new("second", Some(&first), as_ca);
     let deep = ca.issue("deep", &name, &second, good);
     let mut chain = fs::read_to_string(&deep.cert_file_pem).unwrap();
-    chain += &(second.pem() + &first.pem());
+    chain += &(second.pem.clone() + &first.pem);
     fs::write(&deep.cert_file_pem, &chain).unwrap();
     let long = ca.issue("long", &name, &second, good);
     let end = fs::read_to_string(&long.cert_file_pem).unwrap();
-    fs::write(&long.cert_file_pem, end + &(second.pem() + &first.pem() + &ca.issuer.pem()))
-        .unwrap();
+    fs::write(&long.cert_file_pem, end + &second.chain).unwrap();
     let many: Vec<String> = (0..600).map(|i| format!("name-{i:030}.quorate")).collect();
 
     let cases = [
         (Some(other.node(1)), "the certificate was issued by none of the CAs"),
-        (Some(ca.issue("old", &name, &ca.issuer, (2020, 2021))), "the certificate expired"),
-        (
-            Some(ca.issue("new", &name, &ca.issuer, (2900, 3000))),
-            "the certificate is not valid yet",
-        ),
+        (Some(ca.issue("old", &name, &ca.root, (2020, 2021))), "the certificate expired"),
+        (Some(ca.issue("new", &name, &ca.root, (2900, 3000))), "the certificate is not valid yet"),
         (Some(deep), "the chain to the CA is longer than verify_depth allows"),
         (Some(long), "4 certificates are shown, more than verify_depth (3) allows"),
-        (Some(ca.issue("big", &many, &ca.issuer, good)), "more than max_cert_list_bytes (16384)"),
+        (Some(ca.issue("big", &many, &ca.root, good)), "more than max_cert_list_bytes (16384)"),
         (None, "the other side shows no certificate"),
     ];
     for (tls, reason) in &cases {
@@ -335,10 +222,10 @@ fn strangers_are_kept_out_with_a_reason_and_the_cluster_goes_on() {
 fn a_certificate_is_of_no_use_under_another_node_id() {
     log();
     let ca = Ca::new();
-    let nodes = ca.cluster(2);
+    let nodes = cluster(&ca, 2);
     let operator = ca.named("operator");
     // *.quorate is a name like any other, and matches no node.
-    let any = ca.issue("any", &["*.quorate".to_owned()], &ca.issuer, (2020, 3000));
+    let any = ca.issue("any", &["*.quorate".to_owned()], &ca.root, (2020, 3000));
     for tls in [ca.node(2), operator, any] {
         let reason = refusal(&address(&nodes[0]), &tls, &hello(1, 0));
         assert_eq!(reason, RejectReason::OtherCertificate);
@@ -390,13 +277,11 @@ fn a_node_with_tls_and_one_without_say_why_they_do_not_meet() {
     let ca = Ca::new();
     for secure in [0, 1] {
         let addresses = free_addresses(2);
-        let open = |id: u32| {
+        let errors = side_by_side([0, 1], |id| {
             let mut params = params(&addresses, id).with_connect(2_000, 50);
             params.tls = (id == secure).then(|| ca.node(id));
-            thread::spawn(move || crate::support::open(params).err().unwrap())
-        };
-        let opening = [open(0), open(1)];
-        let errors = opening.map(|node| node.join().unwrap().to_string());
+            crate::support::open(params).err().unwrap().to_string()
+        });
         assert!(secure == 0 || errors[1].contains("there is no TLS connection"), "{errors:?}");
     }
     until_traced("the other side does not speak TLS");
@@ -406,7 +291,7 @@ fn a_node_with_tls_and_one_without_say_why_they_do_not_meet() {
 #[test]
 fn operators_need_a_certificate_of_their_own() {
     let ca = Ca::new();
-    let nodes = ca.cluster(2);
+    let nodes = cluster(&ca, 2);
     let (one, operator) = (address(&nodes[1]), ca.named("operator"));
     let mut client = AdminClient::connect_tls(&one, PATIENCE, &operator).unwrap();
     assert_eq!(client.node(), NodeId(1));
@@ -418,7 +303,7 @@ fn operators_need_a_certificate_of_their_own() {
     assert!(error.to_string().contains("operator.quorate"), "{error}");
     let both = ["operator.quorate".to_owned()];
     let other = Ca::new();
-    let strange = other.issue("operator", &both, &other.issuer, (2020, 3000));
+    let strange = other.issue("operator", &both, &other.root, (2020, 3000));
     let error = AdminClient::connect_tls(&one, PATIENCE, &strange).unwrap_err();
     assert!(matches!(error, AdminClientError::Tls { .. }), "{error}");
     let error = AdminClient::connect(&one, PATIENCE).unwrap_err();
@@ -449,11 +334,11 @@ fn a_server_that_says_one_byte_after_the_other_holds_no_operator() {
 fn the_log_names_the_operator_that_asked_for_a_change() {
     log();
     let ca = Ca::new();
-    let nodes = ca.cluster(1);
+    let nodes = cluster(&ca, 1);
     let operator = ca.issue(
         "ann",
         &["operator.quorate".to_owned(), "ann.example.org".to_owned()],
-        &ca.issuer,
+        &ca.root,
         (2020, 3000),
     );
     let mut client = AdminClient::connect_tls(&address(&nodes[0]), PATIENCE, &operator).unwrap();
@@ -470,18 +355,14 @@ fn the_log_names_the_operator_that_asked_for_a_change() {
 fn renewed_files_count_from_the_next_connection_and_bad_ones_never() {
     log();
     let ca = Ca::new();
-    let nodes = ca.cluster(1);
+    let nodes = cluster(&ca, 1);
     let addr = address(&nodes[0]);
     let shown = || {
         let mut stream = connect(&addr, None);
         let _ = stream.write_all(b"x"); // does the handshake
         stream.conn.peer_certificates().unwrap()[0].clone()
     };
-    let files = TlsParams::new(
-        ca.folder.path().join("node-0.pem"),
-        ca.folder.path().join("node-0.key"),
-        ca.folder.path().join("ca.pem"),
-    );
+    let files = TlsParams::new(ca.path("node-0.pem"), ca.path("node-0.key"), ca.path("ca.pem"));
     let before = certificates(&files)[0].clone();
     assert_eq!(shown(), before);
     let key = fs::read(&files.pkey_file_pem).unwrap();

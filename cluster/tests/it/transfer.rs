@@ -5,18 +5,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::proxy::Proxy;
-use crate::support::{Cluster, Node, add, amount, eventually, free_addresses, open, params};
+use crate::support::{
+    Cluster, Node, Relay, add, amount, counters, eventually, free_addresses, open, open_all, params,
+};
 use quorate_cluster::replica::Counters;
 use quorate_cluster::{ClusterParams, Database, OpenError};
 use quorate_engine::Isolation;
 use quorate_schema::Value;
 
 const RANKS: [u32; 3] = [1, 1, 1];
-
-fn counters(db: &Database) -> Counters {
-    db.cluster_status().unwrap().counters
-}
 
 /// Adds `records` counters, many per transaction.
 fn fill(db: &Database, records: i64) {
@@ -50,44 +47,37 @@ fn slow(params: ClusterParams) -> ClusterParams {
 
 /// Nodes 0 and 1 with `records` records, the wires through which node 2 reaches them, and the
 /// parameters with which node 2, which has left, opens again.
-fn with_a_node_to_come_back(records: i64) -> (Vec<Node>, [Proxy; 2], ClusterParams) {
+fn with_a_node_to_come_back(records: i64) -> (Vec<Node>, [Relay; 2], ClusterParams) {
     let addresses = free_addresses(3);
-    let wires = [Proxy::to(&addresses[0]), Proxy::to(&addresses[1])];
+    let wires = [Relay::to(&addresses[0]), Relay::to(&addresses[1])];
     let seen_by_two = [wires[0].addr(), wires[1].addr(), addresses[2].clone()];
     let params = |id: u32| {
         let list: &[String] = if id == 2 { &seen_by_two } else { &addresses };
         slow(params(list, &RANKS, id))
     };
-    let start = |id| {
-        let params = params(id);
-        thread::spawn(|| open(params).unwrap())
-    };
-    let openers: Vec<_> = (0..3).map(start).collect();
-    let mut nodes: Vec<Node> = openers.into_iter().map(|opener| opener.join().unwrap()).collect();
+    let mut nodes = open_all(0..3, params);
     fill(&nodes[0].db, records);
-    let Node { db, listener, .. } = nodes.pop().unwrap();
-    drop(db);
-    listener.join().unwrap_err();
+    nodes.pop().unwrap().kill();
     (nodes, wires, params(2))
 }
 
 #[test]
 fn a_transfer_goes_on_where_its_link_broke() {
     let (nodes, wires, params) = with_a_node_to_come_back(10_000);
-    let before: u64 = wires.iter().map(Proxy::carried).sum();
+    let before: u64 = wires.iter().map(Relay::carried).sum();
     let opener = thread::spawn(|| open(params).unwrap());
     let mut con = nodes[0].db.connect().unwrap();
     for part in [25, 50] {
         eventually("part of the image is made", || sum(&nodes, |c| c.pieces_sent) >= part);
-        wires.iter().for_each(Proxy::cut);
+        wires.iter().for_each(Relay::cut);
         let linked = |node: &Node| node.db.cluster_status().unwrap().members[2].connected;
         eventually("the link broke", || !nodes.iter().any(linked));
         add(&mut con, "meanwhile", 1).unwrap();
-        wires.iter().for_each(Proxy::heal);
+        wires.iter().for_each(Relay::heal);
         eventually("the link is back", || nodes.iter().all(linked));
     }
     let node = opener.join().unwrap();
-    let carried = wires.iter().map(Proxy::carried).sum::<u64>() - before;
+    let carried = wires.iter().map(Relay::carried).sum::<u64>() - before;
 
     let got = counters(&node.db);
     assert_eq!((got.images_begun, got.images_installed), (1, 1), "{got:?}");
@@ -154,7 +144,7 @@ fn a_node_joins_under_load_however_short_the_log() {
 }
 
 /// As [`with_a_node_to_come_back`], but node 2 has less time than the transfer takes.
-fn with_a_hurried_node() -> (Vec<Node>, [Proxy; 2], impl FnOnce() -> Result<Node, OpenError>) {
+fn with_a_hurried_node() -> (Vec<Node>, [Relay; 2], impl FnOnce() -> Result<Node, OpenError>) {
     let (nodes, wires, params) = with_a_node_to_come_back(20_000);
     (nodes, wires, move || open(params.with_connect(1_000, 50)))
 }
@@ -173,7 +163,7 @@ fn a_transfer_that_stands_still_ends_open_with_the_reason() {
     let (nodes, wires, open) = with_a_hurried_node();
     let opener = thread::spawn(open);
     eventually("part of the image is made", || sum(&nodes, |c| c.pieces_sent) >= 25);
-    wires.iter().for_each(Proxy::cut);
+    wires.iter().for_each(Relay::cut);
     let Err(error) = opener.join().unwrap() else { panic!("it has only a part of the state") };
     let OpenError::Timeout { waited_ms, waiting_for } = &error else { panic!("{error}") };
     assert!(*waited_ms > 1_000, "it waited for more to come, {error}");

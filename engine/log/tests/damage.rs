@@ -6,8 +6,9 @@ mod support;
 
 use std::sync::Arc;
 
+use quorate_kit::Random;
 use quorate_log::{Folder, Log, LogError, Params};
-use support::{Chance, grown, is_honest};
+use support::{grown, is_honest};
 
 fn params(seed: u64) -> Params {
     Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() }
@@ -18,7 +19,7 @@ fn damage_is_told_or_does_not_matter() {
     let (mut told, mut all) = (0, 0);
     for seed in 0..60 {
         let world = grown(seed, params(seed));
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         for _ in 0..40 {
             let disk = world.disk.copy();
             let what = match chance.below(9) {
@@ -40,7 +41,7 @@ fn damage_is_told_or_does_not_matter() {
 fn any_bytes_are_a_log_or_an_error() {
     for seed in 0..100 {
         let world = grown(seed, params(seed));
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         for _ in 0..20 {
             for _ in 0..chance.below(6) {
                 world.disk.damage(&mut chance);

@@ -5,8 +5,9 @@ mod support;
 
 use std::sync::Arc;
 
+use quorate_kit::Random;
+use quorate_kit::disk::{END_DAMAGES, Simulated};
 use quorate_log::{Entry, Log, LogError, Params};
-use support::{Chance, END_DAMAGES, Simulated};
 
 fn open(disk: &Simulated, marks_end: bool) -> Result<(Log, bool), LogError> {
     let params = Params { file_bytes: 1 << 15, marks_end, ..Params::default() };
@@ -22,7 +23,7 @@ fn append(log: &mut Log, bytes: u64) -> Result<(), LogError> {
 
 #[test]
 fn any_damage_to_the_newest_synced_batch_is_reported_until_it_is_accepted() {
-    let (disk, mut chance, mut cuts) = (Simulated::default(), Chance(1), 0);
+    let (disk, mut chance, mut cuts) = (Simulated::default(), Random::for_disk(1), 0);
     let (mut log, _) = open(&disk, true).unwrap();
     for _ in 0..60 {
         let most = [100, 100, 10_000, 40_000][chance.below(4) as usize];
@@ -66,14 +67,14 @@ fn a_log_can_change_between_releases_with_and_without_end_marks() {
         log.save_state(b"a start").unwrap();
         append(&mut log, 1).unwrap();
         let copy = disk.copy();
-        copy.damage_end(3, &mut Chance(round)).unwrap();
+        copy.damage_end(3, &mut Random::for_disk(round)).unwrap();
         assert_eq!(open(&copy, true).unwrap().1, marks_end, "a zeroed batch in round {round}");
     }
 }
 
 #[test]
 fn without_end_marks_a_damaged_header_is_still_reported() {
-    let (disk, mut chance) = (Simulated::default(), Chance(2));
+    let (disk, mut chance) = (Simulated::default(), Random::for_disk(2));
     let (mut log, _) = open(&disk, false).unwrap();
     for _ in 0..100 {
         append(&mut log, 1 + chance.below(6_000)).unwrap();

@@ -7,8 +7,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use quorate_kit::disk::Simulated;
 use quorate_log::{Disk, Entry, File, Folder, Log, Params, Pieces};
-use support::Simulated;
 
 const KIB: usize = 1 << 10;
 

@@ -6,11 +6,13 @@ mod support;
 
 use std::sync::Arc;
 
+use quorate_kit::Random;
+use quorate_kit::disk::Simulated;
 use quorate_log::{Entry, Log, Params};
-use support::{Chance, Counts, Simulated, World, keeps_what_it_found};
+use support::{Counts, World, keeps_what_it_found};
 
 fn run(seed: u64, params: Params, acts: u64) -> Counts {
-    let (mut world, mut chance) = (World::new(params), Chance(seed));
+    let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
     let files = [None, Some(3), Some(5)][chance.below(3) as usize];
     world.disk.limit_files(files);
     (0..acts).for_each(|_| world.act(&mut chance));
@@ -42,7 +44,7 @@ fn a_log_that_was_cut_off_while_it_began_begins_again() {
         let disk = Simulated::default();
         disk.fail_after(Some(operations));
         drop(Log::open(Arc::new(disk.clone()), Params::default()));
-        disk.lose_power(&mut Chance(seed));
+        disk.lose_power(&mut Random::for_disk(seed));
         Log::open(Arc::new(disk), Params::default()).unwrap();
     }
 }
@@ -62,7 +64,7 @@ fn after_a_failed_sync_recovered_batches_are_written_again() {
     assert_eq!(log.range(), (1, 2), "nothing was lost yet");
     append(&mut log, 2).unwrap();
     log.sync().unwrap();
-    disk.lose_power(&mut Chance(1));
+    disk.lose_power(&mut Random::for_disk(1));
     assert_eq!(open().range(), (1, 3));
 }
 

@@ -7,8 +7,10 @@ mod support;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use quorate_kit::Random;
+use quorate_kit::disk::{Passing, Simulated, Trouble};
 use quorate_log::{Entry, Log, LogError, Params};
-use support::{Chance, Counts, Passing, Simulated, Trouble, World};
+use support::{Counts, World};
 
 #[test]
 fn a_log_goes_on_after_trouble_and_keeps_its_promises() {
@@ -16,7 +18,7 @@ fn a_log_goes_on_after_trouble_and_keeps_its_promises() {
     for seed in 0..150 {
         let params =
             Params { file_bytes: 4096 * [4, 16, 64][seed as usize % 3], ..Params::default() };
-        let (mut world, mut chance) = (World::new(params), Chance(seed));
+        let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
         for _ in 0..400 {
             if chance.below(15) == 0 {
                 world.begin_trouble(&mut chance);
@@ -41,7 +43,7 @@ fn retries_succeed_without_reopening() {
         let (disk, params) =
             (Simulated::default(), Params { file_bytes: 1 << 14, ..Params::default() });
         let (mut log, _) = Log::open(Arc::new(disk.clone()), params).unwrap();
-        disk.begin_trouble(Trouble { error, after, lasts: 7, chance: Chance(after) });
+        disk.begin_trouble(Trouble { error, after, lasts: 7, chance: Random::for_disk(after) });
         for index in 1..12 {
             let mut patience = 20;
             let mut again = |error: LogError| {
@@ -63,7 +65,7 @@ fn retries_succeed_without_reopening() {
         }
         assert!(!disk.is_in_trouble());
         drop(log);
-        disk.lose_power(&mut Chance(after));
+        disk.lose_power(&mut Random::for_disk(after));
         let (log, _) = Log::open(Arc::new(disk), params).unwrap();
         assert_eq!(log.range(), (1, 12), "{error:?} after {after}");
         assert!(log.entries(0).all(|entry| entry.is_ok()));
@@ -84,7 +86,7 @@ fn a_log_on_a_full_disk_can_be_opened_and_read() {
     log.append(8, &[Entry { term: 1, bytes: &[7; 3000] }]).unwrap();
     drop(log); // its process was killed
     let full = Passing::Kind(ErrorKind::StorageFull);
-    let trouble = Trouble { error: full, after: 0, lasts: u64::MAX, chance: Chance(1) };
+    let trouble = Trouble { error: full, after: 0, lasts: u64::MAX, chance: Random::for_disk(1) };
     disk.begin_trouble(trouble);
     let mut log = open();
     assert_eq!(log.entries(0).filter(|entry| entry.is_ok()).count(), 8);
@@ -93,7 +95,7 @@ fn a_log_on_a_full_disk_can_be_opened_and_read() {
     disk.heal();
     log.append(9, &[Entry { term: 1, bytes: b"x" }]).unwrap();
     log.sync().unwrap();
-    disk.lose_power(&mut Chance(1));
+    disk.lose_power(&mut Random::for_disk(1));
     assert_eq!(open().range(), (1, 10));
 }
 
@@ -112,7 +114,7 @@ fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
         log.begin_anew(1, &entry).unwrap();
         log.append(2, &entry).unwrap();
         let (error, after) = (Passing::Kind(ErrorKind::TimedOut), u64::from(!fails_at_sync));
-        disk.begin_trouble(Trouble { error, after, lasts: 1, chance: Chance(1) });
+        disk.begin_trouble(Trouble { error, after, lasts: 1, chance: Random::for_disk(1) });
         if fails_at_sync {
             assert!(matches!(log.sync(), Err(LogError::Unsure { .. })));
             let lost = log.sync().unwrap_err();
@@ -120,7 +122,7 @@ fn a_log_that_seldom_syncs_goes_on_or_says_that_it_cannot() {
         } else {
             assert!(matches!(log.append(3, &entry), Err(LogError::Unsure { .. })));
             log.sync().unwrap();
-            disk.lose_power(&mut Chance(1));
+            disk.lose_power(&mut Random::for_disk(1));
             assert_eq!(Log::open(Arc::new(disk), params).unwrap().0.range(), (1, 4));
         }
     }

@@ -352,6 +352,7 @@ mod tests {
     use super::*;
     use crate::TransactionId;
     use crate::certify::key_prefix;
+    use quorate_kit::Random;
     use quorate_schema::IndexId;
 
     fn footprint(points: &[u64]) -> Footprint {
@@ -388,20 +389,10 @@ mod tests {
         assert!(!base.range_written_after(&range(0, 100), Index(2)));
     }
 
-    /// Numbers from a seed.
-    struct Chance(u64);
-
-    impl Chance {
-        fn below(&mut self, limit: u64) -> u64 {
-            self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (self.0 >> 33) % limit
-        }
-    }
-
     /// Runs a log of writes of very different sizes. One base sees the whole log; others start from
     /// its history on the way. All must be equal and correct at each step.
     fn run(seed: u64, limit_bytes: u64, length: u64) -> (Base, u64) {
-        let mut chance = Chance(seed);
+        let mut chance = Random::congruential(seed, 1);
         let mut base = Base::new(limit_bytes);
         let mut joined: Option<Base> = None;
         let mut last_written: HashMap<u64, Index> = HashMap::new();
@@ -467,7 +458,7 @@ mod tests {
     #[test]
     fn a_point_written_repeatedly_is_kept_once() {
         let mut base = Base::new(1 << 20);
-        let mut chance = Chance(1);
+        let mut chance = Random::congruential(1, 1);
         let once = history::bytes(1000, 1000);
         for number in 1..=60 * GENERATION_TRANSACTIONS {
             base.observe(Index(number), &footprint(&[chance.below(1000)]));

@@ -126,19 +126,19 @@ mod tests {
     #[test]
     fn a_written_key_is_found_however_it_was_sorted() {
         let (mut runs, mut model) = (Runs::default(), BTreeMap::new());
-        let mut number = 1_u64;
+        let mut random = quorate_kit::Random::congruential(1, 1);
         for index in 1..5000 {
-            number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let key = (IndexId((number >> 60) as u32 % 2), key_prefix(&[(number >> 40) as u8; 2]));
+            let number = random.bits();
+            let key = (IndexId((number >> 27) as u32 % 2), key_prefix(&[(number >> 7) as u8; 2]));
             runs.extend(&[key], Index(index));
             model.insert(key, Index(index));
-            let low = (number >> 50) as u8;
+            let low = (number >> 17) as u8;
             let range = RangeRead {
                 index: IndexId(0),
                 low: key_prefix(&[low]),
                 high: key_prefix(&[low.saturating_add(3)]),
             };
-            let snapshot = Index(index.saturating_sub(number >> 52));
+            let snapshot = Index(index.saturating_sub(number >> 19));
             let mut inside = model.range((range.index, range.low)..=(range.index, range.high));
             let expected = inside.any(|(_, last)| *last > snapshot);
             assert_eq!(runs.has_after(&range, snapshot), expected, "at {index}");

@@ -13,9 +13,9 @@ use proptest::test_runner::{TestCaseError, TestRunner};
 use quorate_engine::{
     Access, Database, DatabaseParams, EvolveError, Handle, ImageStream, Isolation, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{ClassDef, ClassEvolution, Dictionary, FieldDef, RecordRef, Type, Value};
 
-use crate::support::Random;
 use crate::support::changing::Changing;
 use crate::support::invented::Inventor;
 
@@ -38,7 +38,7 @@ fn any_change_gives_the_state_of_a_full_conversion() {
     let config = ProptestConfig { cases: config.cases.div_ceil(4), ..config };
     let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
     let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
-        let run = std::panic::AssertUnwindSafe(|| run(&mut Random::new(seed), met.get()));
+        let run = std::panic::AssertUnwindSafe(|| run(&mut Random::xorshift53(seed), met.get()));
         let now = std::panic::catch_unwind(run);
         met.set(now.map_err(|_| TestCaseError::fail("see the panic above"))?);
         Ok(())
@@ -71,7 +71,7 @@ fn run(random: &mut Random, mut met: Met) -> Met {
         let mut changed = schema.clone();
         (0..1 + random.below(3)).for_each(|_| changed.change(random));
         let to = Arc::new(parse(&changed.ddl()));
-        if random.once_in(3) {
+        if random.one_in(3) {
             readers.push((applier.image_stream(), bytes_of(applier.image_stream())));
         }
         prepare(&db, &to, random, &mut met);
@@ -107,7 +107,7 @@ fn prepare(db: &Database, to: &Arc<Dictionary>, random: &mut Random, met: &mut M
             _ => {}
         }
     }
-    if random.once_in(2) {
+    if random.one_in(2) {
         return;
     }
     let mut was_refused = false;
@@ -115,7 +115,7 @@ fn prepare(db: &Database, to: &Arc<Dictionary>, random: &mut Random, met: &mut M
         applier.prepare_renewal(to, &|| false).unwrap();
         let mut connection = db.connect().unwrap();
         let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
-        let doomed = handles(&tx, &class).into_iter().filter(|_| random.once_in(3));
+        let doomed = handles(&tx, &class).into_iter().filter(|_| random.one_in(3));
         doomed.for_each(|handle| tx.delete(handle).unwrap());
         tx.commit().unwrap();
         was_refused = true;
@@ -246,7 +246,7 @@ fn write(tx: &Transaction<'_>, class: &ClassDef, random: &mut Random) {
     let _ = match (choice, handle) {
         (0 | 1, Some(handle)) => tx.delete(handle),
         (2 | 3, Some(handle)) => {
-            values.retain(|_| inventor.random.once_in(2));
+            values.retain(|_| inventor.random.one_in(2));
             tx.update_fields(handle, &values)
         }
         (4, Some(handle)) => tx.add(handle, &one.name, 1),
@@ -256,7 +256,7 @@ fn write(tx: &Transaction<'_>, class: &ClassDef, random: &mut Random) {
 
 /// More different keys than the inventor has, and texts that need objects of their own.
 fn value(inventor: &mut Inventor<'_>, field: &FieldDef) -> Value {
-    let (number, is_other) = (inventor.random.below(200), !inventor.random.once_in(4));
+    let (number, is_other) = (inventor.random.below(200), !inventor.random.one_in(4));
     match field.ty {
         Type::Unsigned(_) if is_other => Value::Unsigned(number),
         Type::String if is_other => {

@@ -13,9 +13,9 @@ use quorate_engine::{
     Access, CommitError, Connection, Cursor, Database, DatabaseParams, Error, Handle, Index,
     Isolation, Record, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{ClassId, Dictionary, IndexKind, Value};
 
-use crate::support::Random;
 use crate::support::invented::{Inventor, schema};
 use crate::support::serial::{Answer, Rows, Step, View, Walk};
 
@@ -37,7 +37,7 @@ fn any_schema_answers_as_the_model_and_serializable_as_one_after_the_other() {
         ProptestConfig { failure_persistence: None, max_shrink_iters: 0, ..Default::default() };
     let (cases, met) = (u64::from(config.cases), Cell::new(Met::default()));
     let ran = TestRunner::new(config).run(&any::<u64>(), |seed| {
-        let mut random = Random::new(seed);
+        let mut random = Random::xorshift53(seed);
         let ddl = schema(&mut random);
         let run = std::panic::AssertUnwindSafe(|| run(&ddl, &mut random, met.get()));
         match std::panic::catch_unwind(run) {
@@ -169,10 +169,10 @@ impl Open<'_, '_> {
 
     /// A record that it sees, often its own newest one, or sometimes one of its past or future.
     fn handle(&self, random: &mut Random, newest: &Rows) -> Option<Handle> {
-        let others = if random.once_in(8) { newest } else { &self.view.rows };
+        let others = if random.one_in(8) { newest } else { &self.view.rows };
         let handles: Vec<Handle> = others.values().map(|row| row.0).collect();
         let own = handles.iter().rev().find(|handle| handle.is_provisional());
-        match own.filter(|_| random.once_in(3)) {
+        match own.filter(|_| random.one_in(3)) {
             Some(own) => Some(*own),
             None if handles.is_empty() => None,
             None => Some(*random.pick(&handles)),
@@ -192,7 +192,7 @@ impl Open<'_, '_> {
             let mut values = Vec::new();
             for (position, field) in class.fields.iter().enumerate() {
                 let is_autoid = class.autoid.is_some_and(|autoid| autoid.0 as usize == position);
-                if !is_autoid && (one_in == 0 || !inventor.random.once_in(one_in)) {
+                if !is_autoid && (one_in == 0 || !inventor.random.one_in(one_in)) {
                     values.push((position, inventor.field(field)));
                 }
             }
@@ -216,7 +216,7 @@ impl Open<'_, '_> {
         };
         let at = choice as usize % class.indexes.len();
         let (low, high) = (key(at), key(at));
-        if class.indexes[at].kind == IndexKind::Hash || random.once_in(3) {
+        if class.indexes[at].kind == IndexKind::Hash || random.one_in(3) {
             return Step::Find(class.id, at, low);
         }
         let mut bound = |mut key: Vec<Value>| {
@@ -228,7 +228,7 @@ impl Open<'_, '_> {
             }
         };
         let (low, high) = (bound(low), bound(high));
-        let (backward, most) = (random.once_in(2), 1 + random.below(5) as usize);
+        let (backward, most) = (random.one_in(2), 1 + random.below(5) as usize);
         Step::Walk(class.id, at, Walk { low, high, backward, most })
     }
 }

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Handle, Interest, Isolation, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
-
-use crate::support::Random;
 
 const DDL: &str = "
 declare database autoids;
@@ -52,7 +51,7 @@ fn ids(db: &Database, class: &str) -> Vec<u64> {
 #[test]
 fn one_writer_gets_one_two_three_whether_it_asks_or_not() {
     for class in ["Team", "Hashed", "Bare", "Note"] {
-        let (db, mut random, mut tags) = (open(), Random::new(1), 1..);
+        let (db, mut random, mut tags) = (open(), Random::xorshift53(1), 1..);
         let mut connection = db.connect().unwrap();
         for _ in 0..300 {
             let (tx, before) = (
@@ -61,11 +60,11 @@ fn one_writer_gets_one_two_three_whether_it_asks_or_not() {
             );
             for tag in tags.by_ref().take(1 + random.below(4) as usize) {
                 let new = insert(&tx, class, tag);
-                if !random.once_in(3) {
+                if !random.one_in(3) {
                     assert_eq!(ask(&tx, new), tag, "{class}");
                 }
             }
-            if random.once_in(5) { tags = before } else { drop(tx.commit().unwrap()) }
+            if random.one_in(5) { tags = before } else { drop(tx.commit().unwrap()) }
         }
         assert_eq!(ids(&db, class), (1..tags.start).collect::<Vec<_>>(), "{class}");
     }
@@ -144,7 +143,7 @@ fn write(
 ) -> Vec<(u64, Option<u64>)> {
     let mut new: Vec<(u64, Handle, Option<u64>)> = Vec::new();
     for tag in tags.take(1 + random.below(3) as usize) {
-        if random.once_in(4) {
+        if random.one_in(4) {
             let autoid = near.saturating_sub(4) + 1 + random.below(12);
             match tx.insert_with_autoid(class, autoid, &[("tag", Value::Unsigned(tag))]) {
                 Ok(handle) => new.push((tag, handle, Some(autoid))),
@@ -155,11 +154,11 @@ fn write(
         }
         new.push((tag, insert(tx, class, tag), None));
         let (savepoint, chosen) = (tx.savepoint(), random.below(new.len() as u64) as usize);
-        if random.once_in(2) {
+        if random.one_in(2) {
             let autoid = ask(tx, new[chosen].1);
             assert_eq!(*new[chosen].2.get_or_insert(autoid), autoid);
         }
-        if random.once_in(2) {
+        if random.one_in(2) {
             tx.rollback_to(&savepoint).unwrap();
         }
     }
@@ -170,7 +169,7 @@ fn write(
 fn concurrent_transactions_keep_their_numbers_and_never_share_one() {
     let mut conflicts = 0;
     for (seed, class) in (0..80).zip(["Team", "Hashed", "Bare", "Note"].into_iter().cycle()) {
-        let (db, mut random, mut tags) = (open(), Random::new(seed), 1..);
+        let (db, mut random, mut tags) = (open(), Random::xorshift53(seed), 1..);
         let mut connections = [(); 3].map(|()| db.connect().unwrap());
         let mut committed = BTreeMap::new();
         for _ in 0..25 {
@@ -184,7 +183,7 @@ fn concurrent_transactions_keep_their_numbers_and_never_share_one() {
             while !open.is_empty() {
                 let (tx, mut new) = open.swap_remove(random.below(open.len() as u64) as usize);
                 new.extend(write(&tx, (class, near), &mut random, &mut tags));
-                match (!random.once_in(6)).then(|| tx.commit()) {
+                match (!random.one_in(6)).then(|| tx.commit()) {
                     Some(Ok(_)) => committed.extend(new),
                     Some(Err(CommitError::Conflict)) => conflicts += 1,
                     Some(Err(error)) => panic!("seed {seed}: {error}"),

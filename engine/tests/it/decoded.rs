@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::support::{Random, captured};
+use crate::support::captured;
 use quorate_engine::{
     Access, Certified, CommitError, Database, DatabaseParams, Index, Isolation, Refusal,
     Reservations, Submission, Tail,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Value};
@@ -45,7 +46,7 @@ fn encoded(submission: &Submission) -> Vec<u8> {
 
 #[test]
 fn decoded_write_sets_get_the_verdicts_and_the_state_of_their_bytes() {
-    let (node, mut random) = (open(), Random::new(7));
+    let (node, mut random) = (open(), Random::xorshift53(7));
     let (once, plain) = (node.0.applier(), open().0.applier());
     let (mut certified, mut conflicts) = (Certified::default(), 0);
     let mut reservations = [Reservations::new(10), Reservations::new(10)];

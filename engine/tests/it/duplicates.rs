@@ -1,8 +1,8 @@
 //! Very many records under one key: an operation takes time for the records it touches, not for all
 //! records with the key. Otherwise these tests run for hours.
 
-use crate::support::Random;
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Transaction};
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
 
 const RECORDS: u64 = 100_000;
@@ -94,7 +94,7 @@ fn they_come_and_go_in_one_transaction() {
 #[test]
 fn they_are_deleted_in_any_order() {
     let (db, mut all) = filled();
-    let mut random = Random::new(1);
+    let mut random = Random::xorshift53(1);
     for last in (1..all.len()).rev() {
         all.swap(last, random.below(last as u64 + 1) as usize);
     }

@@ -7,11 +7,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::support::captured;
-use crate::support::{Random, mirror};
+use crate::support::mirror;
 use quorate_engine::{
     Access, Committed, ConnectError, Database, DatabaseParams, DeliveryError, Error, Event,
     EventKind, Handle, Index, Interest, Isolation, Observer, Subscription,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "
@@ -72,7 +73,7 @@ fn copies_fed_by_events_lose_and_repeat_nothing() {
 type Model = BTreeMap<Index, (Handle, i64, i64)>;
 
 fn count_up(db: &Database, counters: &[Handle], seed: u64) -> Model {
-    let mut random = Random::new(seed);
+    let mut random = Random::xorshift53(seed);
     let mut connection = db.connect().unwrap();
     let mut done = Model::new();
     for _ in 0..150 {

@@ -1,11 +1,11 @@
 //! A state after a schema change: every record keeps its handle, every node gets the same result,
 //! and the state then works like any other.
 
-use crate::support::Random;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, EvolveError, Handle, Index, Isolation,
     Outcome, Transaction, TransactionId,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
 
 const OLD: &str = "declare database d;
@@ -40,7 +40,7 @@ fn work(db: &Database, random: &mut Random, first: u64, steps: u64) -> Vec<(u64,
     let mut items: Vec<(u64, Handle)> = Vec::new();
     let mut con = db.connect().unwrap();
     for k in first..first + steps {
-        let removed = (random.once_in(3) && !items.is_empty())
+        let removed = (random.one_in(3) && !items.is_empty())
             .then(|| items.swap_remove(random.below(items.len() as u64) as usize));
         let link = (!items.is_empty()).then(|| random.pick(&items).1);
         let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
@@ -70,7 +70,7 @@ fn copy(db: &Database, text: &str) -> Database {
 #[test]
 fn records_keep_their_handles_and_get_new_fields() {
     for seed in 0..20 {
-        let (old, mut random) = (open(OLD), Random::new(seed));
+        let (old, mut random) = (open(OLD), Random::xorshift53(seed));
         let items = work(&old, &mut random, 0, 150);
         let new = evolved(&old, NEW).unwrap();
         new.check().unwrap();
@@ -99,7 +99,7 @@ fn records_keep_their_handles_and_get_new_fields() {
 #[test]
 fn all_nodes_get_the_same_state() {
     for seed in 0..20 {
-        let (old, mut random) = (open(OLD), Random::new(seed));
+        let (old, mut random) = (open(OLD), Random::xorshift53(seed));
         work(&old, &mut random, 0, 30 + 10 * seed);
         let same = evolved(&old, OLD).unwrap();
         assert_eq!(same.state_hash(), old.state_hash(), "nothing changed but the index");
@@ -108,7 +108,7 @@ fn all_nodes_get_the_same_state() {
         // Far enough to close generations of the history, and to load them again.
         let hashes = [&nodes[0], &nodes[1], &joined].map(|node| {
             let before = node.state_hash();
-            work(node, &mut Random::new(seed), 1000, 300);
+            work(node, &mut Random::xorshift53(seed), 1000, 300);
             node.check().unwrap();
             assert_eq!(copy(node, NEW).state_hash(), node.state_hash());
             (before, node.state_hash(), node.visible_index())
@@ -125,11 +125,11 @@ fn clustered(text: &str, tree: &str) -> String {
 #[test]
 fn a_clustered_class_is_converted_or_refused_like_any_other() {
     let old = open(&clustered(OLD, "tree<k>"));
-    work(&old, &mut Random::new(5), 0, 200);
+    work(&old, &mut Random::xorshift53(5), 0, 200);
     let texts = ["tree<k desc>", "tree<s2, k>", "tree<seen>"].map(|tree| clustered(NEW, tree));
     let hashes = [NEW, &texts[0], &texts[1], &texts[2]].map(|text| {
         let new = evolved(&old, text).unwrap();
-        work(&new, &mut Random::new(6), 1000, 100);
+        work(&new, &mut Random::xorshift53(6), 1000, 100);
         new.check().unwrap();
         new.state_hash()
     });
@@ -144,7 +144,7 @@ fn a_clustered_class_is_converted_or_refused_like_any_other() {
 fn classes_stay_clustered_under_a_dictionary_without_the_word() {
     let plain = OLD.replace("Note { string text;", "Note { string text; tree<text> by_text;");
     let db = open(&clustered(&clustered(&plain, "tree<k>"), "tree<text>"));
-    work(&db, &mut Random::new(7), 0, 100);
+    work(&db, &mut Random::xorshift53(7), 0, 100);
     let mut con = db.connect().unwrap();
     let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     let note = |number: usize| [Value::Text(format!("{}", number * 37 % 100).repeat(number * 4))];
@@ -153,7 +153,7 @@ fn classes_stay_clustered_under_a_dictionary_without_the_word() {
     let newer = Dictionary::parse(&plain.replace("autoid a;", "autoid a; nullable date seen;"));
     let (applier, newer) = (db.applier(), std::sync::Arc::new(newer.unwrap()));
     applier.renew_alone(applier.dictionary_digest(), &newer).unwrap();
-    work(&db, &mut Random::new(8), 1000, 50);
+    work(&db, &mut Random::xorshift53(8), 1000, 50);
     db.check().unwrap();
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     assert_eq!(tx.cursor("Note", "by_text").unwrap().rows().count(), 100);
@@ -166,7 +166,7 @@ fn classes_stay_clustered_under_a_dictionary_without_the_word() {
 #[test]
 fn outcomes_are_kept_and_older_snapshots_are_not() {
     let old = open(OLD);
-    work(&old, &mut Random::new(1), 0, 10);
+    work(&old, &mut Random::xorshift53(1), 0, 10);
     let (fenced, noted) = [1, 2].map(|sequence| TransactionId { origin: 7, sequence }).into();
     old.applier().fence(Index(11), fenced);
     old.applier().note(Index(12), noted, 1);
@@ -185,7 +185,7 @@ fn outcomes_are_kept_and_older_snapshots_are_not() {
 #[test]
 fn a_schema_that_the_records_do_not_fit_is_refused() {
     let old = open(OLD);
-    work(&old, &mut Random::new(3), 0, 40);
+    work(&old, &mut Random::xorshift53(3), 0, 40);
     let unique = OLD.replace("hash<s> by_s", "unique hash<s> by_s");
     let refused = evolved(&old, &unique).map(drop);
     let Err(EvolveError::NotUnique { class, index, key }) = refused else { panic!("{refused:?}") };

@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
-use crate::support::{Random, captured};
+use crate::support::captured;
 use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Footprint, Index, Isolation, Outcome,
     Refusal, Submission, Tail, TransactionId,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
@@ -130,8 +131,8 @@ impl Run {
             5..=7 => self.fence(),
             8 => self.push(Item::Skip),
             9 => self.apply_some(),
-            10 if self.random.once_in(3) => self.lead_anew(),
-            11 if self.random.once_in(6) => self.start_from_image(),
+            10 if self.random.one_in(3) => self.lead_anew(),
+            11 if self.random.one_in(6) => self.start_from_image(),
             _ => {}
         }
         self.check();
@@ -144,7 +145,7 @@ impl Run {
     }
 
     fn low_water(&mut self) -> u64 {
-        if self.random.once_in(6) { self.random.below(SEQUENCES) } else { 0 }
+        if self.random.one_in(6) { self.random.below(SEQUENCES) } else { 0 }
     }
 
     fn transaction(&mut self) {
@@ -189,7 +190,7 @@ impl Run {
             self.log[position].apply(&self.node.applier, Index(position as u64 + 1));
         }
         self.node.applier.publish();
-        if self.random.once_in(2) {
+        if self.random.one_in(2) {
             self.tail.settle(Index(upto as u64));
         }
     }
@@ -243,7 +244,7 @@ fn every_id_is_known_as_the_log_says() {
     let mut refused_by_tail_fence = 0;
     for seed in 0..40 {
         let mut run = Run {
-            random: Random::new(seed),
+            random: Random::xorshift53(seed),
             node: Node::new(),
             log: Vec::new(),
             tail: Tail::new(Index(1)),

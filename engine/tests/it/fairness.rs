@@ -3,11 +3,12 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::support::{Random, captured};
+use crate::support::captured;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Footprint, Handle, Index, Isolation,
     Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
@@ -90,7 +91,7 @@ fn write(database: &Database, handle: Handle, n: i64) -> bool {
 /// Sums all counters up into one of them, while short transactions write in between. Gives how
 /// often it ran, and how it ended.
 fn long(database: &Database, leader: &Leader, isolation: Isolation) -> (u32, Result<(), Error>) {
-    let mut random = Random::new(7);
+    let mut random = Random::xorshift53(7);
     let handles = handles(database);
     let mut runs = 0;
     let result = database.transact(isolation, |tx| {
@@ -103,7 +104,7 @@ fn long(database: &Database, leader: &Leader, isolation: Isolation) -> (u32, Res
             // Short transactions keep writing all counters.
             *leader.now.lock().unwrap() += 1;
             write(database, *random.pick(&handles), runs.into());
-            if random.once_in(2) {
+            if random.one_in(2) {
                 write(database, handles[0], runs.into());
             }
         }

@@ -3,9 +3,8 @@
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Handle, Isolation, Record, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value, ValueError};
-
-use crate::support::Random;
 
 const INDEXES: [&str; 3] = ["by_tree", "by_hash", "by_many"];
 
@@ -46,7 +45,7 @@ fn write(tx: &Transaction<'_>, key: &(String, i16), choice: u64) {
 
 #[test]
 fn all_lookups_find_the_record_that_a_scan_finds() {
-    let (db, mut random) = (open(), Random::new(27));
+    let (db, mut random) = (open(), Random::xorshift53(27));
     let mut con = db.connect().unwrap();
     for round in 0..120 {
         let isolation = [Isolation::Snapshot, Isolation::Serializable][round % 2];

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use crate::support::Random;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Handle, ImageError, Index, Isolation,
     Submission, Tail, TransactionId, WriteSet,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Reference, Value};
@@ -89,7 +89,7 @@ fn mutated(bytes: &[u8], random: &mut Random) -> Vec<u8> {
     for _ in 0..=random.below(3) {
         let at = random.below(bytes.len() as u64) as usize;
         match random.below(6) {
-            0 if random.once_in(4) => bytes.truncate(at + 1),
+            0 if random.one_in(4) => bytes.truncate(at + 1),
             1 => bytes.insert(at, random.below(256) as u8),
             2 if bytes.len() > 1 => {
                 bytes.remove(at);
@@ -110,7 +110,7 @@ fn mutated(bytes: &[u8], random: &mut Random) -> Vec<u8> {
 fn a_submission_from_nowhere_never_panics() {
     let (db, kept) = sample();
     let dictionary = dictionary();
-    let mut random = Random::new(1);
+    let mut random = Random::xorshift53(1);
     let (mut refused, mut accepted) = (0, 0);
     for _ in 0..60_000 {
         let mut to = Writer::new();
@@ -132,7 +132,7 @@ fn a_submission_from_nowhere_never_panics() {
 #[test]
 fn a_write_set_from_nowhere_is_applied_wholly_or_not_at_all() {
     let (source, kept) = sample();
-    let mut random = Random::new(2);
+    let mut random = Random::xorshift53(2);
     let (mut refused, mut taken_back, mut accepted) = (0, 0, 0);
     for round in 0..400 {
         let db = Database::open("y", dictionary(), DatabaseParams::default()).unwrap();
@@ -208,7 +208,7 @@ fn install(db: &Database, pieces: &[Vec<u8>]) -> Result<Index, ImageError> {
 #[test]
 fn an_image_from_nowhere_is_refused_or_sound() {
     let (source, _) = sample();
-    let mut random = Random::new(3);
+    let mut random = Random::xorshift53(3);
     let (mut refused, mut accepted) = (0, 0);
     for round in 0..20_000 {
         let whole = pieces(&source, [100, 400, 1 << 20][round % 3]);

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use crate::support::{Random, captured};
+use crate::support::captured;
 use quorate_engine::{
     Access, Database, DatabaseParams, Handle, ImageBuilder, ImageError, Index, Isolation,
     Malformed, Refusal, Submission, Tail, Transaction, TransactionId,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::{Dictionary, Value};
 
@@ -63,7 +64,7 @@ impl Source {
             (TransactionId { origin: u128::from(sequence % 3), sequence }, 0)
         });
         path.apply_to(&db);
-        let (log, probes, random) = (Vec::new(), Vec::new(), Random::new(seed));
+        let (log, probes, random) = (Vec::new(), Vec::new(), Random::xorshift53(seed));
         Source { db, path, log, probes, random, items: Vec::new(), next_k: 0 }
     }
 
@@ -126,7 +127,7 @@ impl Source {
         if let Some(item) = self.items.first() {
             let _ = tx.update_fields(*item, &[]);
         }
-        if self.random.once_in(2) {
+        if self.random.one_in(2) {
             let _ = tx.cursor("Item", "by_k").unwrap().first();
         }
         self.insert(&tx);
@@ -318,7 +319,7 @@ fn pieces_that_are_not_the_next_one_are_refused_by_name() {
     let whole = pieces(&source.db, usize::MAX, 2000);
     source.step();
     let later = pieces(&source.db, usize::MAX, 2000);
-    let mut random = Random::new(9);
+    let mut random = Random::xorshift53(9);
     for _ in 0..200 {
         let at = random.below(whole.len() as u64 - 1) as usize + 1;
         let mut swapped = whole.clone();

@@ -1,15 +1,13 @@
 //! Indexes of every kind over fields of every type, as programs see them.
 
-#[path = "../../../schema/tests/it/support/mod.rs"]
-mod values;
-
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use quorate_engine::{Access, Cursor, Database, DatabaseParams, Handle, Isolation, Transaction};
+use quorate_kit::random::{Random, spread};
+use quorate_kit::values;
 use quorate_schema::{Dictionary, Value};
-use values::Random;
 
 /// All that can be part of a key, but references.
 const TYPES: [&str; 16] = [
@@ -123,11 +121,11 @@ class Item {
 
 fn text(random: &mut Random) -> Value {
     let beginning = ["", "https://example.org/a/long/common/beginning/", &"x".repeat(200)];
-    Value::Text(format!("{}{}", beginning[random.below(3)], random.below(5000)))
+    Value::Text(format!("{}{}", beginning[random.index(3)], random.index(5000)))
 }
 
 fn values(random: &mut Random) -> [(&'static str, Value); 2] {
-    [("text", text(random)), ("group", Value::Signed(random.below(5) as i64))]
+    [("text", text(random)), ("group", Value::Signed(random.index(5) as i64))]
 }
 
 /// One commit: some records go, some come, some get other keys.
@@ -135,8 +133,8 @@ fn change(db: &Database, all: &mut Vec<Handle>, random: &mut Random) {
     let mut connection = db.connect().unwrap();
     let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     for _ in 0..10 {
-        tx.delete(all.swap_remove(random.below(all.len()))).unwrap();
-        tx.update_fields(all[random.below(all.len())], &values(random)).unwrap();
+        tx.delete(all.swap_remove(random.index(all.len()))).unwrap();
+        tx.update_fields(all[random.index(all.len())], &values(random)).unwrap();
     }
     let new: Vec<Handle> =
         (0..10).map(|_| tx.insert_values("Item", &values(random)).unwrap()).collect();
@@ -191,7 +189,7 @@ fn walkers<'t>(tx: &'t Transaction<'_>) -> Vec<Walker<'t>> {
 
 #[test]
 fn cursors_stay_right_in_both_directions_while_others_commit() {
-    let (db, mut random) = (open(MOVING), Random::new(1));
+    let (db, mut random) = (open(MOVING), Random::xorshift(spread(1)));
     let mut connection = db.connect().unwrap();
     let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
     let new: Vec<Handle> =
@@ -207,7 +205,7 @@ fn cursors_stay_right_in_both_directions_while_others_commit() {
             for walker in &mut walkers {
                 // Mostly forward at first, mostly back later, so that both ends are met.
                 let forward = if round < 60 { 9 } else { 1 };
-                (0..100).for_each(|_| walker.step(random.below(10) < forward));
+                (0..100).for_each(|_| walker.step(random.index(10) < forward));
             }
         }
         assert!(walkers.iter().all(|walker| walker.ends > 0 && walker.at < 100));

@@ -6,11 +6,12 @@
 use quorate_engine::{
     Access, Database, DatabaseParams, Handle, Index, Isolation, Transaction, WriteSet,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::Writer;
 use quorate_schema::{Dictionary, MAX_VARIABLE_BYTES, Value};
 
-use crate::support::{Random, captured};
+use crate::support::captured;
 
 const DDL: &str = "declare database large;
 class Doc { unsigned<8> n; nullable string text; string name; blob body; vector<ref<Doc>> links;
@@ -22,7 +23,7 @@ fn value(field: usize, random: &mut Random) -> Value {
     let bytes = vec![b'a' + random.below(2) as u8; *random.pick(&[0, 9, 600, 5000, 20_000])];
     match field {
         0 => random.below(100).into(),
-        1 | 5 if random.once_in(5) => Value::Null,
+        1 | 5 if random.one_in(5) => Value::Null,
         1 | 2 => String::from_utf8(bytes).unwrap().into(),
         4 => Value::List(vec![Value::Ref(Handle::NOTHING); random.below(3) as usize]),
         _ => Value::Bytes(bytes),
@@ -33,7 +34,7 @@ type Model = Vec<(Handle, Vec<Value>)>;
 
 /// Some writes, chosen by `seed`. Gives the model after them.
 fn write(tx: &Transaction<'_>, mut model: Model, seed: u64) -> Model {
-    let random = &mut Random::new(seed);
+    let random = &mut Random::xorshift53(seed);
     for _ in 0..1 + random.below(5) {
         let at = random.below(5) as usize;
         let Some((handle, values)) = model.get_mut(at) else {
@@ -71,7 +72,7 @@ pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
     let alone = Database::open("large", Dictionary::parse(DDL).unwrap(), params.clone()).unwrap();
     let nodes = [(); 2].map(|()| captured::open(DDL, params.clone()));
     nodes[0].1.allow_patches();
-    let (mut model, mut patched, mut random) = (Model::new(), 0, Random::new(seed));
+    let (mut model, mut patched, mut random) = (Model::new(), 0, Random::xorshift53(seed));
     for _ in 0..40 {
         let (seed, before) = (random.below(u64::MAX), model.clone());
         let body = |tx: &Transaction<'_>| Ok(write(tx, before.clone(), seed));
@@ -93,7 +94,7 @@ pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
             }
             assert_eq!(node.state_hash(), shown, "nothing is published yet");
             applier.publish();
-            if random.once_in(10) {
+            if random.one_in(10) {
                 applier.install(&alone.applier().image().bytes).unwrap();
             }
             assert_eq!(node.state_hash(), alone.state_hash());

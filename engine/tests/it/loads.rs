@@ -5,10 +5,11 @@
 //! of a cluster does. Answers and state hashes must be equal.
 
 use quorate_engine::{Access, Database, DatabaseParams, Handle, Isolation, Record, Transaction};
+use quorate_kit::Random;
 use quorate_schema::{ClassDef, Dictionary, Type, Value};
 
+use crate::support::captured;
 use crate::support::invented::{Inventor, schema};
-use crate::support::{Random, captured};
 
 /// Random schemas have few values of each type. This one has enough for deep trees.
 const MANY: &str = "declare database many;
@@ -108,7 +109,7 @@ fn rows(
     let row = |_| {
         *next += 1;
         let number =
-            *next - if inventor.random.once_in(300) { inventor.random.below(*next) } else { 0 };
+            *next - if inventor.random.one_in(300) { inventor.random.below(*next) } else { 0 };
         let key = [number << 32, u64::from(u32::MAX) - number, number.reverse_bits() >> 33];
         let key = key[order as usize];
         let value = |field: &quorate_schema::FieldDef| match &field.ty {
@@ -126,7 +127,7 @@ fn rows(
 
 /// Gives the number of steps that a unique index refused.
 pub(crate) fn run(seed: u64, params: &DatabaseParams) -> usize {
-    let mut random = Random::new(seed);
+    let mut random = Random::xorshift53(seed);
     let ddl = if seed.is_multiple_of(8) { MANY.to_owned() } else { schema(&mut random) };
     let open =
         || Database::open("loads", Dictionary::parse(&ddl).unwrap(), params.clone()).unwrap();

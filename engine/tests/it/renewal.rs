@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::support::Random;
 use quorate_engine::{
     Access, CommitError, Connection, Database, DatabaseParams, Error, EventKind, EvolveError,
     Handle, Index, Interest, Isolation, Lookup, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{Class, Dictionary, Value};
 
 const OLD: &str = "declare database d;
@@ -264,7 +264,7 @@ impl Model {
 #[test]
 fn readers_of_all_times_see_their_snapshots() {
     for seed in 0..30 {
-        let random = &mut Random::new(seed);
+        let random = &mut Random::xorshift53(seed);
         let mut model = Model { fields: vec![("f0".into(), 1)], ..Model::default() };
         let db = open(&model.ddl());
         let mut connections: Vec<Connection> = (0..8).map(|_| db.connect().unwrap()).collect();
@@ -314,7 +314,7 @@ fn write(db: &Database, model: &mut Model, random: &mut Random) {
     let handles: Vec<Handle> = model.records.keys().copied().collect();
     let (name, _) = random.pick(&model.fields).clone();
     let value = random.below(9);
-    if handles.is_empty() || random.once_in(2) {
+    if handles.is_empty() || random.one_in(2) {
         let handle = insert(db, "Item", &[(&name, Value::Unsigned(value))]);
         let mut record: BTreeMap<String, u64> = model.fields.iter().cloned().collect();
         record.insert(name, value);
@@ -322,7 +322,7 @@ fn write(db: &Database, model: &mut Model, random: &mut Random) {
         return;
     }
     let handle = *random.pick(&handles);
-    let is_deleted = random.once_in(3);
+    let is_deleted = random.one_in(3);
     db.transact(Isolation::Serializable, |tx| match is_deleted {
         true => tx.delete(handle),
         false => tx.update_fields(handle, &[(&name, Value::Unsigned(value))]),

@@ -6,11 +6,11 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::Included;
 
-use crate::support::Random;
 use quorate_engine::{
     Access, CommitError, Cursor, Database, DatabaseParams, Error, Handle, Isolation, Record,
     Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str = "
@@ -80,8 +80,8 @@ fn scan(tx: &Transaction<'_>) -> View {
 
 fn random_row(random: &mut Random) -> Row {
     let texts = ["", "a", "ab", "b", "longer than what is kept in place"].map(str::to_owned);
-    let c = if random.once_in(8) { "x".repeat(200) } else { random.pick(&texts).clone() };
-    let b = if random.once_in(2) { Value::Null } else { Value::Unsigned(random.below(90)) };
+    let c = if random.one_in(8) { "x".repeat(200) } else { random.pick(&texts).clone() };
+    let b = if random.one_in(2) { Value::Null } else { Value::Unsigned(random.below(90)) };
     let n = Value::Signed(random.below(100) as i64);
     vec![Value::Unsigned(random.below(250)), b, Value::Text(c), n]
 }
@@ -132,11 +132,11 @@ impl<'t> Walker<'t> {
         let mut cursor = tx.cursor("Item", index.name).unwrap();
         let mut range = None;
         let mut key = index.key(&random_row(random));
-        if random.once_in(3) && index.is_ordered {
+        if random.one_in(3) && index.is_ordered {
             let other = index.key(&random_row(random));
             cursor = cursor.range(Included(&key), Included(&other[..1])).unwrap();
             range = Some((key, other[..1].to_vec()));
-        } else if random.once_in(2) {
+        } else if random.one_in(2) {
             key.truncate(if index.is_ordered { 1 } else { key.len() });
             cursor = cursor.prefix(&key).unwrap();
             range = Some((key.clone(), key));
@@ -302,7 +302,7 @@ fn find_many(tx: &Transaction<'_>, view: &View, random: &mut Random) {
     let index = random.pick(&INDEXES);
     let row = |random: &mut Random| {
         let rows: Vec<&Row> = view.values().map(|(_, row)| row).collect();
-        if random.once_in(2) { random_row(random) } else { (*random.pick(&rows)).clone() }
+        if random.one_in(2) { random_row(random) } else { (*random.pick(&rows)).clone() }
     };
     let mut keys: Vec<Vec<Value>> =
         (0..random.below(40)).map(|_| index.key(&row(random))).collect();
@@ -323,11 +323,11 @@ fn open() -> Database {
 #[test]
 fn own_writes_are_seen_by_open_cursors_and_lookups() {
     for seed in 1..=60 {
-        let (db, mut random) = (open(), Random::new(seed));
+        let (db, mut random) = (open(), Random::xorshift53(seed));
         let mut connection = db.connect().unwrap();
         for round in 0..12 {
             let isolation =
-                if random.once_in(3) { Isolation::Serializable } else { Isolation::Snapshot };
+                if random.one_in(3) { Isolation::Serializable } else { Isolation::Snapshot };
             let tx = connection.begin(Access::ReadWrite, isolation).unwrap();
             let mut view = scan(&tx);
             while view.len() < 60 {
@@ -361,7 +361,7 @@ fn own_writes_are_seen_by_open_cursors_and_lookups() {
 
 /// Reads something that depends on nothing but `seed` and the data.
 fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
-    let random = &mut Random::new(seed);
+    let random = &mut Random::xorshift53(seed);
     let index = random.pick(&INDEXES);
     let keys: Vec<_> = (0..3).map(|_| index.key(&random_row(random))).collect();
     let mut cursor = match random.below(4) {
@@ -373,7 +373,7 @@ fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
         2 => tx.cursor("Item", index.name).unwrap(),
         _ => tx.cursor("Item", index.name).unwrap().prefix(&keys[0]).unwrap(),
     };
-    let is_forward = random.once_in(2);
+    let is_forward = random.one_in(2);
     let mut found = vec![if is_forward { cursor.first() } else { cursor.last() }.map(read)];
     for _ in 0..random.below(4) {
         found.push(if is_forward { cursor.next() } else { cursor.prev() }.map(read));
@@ -383,14 +383,14 @@ fn look(tx: &Transaction<'_>, seed: u64) -> Vec<Option<(Handle, Row)>> {
 
 #[test]
 fn a_transaction_with_a_stale_read_does_not_commit() {
-    let (db, mut random) = (open(), Random::new(1));
+    let (db, mut random) = (open(), Random::xorshift53(1));
     let (mut first, mut second) = (db.connect().unwrap(), db.connect().unwrap());
     let (mut refused, mut committed) = (0, 0);
     for _ in 0..3000 {
         let seed = random.below(1 << 40);
         let tx = first.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
         let other = || tx.insert_values("Other", &[]).unwrap();
-        let is_first = random.once_in(2);
+        let is_first = random.one_in(2);
         is_first.then(other);
         let before = look(&tx, seed);
         (!is_first).then(other);

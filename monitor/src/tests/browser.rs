@@ -133,15 +133,14 @@ impl Drop for Browser {
 }
 
 #[test]
-#[allow(clippy::print_stderr)] // a test that tests nothing has to say so
 fn the_page_follows_a_cluster_in_a_browser() {
     let Some(mut browser) = Browser::start() else {
-        return eprintln!("NOT TESTED: the status page, because chromium is not on the PATH");
+        return quorate_kit::skip("chromium is not on the PATH");
     };
     let name = "<img src=x onerror=alert(1)>";
     let addresses = free_addresses(3);
     let mut nodes = cluster(name, &addresses);
-    let (database, monitor) = (nodes[0].database.clone(), watch(&nodes[0].database));
+    let (database, monitor) = (nodes[0].db.clone(), watch(&nodes[0].db));
     browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
     browser.wait_for("verdict", "can lose 1 more node");
     browser.wait_for("database", name);

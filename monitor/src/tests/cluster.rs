@@ -7,7 +7,7 @@ use super::support::*;
 #[test]
 fn health_and_metrics_follow_the_loss_of_nodes() {
     let mut nodes = cluster("shop", &free_addresses(3));
-    let monitor = watch(&nodes[0].database);
+    let monitor = watch(&nodes[0].db);
     let statuses = || ["/health", "/health/cluster"].map(|path| get(&monitor, path).status);
     let shows = |wanted: &[(&str, f64)]| {
         eventually(&format!("{wanted:?}"), || {
@@ -15,7 +15,7 @@ fn health_and_metrics_follow_the_loss_of_nodes() {
             wanted.iter().all(|(name, it)| metrics.metric(&format!("quorate_{name}")) == Some(*it))
         });
     };
-    eventually("it commits", || insert(&nodes[0].database, "tea").is_ok());
+    eventually("it commits", || insert(&nodes[0].db, "tea").is_ok());
     eventually("all is well", || statuses() == [200, 200]);
     shows(&[("can_lose", 1.0), ("members{state=\"up\"}", 3.0), ("has_quorum", 1.0)]);
     let metrics = get(&monitor, "/metrics");
@@ -35,8 +35,8 @@ fn health_and_metrics_follow_the_loss_of_nodes() {
 #[test]
 fn a_node_that_has_left_says_so_and_blames_no_other_node() {
     let nodes = cluster("shop", &free_addresses(3));
-    let monitor = watch(&nodes[2].database);
-    let _ = nodes[2].database.connect().expect("a connection").detach();
+    let monitor = watch(&nodes[2].db);
+    let _ = nodes[2].db.connect().expect("a connection").detach();
     eventually("it has ended", || {
         get(&monitor, "/metrics").metric("quorate_has_ended") == Some(1.0)
     });
@@ -53,7 +53,7 @@ fn names(text: &str) -> BTreeSet<&str> {
 #[test]
 fn the_samples_name_only_served_metrics_and_the_manual_names_all() {
     let nodes = cluster("shop", &free_addresses(2));
-    let monitor = watch(&nodes[0].database);
+    let monitor = watch(&nodes[0].db);
     let mut body = String::new();
     eventually("a round trip is known", || {
         body = get(&monitor, "/metrics").body;

@@ -152,8 +152,8 @@ fn no_reply_has_a_record_or_a_file_name() {
     let folder = tempfile::Builder::new().prefix("private").tempdir().expect("a folder");
     let address = |id| format!("unix:{}/<script>{id}", folder.path().display());
     let mut nodes = cluster("shop", &[0, 1, 2].map(address));
-    eventually("it commits", || insert(&nodes[0].database, "private record").is_ok());
-    let monitor = watch(&nodes[0].database);
+    eventually("it commits", || insert(&nodes[0].db, "private record").is_ok());
+    let monitor = watch(&nodes[0].db);
     nodes.remove(2).kill();
     eventually("a problem names the address", || {
         get(&monitor, "/health").body.contains("node 2 at unix:(hidden)")

@@ -1,19 +1,15 @@
 //! Databases to watch, and a plain HTTP client.
 
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::net::{SocketAddr, TcpStream};
 
-use quorate::{
-    ClusterNodeParams, ClusterParams, Database, Dictionary, Isolation, ListenerHandle, Options,
-};
+use quorate::{Database, Dictionary, Isolation, Options};
+use quorate_kit::cluster::{Node, params};
+use quorate_kit::side_by_side;
+pub(super) use quorate_kit::{PATIENCE, eventually, free_addresses};
 use serde_json::Value;
 
 use crate::{Monitor, MonitorOptions, serve};
-
-/// How long anything may take before it counts as hanging.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) fn dictionary() -> Dictionary {
     let text = "declare database shop;
@@ -37,44 +33,11 @@ pub(super) fn insert(database: &Database, name: &str) -> Result<(), quorate::Err
     database.transact(Isolation::Snapshot, |tx| tx.insert_values("Item", &values).map(drop))
 }
 
-pub(super) struct Node {
-    pub(super) database: Database,
-    listener: ListenerHandle,
-}
-
-impl Node {
-    pub(super) fn kill(self) {
-        drop(self.database);
-        let _ = self.listener.join();
-    }
-}
-
-pub(super) fn free_addresses(count: usize) -> Vec<String> {
-    let listeners: Vec<_> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    listeners.iter().map(|it| it.local_addr().expect("bound").to_string()).collect()
-}
-
 pub(super) fn cluster(name: &str, addresses: &[String]) -> Vec<Node> {
-    let open = |id| {
-        let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
-        let params = ClusterParams::new(id, nodes).with_connect(60_000, 50);
-        let database = Database::open(name, dictionary(), params).expect("it opens");
-        Node { listener: database.spawn_listener().expect("it listens"), database }
-    };
-    thread::scope(|scope| {
-        let ids = 0..addresses.len() as u32;
-        let opening: Vec<_> = ids.map(|id| scope.spawn(move || open(id))).collect();
-        opening.into_iter().map(|it| it.join().expect("it opens")).collect()
+    side_by_side(0..addresses.len() as u32, |id| {
+        let params = params(addresses, &vec![1; addresses.len()], id).with_connect(60_000, 50);
+        Node::listen(Database::open(name, dictionary(), params).expect("it opens"))
     })
-}
-
-pub(super) fn eventually(what: &str, mut is_true: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_true() {
-        assert!(start.elapsed() < PATIENCE, "in vain: {what}");
-        thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[derive(Debug)]

@@ -1,14 +1,20 @@
 //! Record images: written values are read back, equal values give equal bytes, and no bytes a peer
 //! could send do any harm.
 
-use crate::support::{Random, airports, record, same};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
+use quorate_kit::random::{Random, spread};
+use quorate_kit::values::{record, same};
 use quorate_schema::{
     ClassDef, Dictionary, FieldId, MAX_VARIABLE_BYTES, Patch, PatchWhat, RecordRef, Reference,
     Type, Value, ValueError,
 };
+
+/// A dictionary with one of everything.
+fn airports() -> Dictionary {
+    Dictionary::parse(include_str!("../golden/airports.ddl")).unwrap()
+}
 
 fn class<'d>(dictionary: &'d Dictionary, name: &str) -> &'d ClassDef {
     dictionary.class_by_name(name).unwrap()
@@ -311,7 +317,7 @@ fn hostile_images_do_no_harm() {
             layout.encode(&dictionary, &values).unwrap().image
         })
         .collect();
-    let mut random = Random::new(1);
+    let mut random = Random::xorshift(spread(1));
     let mut passed = 0;
     for round in 0..100_000 {
         let mut image = images[round % images.len()].clone();

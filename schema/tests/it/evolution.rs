@@ -1,8 +1,8 @@
 //! Schema changes: each difference is listed and judged, and an applicable change converts every
 //! record.
 
-use crate::support::{field_value, same};
 use proptest::prelude::*;
+use quorate_kit::values::{field_value, same};
 use quorate_schema::{
     ClassEvolution, Dictionary, Effect, PatchWhat, RecordRef, Reference, SchemaChange, Value,
 };

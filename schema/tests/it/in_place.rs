@@ -4,10 +4,9 @@ use std::fmt::Debug;
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
+use quorate_kit::values::record;
 use quorate_schema::typed::{Field, FieldView, kind, place_of, read_at, read_field};
 use quorate_schema::{Dictionary, FieldId, RecordRef};
-
-use crate::support::record;
 
 static DICTIONARY: LazyLock<Dictionary> = LazyLock::new(|| {
     let types = "boolean signed<1> signed<2> signed<4> signed<8> unsigned<1> unsigned<2> \

@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
-use crate::support::{Random, field_value, record, same};
 use proptest::prelude::*;
+use quorate_kit::random::{Random, spread};
+use quorate_kit::values::{self, field_value, record, same};
 use quorate_schema::{
     ClassDef, Dictionary, FieldId, IndexDef, IndexId, IndexKind, IndexPart, PatchWhat, RecordRef,
     Reference, Value, ValueError, prefix_end,
@@ -136,8 +137,8 @@ proptest! {
     #[test]
     fn text_prefixes_find_exactly_their_texts(
         lead in 0_i64..2, other_lead in 0_i64..2,
-        prefix in crate::support::text(), text in prop::option::of(crate::support::text()),
-        longer in crate::support::text(), descending: bool, nullable: bool,
+        prefix in values::text(), text in prop::option::of(values::text()),
+        longer in values::text(), descending: bool, nullable: bool,
     ) {
         let dictionary = dictionary();
         let class = dictionary.class_by_name("K").unwrap();
@@ -261,7 +262,7 @@ fn hostile_keys_do_no_harm() {
     let dictionary = dictionary();
     let class = dictionary.class_by_name("K").unwrap();
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut random = Random::new(2);
+    let mut random = Random::xorshift(spread(2));
     let mut passed = 0;
     for round in 0..100_000 {
         let paths = paths(class);
@@ -290,8 +291,8 @@ fn sample(
     random: &mut Random,
 ) -> Vec<u8> {
     use proptest::strategy::ValueTree;
-    if random.below(4) == 0 {
-        return (0..random.below(40)).map(|_| random.next() as u8).collect();
+    if random.index(4) == 0 {
+        return (0..random.index(40)).map(|_| random.bits() as u8).collect();
     }
     let class = dictionary.class(index.class).unwrap();
     let values: Vec<Value> = index

@@ -17,4 +17,3 @@ mod keys;
 mod renames;
 mod short_keys;
 mod suggestions;
-mod support;

@@ -1,5 +1,6 @@
 //! Former names and drops: their effect on older data, and which of them are refused.
 
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Effect, Value};
 
 use crate::evolution::{parsed, taken_over};
@@ -274,17 +275,6 @@ struct Release {
     dropped: Vec<Thing>,
 }
 
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        ((self.0 >> 11) % limit as u64) as usize
-    }
-}
-
 impl Release {
     fn text(&self) -> String {
         let field = |thing: &Thing| {
@@ -301,11 +291,11 @@ impl Release {
     fn next(&self, ids: &mut usize, random: &mut Random) -> Release {
         let mut next = self.clone();
         let is_now = |next: &Release, name: &str| next.things.iter().any(|t| t.names[0] == name);
-        for _ in 0..=random.below(3) {
+        for _ in 0..=random.index(3) {
             // Few names, so that they are used again.
-            let name = format!("n{}", random.below(6));
-            let at = random.below(next.things.len().max(1));
-            match random.below(5) {
+            let name = format!("n{}", random.index(6));
+            let at = random.index(next.things.len().max(1));
+            match random.index(5) {
                 0 | 1 if !is_now(&next, &name) => {
                     let (names, stored) = (vec![name], String::new());
                     next.things.insert(at, Thing { id: *ids, names, stored, width: 1 });
@@ -348,11 +338,11 @@ fn expected(release: &Release, data: &[Thing]) -> &'static str {
 fn any_release_finds_its_fields_under_the_names_of_any_other() {
     let mut seen = std::collections::BTreeMap::new();
     for seed in 1..1500_u64 {
-        let mut random = Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
+        let mut random = Random::xorshift53(seed);
         let mut releases = vec![Release::default()];
         let mut ids = 0;
         (0..6).for_each(|at| releases.push(releases[at].next(&mut ids, &mut random)));
-        let first = random.below(releases.len());
+        let first = random.index(releases.len());
         let mut data = parsed_text(&releases[first].text()).as_stored().into_owned();
         // The value of each thing, by id.
         let mut things = releases[first].things.clone();
@@ -360,7 +350,7 @@ fn any_release_finds_its_fields_under_the_names_of_any_other() {
         things.iter().for_each(|thing| values[thing.id] = Some(100 + thing.id as u64));
         let mut record = record_of(&data, &things, &values);
         for _ in 0..8 {
-            let at = random.below(releases.len());
+            let at = random.index(releases.len());
             let release = &releases[at];
             let opened = data.for_program(&parsed_text(&release.text()));
             let verdict = expected(release, &things);

@@ -3,11 +3,10 @@
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
+use quorate_kit::values::record;
 use quorate_schema::{
     Dictionary, FieldId, IndexDef, IndexId, IndexKind, IndexPart, RecordRef, ShortKey, Value,
 };
-
-use crate::support::record;
 
 static DICTIONARY: LazyLock<Dictionary> = LazyLock::new(|| {
     let text = "declare database keys;

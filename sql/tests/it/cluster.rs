@@ -1,14 +1,10 @@
 //! SQL on three nodes: conflicts, changes of the schema, guests, and a lost quorum.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
-use quorate::{
-    ClusterNodeParams, ClusterParams, CommitError, Database, Freshness, GuestOptions,
-    ListenerHandle, Outcome,
-};
+use quorate::{CommitError, Database, Freshness, GuestOptions, Outcome};
+use quorate_kit::cluster::{Cluster, Node};
+use quorate_kit::until;
 use quorate_sql::{ErrorKind, Session};
 
 use crate::support::{ask, dictionary, failure};
@@ -16,69 +12,32 @@ use crate::support::{ask, dictionary, failure};
 const CLASSES: &str = "class Account { string name; int8 money; unique hash<name> by_name; };
     class Note { string text; tree<text> by_text; }; local class Own { int8 n; };";
 
-struct Cluster {
-    addresses: Vec<String>,
-    nodes: [Option<(Database, ListenerHandle)>; 3],
+fn start(commit_limit_ms: u64) -> Cluster {
+    Cluster::start_by(&[1, 1, 1], move |params| {
+        let params = params.with_connect(60_000, 20).with_election(10_000, 50);
+        let params = params.with_commit_limit(commit_limit_ms).with_stop(60_000, 20_000);
+        Database::open("test", dictionary(CLASSES), params).map(Node::listen)
+    })
 }
 
-impl Cluster {
-    fn start(commit_limit_ms: u64) -> Cluster {
-        // The system never picks a port of this range for a socket that takes any port.
-        static TRIED: AtomicU32 = AtomicU32::new(0); // tests may share a process
-        let first = std::process::id().wrapping_mul(64);
-        let ports = (0..10_000)
-            .map(|_| 10_000 + first.wrapping_add(TRIED.fetch_add(1, Ordering::Relaxed)) % 10_000);
-        let free = ports.map(|port| format!("127.0.0.1:{port}"));
-        let addresses: Vec<_> = free.filter(|it| TcpListener::bind(it).is_ok()).take(3).collect();
-        let opening = [0, 1, 2].map(|id| {
-            let params =
-                ClusterParams::new(id, addresses.iter().map(ClusterNodeParams::new).collect());
-            let params = params.with_connect(60_000, 20).with_election(10_000, 50);
-            let params = params.with_commit_limit(commit_limit_ms).with_stop(60_000, 20_000);
-            thread::spawn(|| {
-                let database = Database::open("test", dictionary(CLASSES), params).unwrap();
-                let listener = database.spawn_listener().unwrap();
-                Some((database, listener))
-            })
-        });
-        Cluster { nodes: opening.map(|thread| thread.join().unwrap()), addresses }
-    }
-
-    fn session(&self, node: usize) -> Session {
-        Session::new(&self.nodes[node].as_ref().unwrap().0).unwrap()
-    }
-
-    /// Ends a node without a word to the others.
-    fn end(&mut self, node: usize) {
-        let (database, listener) = self.nodes[node].take().unwrap();
-        drop(database);
-        listener.join().unwrap_err();
-    }
-}
-
-#[track_caller]
-fn eventually(mut holds: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(90), "it never came to hold");
-        thread::sleep(Duration::from_millis(10));
-    }
+fn session(cluster: &Cluster, node: u32) -> Session {
+    Session::new(cluster.db(node)).unwrap()
 }
 
 fn catch_up(session: &Session) {
     let connection = session.database().connect().unwrap();
-    eventually(|| connection.fresh(Freshness::Linearizable, None).is_ok());
+    until(|| connection.fresh(Freshness::Linearizable, None).is_ok());
 }
 
 /// Runs a statement that may be run twice, through elections.
 fn insist(session: &mut Session, sql: &str) {
-    eventually(|| session.execute(sql, ()).is_ok());
+    until(|| session.execute(sql, ()).is_ok());
 }
 
 #[test]
 fn three_nodes_share_tables_and_report_conflicts() {
-    let cluster = Cluster::start(60_000);
-    let [mut a, mut b, mut c] = [0, 1, 2].map(|node| cluster.session(node));
+    let cluster = start(60_000);
+    let [mut a, mut b, mut c] = [0, 1, 2].map(|node| session(&cluster, node));
     insist(&mut a, "INSERT OR REPLACE INTO Account VALUES ('ann', 100)");
     for session in [&mut b, &mut c] {
         catch_up(session);
@@ -117,8 +76,8 @@ fn three_nodes_share_tables_and_report_conflicts() {
 
 #[test]
 fn a_write_sees_the_commits_that_other_nodes_have_acknowledged() {
-    let cluster = Cluster::start(60_000);
-    let mut sessions = [0, 1, 2].map(|node| cluster.session(node));
+    let cluster = start(60_000);
+    let mut sessions = [0, 1, 2].map(|node| session(&cluster, node));
     insist(&mut sessions[0], "INSERT OR REPLACE INTO Account VALUES ('ann', 100)");
     // A guest hears of a commit later than any node does.
     let guest = Database::visit(&cluster.addresses[2], GuestOptions::default()).unwrap();
@@ -143,13 +102,13 @@ fn a_write_sees_the_commits_that_other_nodes_have_acknowledged() {
 
 #[test]
 fn without_a_quorum_commit_fails_and_reading_goes_on() {
-    let mut cluster = Cluster::start(500);
-    let mut a = cluster.session(0);
+    let mut cluster = start(500);
+    let mut a = session(&cluster, 0);
     insist(&mut a, "INSERT OR REPLACE INTO Account VALUES ('ann', 100)");
-    cluster.end(1);
-    cluster.end(2);
+    cluster.kill(1);
+    cluster.kill(2);
     // A commit is in doubt until the node has noticed that it is alone.
-    eventually(|| {
+    until(|| {
         a.execute_script("BEGIN; UPDATE Account SET money = 0").unwrap();
         let error = failure(&mut a, "COMMIT");
         assert!(!a.in_transaction());
@@ -174,8 +133,8 @@ fn without_a_quorum_commit_fails_and_reading_goes_on() {
 
 #[test]
 fn a_drop_never_takes_a_write_of_another_node_along() {
-    let cluster = Cluster::start(60_000);
-    let (own, mut other) = (cluster.session(0), cluster.session(1));
+    let cluster = start(60_000);
+    let (own, mut other) = (session(&cluster, 0), session(&cluster, 1));
     insist(&mut other, "INSERT INTO Note VALUES ('there is a leader')");
     crate::declarations::a_drop_never_takes_a_write_along(own.database(), &mut other);
 }

@@ -10,6 +10,7 @@ use quorate_histories::{
     History, Isolation, NotIsolated, NotLinearizable, Operation, Outcome, Step, check_isolation,
     check_linearizable_registers,
 };
+use quorate_kit::Random;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
@@ -39,7 +40,7 @@ const MISTAKES: [Mistake; 6] = [
 
 struct Toy {
     mistake: Mistake,
-    random: u64,
+    random: Random,
     /// Versions of each key by commit: the whole list.
     versions: BTreeMap<u64, Vec<(u64, Vec<u64>)>>,
     commits: u64,
@@ -59,13 +60,6 @@ struct Running {
 }
 
 impl Toy {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random % bound
-    }
-
     fn at(&self, key: u64, snapshot: u64) -> Vec<u64> {
         let versions = self.versions.get(&key).map_or(&[][..], Vec::as_slice);
         let version = versions.iter().rev().find(|(commit, _)| *commit <= snapshot);
@@ -78,9 +72,9 @@ impl Toy {
     }
 
     fn begin(&mut self, process: u64, mixed: bool) -> Running {
-        let serializable = !mixed || self.below(2) == 0;
-        let fresh = self.below(2) == 0;
-        let old = self.commits.saturating_sub(self.below(4));
+        let serializable = !mixed || self.random.below(2) == 0;
+        let fresh = self.random.below(2) == 0;
+        let old = self.commits.saturating_sub(self.random.below(4));
         let newest = if self.mistake == Mistake::StaleSnapshots { old } else { self.commits };
         let torn = self.mistake == Mistake::TornSnapshots;
         let snapshots = [newest, if torn { old } else { newest }];
@@ -89,14 +83,14 @@ impl Toy {
     }
 
     fn work(&mut self, running: &mut Running, keys: u64) {
-        for _ in 0..=self.below(3) {
-            let key = self.below(keys);
+        for _ in 0..=self.random.below(3) {
+            let key = self.random.below(keys);
             if running.reads.iter().all(|(read, _)| *read != key) {
                 running.reads.push((key, self.at(key, running.snapshots[(key % 2) as usize])));
             }
         }
         for key in 0..keys {
-            if self.below(3) == 0 {
+            if self.random.below(3) == 0 {
                 self.next_value += 1;
                 running.appends.insert(key, self.next_value);
             }
@@ -112,9 +106,9 @@ impl Toy {
             && self.mistake != Mistake::ReadsIgnored
             && running.reads.iter().any(|(key, _)| self.changed_since(*key, running.snapshots[0]));
         let refused = conflict || stale;
-        let unknown = !refused && self.below(10) == 0;
-        let lost = unknown && self.below(2) == 0;
-        let forgotten = self.mistake == Mistake::Forgotten && self.below(5) == 0;
+        let unknown = !refused && self.random.below(10) == 0;
+        let lost = unknown && self.random.below(2) == 0;
+        let forgotten = self.mistake == Mistake::Forgotten && self.random.below(5) == 0;
         if !forgotten && !lost && (!refused || self.mistake == Mistake::RefusedStays) {
             self.commits += 1;
             for (key, value) in &running.appends {
@@ -150,7 +144,7 @@ impl Toy {
 fn run(seed: u64, mistake: Mistake, mixed: bool) -> History {
     let mut toy = Toy {
         mistake,
-        random: seed.wrapping_mul(2) | 1,
+        random: Random::xorshift(seed.wrapping_mul(2) | 1),
         versions: BTreeMap::new(),
         commits: 0,
         next_value: 0,
@@ -160,7 +154,7 @@ fn run(seed: u64, mistake: Mistake, mixed: bool) -> History {
     let mut clients: Vec<Option<Running>> = (0..4).map(|_| None).collect();
     for step in 0..80 {
         toy.now += 1;
-        let at = toy.below(4) as usize;
+        let at = toy.random.below(4) as usize;
         match clients[at].take() {
             None => {
                 let mut running = toy.begin(1000 * step + at as u64, mixed);
@@ -268,22 +262,16 @@ fn every_mistake_is_found_soon() {
 /// A register each operation of which happens at a moment between its begin and end, unless
 /// `stale` of ten reads see the value before.
 fn registers(seed: u64, stale: u64) -> History {
-    let mut random = seed.wrapping_mul(2) | 1;
-    let mut below = |bound: u64| {
-        random ^= random << 13;
-        random ^= random >> 7;
-        random ^= random << 17;
-        random % bound
-    };
+    let mut random = Random::xorshift(seed.wrapping_mul(2) | 1);
     let (mut values, mut before) = ([None; 2], [None; 2]);
     let mut history = History::default();
     for number in 1..40u64 {
-        let key = below(2) as usize;
+        let key = random.below(2) as usize;
         let moment = 10 * number;
-        let old = if below(10) < stale { before[key] } else { values[key] };
+        let old = if random.below(10) < stale { before[key] } else { values[key] };
         let read = Step::Read { key: key as u64, value: old };
         let write = Step::Write { key: key as u64, value: number };
-        let steps = match below(3) {
+        let steps = match random.below(3) {
             0 => vec![read],
             1 => vec![write],
             _ => vec![read, write],
@@ -292,11 +280,11 @@ fn registers(seed: u64, stale: u64) -> History {
         if writes {
             (before[key], values[key]) = (values[key], Some(number));
         }
-        let unknown = writes && below(10) == 0;
+        let unknown = writes && random.below(10) == 0;
         history.operations.push(Operation {
             process: number,
-            begin: moment - below(40).min(moment),
-            end: (!unknown).then(|| moment + below(40)),
+            begin: moment - random.below(40).min(moment),
+            end: (!unknown).then(|| moment + random.below(40)),
             outcome: if unknown { Outcome::Unknown } else { Outcome::Committed },
             isolation: Isolation::Serializable,
             fresh: true,

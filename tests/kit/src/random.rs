@@ -94,8 +94,8 @@ impl Random {
     }
 
     /// True once in `times`.
-    pub fn one_in(&mut self, times: usize) -> bool {
-        self.index(times) == 0
+    pub fn one_in(&mut self, times: u64) -> bool {
+        self.below(times.max(1)) == 0
     }
 
     /// True this many times in a million.

@@ -19,11 +19,11 @@ use quorate_engine::{
     Access, CommitError, Connection, Error, Handle, Index, Isolation, Record, Submission,
     Transaction, TransactionId,
 };
+use quorate_kit::Random;
 use quorate_schema::Value;
 
 use crate::lists::Lists;
 use crate::options::Mix;
-use crate::rng::Rng;
 
 /// Names an operation for ever: node, life of the node, number in that life.
 pub(crate) type OperationId = (u64, u64, u64);
@@ -70,7 +70,7 @@ impl History {
     /// A snapshot showed a state that no serial order explains.
     pub(crate) fn begin(
         &mut self,
-        rng: &mut Rng,
+        rng: &mut Random,
         mix: &Mix,
         (who, stranded): ((u64, u64), bool),
         connection: &mut Connection,
@@ -211,7 +211,7 @@ impl History {
     }
 
     /// A random past transaction of any node and life, preferably one with an unknown outcome.
-    pub(crate) fn any_transaction(&self, rng: &mut Rng) -> Option<TransactionId> {
+    pub(crate) fn any_transaction(&self, rng: &mut Random) -> Option<TransactionId> {
         let open = self.undecided.len() as u64;
         if open > 0 && rng.below(4) > 0 {
             return self.undecided.iter().nth(rng.below(open) as usize).copied();
@@ -342,7 +342,7 @@ fn duty(tx: &mut Transaction<'_>, pair: u64, choice: u64) -> Result<(), Error> {
     tx.update_fields(found[off].0, &[("on", Value::Boolean(!both_on))])
 }
 
-fn scratch(tx: &mut Transaction<'_>, rng: &mut Rng) -> Result<(), Error> {
+fn scratch(tx: &mut Transaction<'_>, rng: &mut Random) -> Result<(), Error> {
     for _ in 0..rng.between(1, 4) {
         let id = Value::Unsigned(rng.below(20));
         let text = Value::Text(format!("text {}", rng.below(5)));

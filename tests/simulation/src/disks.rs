@@ -16,16 +16,12 @@ use quorate_cluster::storage::StorageBug;
 use quorate_cluster::storage::{Past, Storage, StorageParams};
 use quorate_durable::{Disks, DurableError};
 use quorate_engine::Applier;
+use quorate_kit::Random;
+use quorate_kit::disk::{END_DAMAGES, Passing, Simulated, Trouble};
 use quorate_log::{LogError, Params};
 
 use crate::bugs::Planted;
-use crate::rng::Rng;
 use crate::world::{Event, World};
-
-#[path = "../../../engine/log/tests/support/disk.rs"]
-mod disk;
-
-use disk::{Chance, END_DAMAGES, Passing, Simulated, Trouble};
 
 /// The disks of one node.
 #[derive(Default)]
@@ -132,7 +128,7 @@ impl Machine {
     }
 
     /// Ends the process in the middle of its pending writes. Describes any damage.
-    fn lose(&mut self, keeping: &mut Keeping, loss: Loss, rng: &mut Rng) -> Vec<String> {
+    fn lose(&mut self, keeping: &mut Keeping, loss: Loss, rng: &mut Random) -> Vec<String> {
         if loss == Loss::End && rng.below(4) > 0 {
             keeping.queue.clear(); // the newest write is then likely to be acknowledged
         }
@@ -140,7 +136,7 @@ impl Machine {
         self.all().iter().for_each(|disk| disk.fail_after(Some(operations)));
         // The writes may be stored fully or in part; the replica is never told.
         let _ = keeping.storage.store(&mut keeping.queue);
-        let mut chance = Chance(rng.bits());
+        let mut chance = Random::for_disk(rng.bits());
         for disk in self.all() {
             disk.heal();
             if loss == Loss::Cache {
@@ -182,7 +178,7 @@ fn storage_bug(bug: Option<Planted>) -> Option<StorageBug> {
 }
 
 /// Damages some file, if there is one.
-fn damage(disk: &Simulated, chance: &mut Chance) -> Option<String> {
+fn damage(disk: &Simulated, chance: &mut Random) -> Option<String> {
     (disk.bytes() > 0).then(|| disk.damage(chance))
 }
 
@@ -365,7 +361,7 @@ impl World {
         if strikes && fails {
             machine.log.fail_sync();
         } else if strikes && passes {
-            let mut chance = Chance(seed);
+            let mut chance = Random::for_disk(seed);
             machine.full_until = now + full_ms;
             machine.log.begin_trouble(Trouble {
                 error: Passing::ALL[chance.below(Passing::ALL.len() as u64) as usize],

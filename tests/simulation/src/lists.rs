@@ -12,10 +12,10 @@ use quorate_histories::outside::{Verdict, judge_isolation};
 use quorate_histories::{
     Checked, History, Isolation as Asked, Operation, Outcome, Step, check_isolation,
 };
+use quorate_kit::Random;
 use quorate_schema::Value;
 
 use crate::clients::OperationId;
-use crate::rng::Rng;
 
 /// The clients' operations on lists. Moments are counted in events of the run.
 #[derive(Default)]
@@ -37,7 +37,7 @@ const ELEMENTS: u64 = 60;
 const READERS: u64 = 1 << 40;
 
 impl Lists {
-    fn any_list(&self, rng: &mut Rng) -> u64 {
+    fn any_list(&self, rng: &mut Random) -> u64 {
         self.values / ELEMENTS * LISTS + rng.below(LISTS)
     }
 
@@ -51,7 +51,7 @@ impl Lists {
     pub(crate) fn work(
         &mut self,
         tx: &mut Transaction<'_>,
-        rng: &mut Rng,
+        rng: &mut Random,
     ) -> Result<Vec<Step>, Error> {
         let mut steps = Vec::new();
         for _ in 0..rng.between(1, 3) {

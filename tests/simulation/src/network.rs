@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_cluster::replica::Channel;
+use quorate_kit::Random;
 
 use crate::options::Mix;
-use crate::rng::Rng;
 
 /// Which link, counted up over all links of a run.
 pub(crate) type LinkId = u64;
@@ -175,7 +175,7 @@ impl Network {
     }
 
     /// How long bytes take.
-    pub(crate) fn delay(&self, rng: &mut Rng, mix: &Mix, now: u64, way: (usize, usize)) -> u64 {
+    pub(crate) fn delay(&self, rng: &mut Random, mix: &Mix, now: u64, way: (usize, usize)) -> u64 {
         let slowness = self.slowness.get(&way).copied().unwrap_or(1);
         let burst = if now < self.burst_until { 10 } else { 1 };
         rng.below(mix.delay_ms * slowness * burst + 1)

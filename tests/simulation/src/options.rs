@@ -1,8 +1,9 @@
 //! The caller's options, and the choices of a seed (swarm testing: each seed switches on a
 //! different mix of faults).
 
+use quorate_kit::Random;
+
 use crate::bugs::Planted;
-use crate::rng::Rng;
 
 /// The caller's options.
 #[derive(Clone, Debug, Default)]
@@ -147,8 +148,8 @@ const RECOVERY_EACH: u64 = 8;
 
 impl Mix {
     /// The mix that the seed chooses: each kind of fault is switched off in a third of the seeds.
-    pub fn choose(rng: &mut Rng) -> Self {
-        let sometimes = |rng: &mut Rng, low, high| match rng.below(3) {
+    pub fn choose(rng: &mut Random) -> Self {
+        let sometimes = |rng: &mut Random, low, high| match rng.below(3) {
             0 => 0,
             _ => rng.between(low, high),
         };
@@ -212,7 +213,7 @@ impl Mix {
 
     /// In one of `RECOVERY_EACH` seeds a majority is lost. `rng` is a separate generator, so that
     /// all other seeds keep their meaning.
-    pub fn lose_majority_sometimes(&mut self, rng: &mut Rng) {
+    pub fn lose_majority_sometimes(&mut self, rng: &mut Random) {
         if rng.below(RECOVERY_EACH) == 0 && self.ranks.len() > 1 {
             self.recovers = true;
             self.core.clear();
@@ -224,7 +225,7 @@ impl Mix {
 
     /// In some seeds single links stay down, and no other partition ends that early. `rng` is a
     /// separate generator, so that all other seeds keep their meaning.
-    pub fn break_lone_links_sometimes(&mut self, rng: &mut Rng) {
+    pub fn break_lone_links_sometimes(&mut self, rng: &mut Random) {
         if rng.below(8) == 0 {
             (self.lone_link_every_ms, self.partition_every_ms) = (rng.between(500, 2_000), 0);
         }
@@ -232,7 +233,7 @@ impl Mix {
 
     /// Gives the nodes disks. `rng` is a separate generator, so that seeds without disks keep their
     /// meaning.
-    pub fn give_disks(&mut self, rng: &mut Rng) {
+    pub fn give_disks(&mut self, rng: &mut Random) {
         self.disks = true;
         self.is_sync = rng.below(4) > 0;
         self.sync_ms = *rng.pick(&[0, 2, 10]);
@@ -251,7 +252,7 @@ impl Mix {
     }
 
     /// Liveness mode, if any node is left for faults to strike.
-    fn spare_a_core(&mut self, rng: &mut Rng) {
+    fn spare_a_core(&mut self, rng: &mut Random) {
         let count = self.ranks.len();
         let mut order: Vec<usize> = (0..count).collect();
         for at in (1..count).rev() {

@@ -14,10 +14,11 @@
 use quorate_cluster::AdminRequest;
 use quorate_cluster::replica::{Input, Phase};
 use quorate_consensus::{Config, NodeId, Role};
+use quorate_kit::Random;
 
 use crate::disks::Loss;
 use crate::node::Process;
-use crate::rng::Rng;
+use crate::rng::seeded;
 use crate::world::{Event, World};
 
 /// One in this many seeds has rolling restarts.
@@ -60,7 +61,7 @@ impl Rolling {
 impl World {
     /// Restarts some nodes in turn, if the seed says so.
     pub(crate) fn restart_in_turn(&mut self, seed: u64) -> Result<(), String> {
-        let mut rng = Rng::new(seed.rotate_left(48));
+        let mut rng = seeded(seed.rotate_left(48));
         let doubled = self.nodes.iter().skip(self.nodes.len() / 2).any(Option::is_some);
         // A node that is still leaving would be gone together with the first one that is restarted.
         let is_leaving = |process: &Process| process.replica.phase() == Phase::Stopping;
@@ -153,7 +154,7 @@ impl World {
     }
 
     /// An operator gives a node more rank while it is away.
-    fn raise_rank(&mut self, slot: usize, rng: &mut Rng) -> Result<(), String> {
+    fn raise_rank(&mut self, slot: usize, rng: &mut Random) -> Result<(), String> {
         let node = NodeId(slot as u32);
         let Some((_, leader)) = self.leader().filter(|_| rng.below(4) == 0) else { return Ok(()) };
         let rank = self.listed_rank(slot).unwrap_or(0);

@@ -11,9 +11,9 @@ use quorate_cluster::OutcomeError;
 use quorate_cluster::replica::{Input, Output};
 use quorate_cluster::{FreshError, Freshness};
 use quorate_engine::{Index, Outcome, TransactionId};
+use quorate_kit::Random;
 
 use crate::clients::{Fate, History};
-use crate::rng::Rng;
 
 /// How long readers and questions wait, ms.
 const LIMIT_MS: u64 = 500;
@@ -54,7 +54,7 @@ impl Waits {
     /// A client asks for the outcome of a past transaction. `id` is the query's own id.
     pub(crate) fn ask(
         &mut self,
-        rng: &mut Rng,
+        rng: &mut Random,
         history: &History,
         id: TransactionId,
     ) -> Option<Input> {

@@ -5,8 +5,9 @@
 //! before its result comes back, since a real one changes the engine at any moment in between.
 
 use quorate_cluster::replica::{Input, Job, Worked};
+use quorate_kit::Random;
 
-use crate::rng::Rng;
+use crate::rng::seeded;
 use crate::world::{Event, World};
 
 /// The limits of a step, us. The simulation's write sets are estimated at 5 to 20.
@@ -20,7 +21,7 @@ const STUCK_MS: u64 = 7_000;
 
 /// How long the work of one seed takes. It has random numbers of its own.
 pub(crate) struct Effort {
-    rng: Rng,
+    rng: Random,
     pub(crate) step_us: u64,
     /// One job of so many is long.
     long_every: u64,
@@ -35,7 +36,7 @@ pub(crate) enum Working {
 
 impl Effort {
     pub(crate) fn new(seed: u64) -> Self {
-        let mut rng = Rng::new(seed.rotate_left(48));
+        let mut rng = seeded(seed.rotate_left(48));
         let step_us = *rng.pick(&STEPS_US);
         // Few jobs are left with the greatest limit: the schema changes.
         let long_every = if step_us > 1_000 { 2 } else { *rng.pick(&[100, 400, 2_000]) };

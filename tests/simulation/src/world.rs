@@ -13,6 +13,7 @@ use quorate_cluster::RanBatch;
 use quorate_cluster::replica::{Input, Prepared};
 use quorate_consensus::Role;
 use quorate_engine::TransactionId;
+use quorate_kit::Random;
 
 pub use self::course::run;
 use crate::bugs::Planted;
@@ -27,7 +28,7 @@ use crate::options::{Mix, Options};
 use crate::put_back::Copies;
 use crate::recovery::Recoveries;
 use crate::report::Report;
-use crate::rng::Rng;
+use crate::rng::seeded;
 use crate::rolling::Rolling;
 use crate::slowness::Elections;
 use crate::transport::Frame;
@@ -68,7 +69,7 @@ pub(crate) enum Event {
 
 /// A cluster and everything around it.
 pub(crate) struct World {
-    pub(crate) rng: Rng,
+    pub(crate) rng: Random,
     pub(crate) mix: Mix,
     pub(crate) options: Options,
     pub(crate) effort: Effort,
@@ -114,12 +115,12 @@ pub(crate) struct World {
 
 impl World {
     fn new(seed: u64, options: &Options) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut rng = seeded(seed);
         let mut mix = Mix::choose(&mut rng);
-        mix.lose_majority_sometimes(&mut Rng::new(!seed));
-        mix.break_lone_links_sometimes(&mut Rng::new(seed.rotate_left(8)));
+        mix.lose_majority_sometimes(&mut seeded(!seed));
+        mix.break_lone_links_sometimes(&mut seeded(seed.rotate_left(8)));
         if options.disks {
-            mix.give_disks(&mut Rng::new(seed.rotate_left(32)));
+            mix.give_disks(&mut seeded(seed.rotate_left(32)));
         }
         let count = mix.ranks.len() + ADDED_MAX;
         let operators = Operators::new(&mix.ranks);
@@ -130,7 +131,7 @@ impl World {
             options: options.clone(),
             effort: Effort::new(seed),
             has_queues: seed.is_multiple_of(4),
-            releases: (Rng::new(seed.rotate_left(16)).below(4) == 0).then_some(0),
+            releases: (seeded(seed.rotate_left(16)).below(4) == 0).then_some(0),
             now: 0,
             queue: BTreeMap::new(),
             planned: 0,

@@ -3,8 +3,9 @@
 //! run the healed cluster must make progress.
 
 use quorate_consensus::{Identity, Input, Member, Role, Settings};
+use quorate_kit::Random;
 
-use crate::world::{Image, Node, Packet, Rng, World, members};
+use crate::world::{Image, Node, Packet, World, members};
 
 pub(crate) struct Plan {
     pub(crate) ranks: &'static [u32],
@@ -81,7 +82,7 @@ pub(crate) fn settings(plan: &Plan) -> Settings {
 /// Runs a plan from a seed until its end or the first broken guarantee.
 pub(crate) fn run(plan: &Plan, seed: u64, settings: Settings, live: bool) -> World {
     let mut world = World::new(settings, plan.ranks, plan.in_memory, seed);
-    let mut rng = Rng(seed ^ 0xD1CE);
+    let mut rng = Random::new(seed ^ 0xD1CE);
     for _ in 0..plan.steps {
         if plan.churn && rng.one_in(12) {
             topple(&mut world, &mut rng);
@@ -98,12 +99,12 @@ pub(crate) fn run(plan: &Plan, seed: u64, settings: Settings, live: bool) -> Wor
     world
 }
 
-fn act(world: &mut World, rng: &mut Rng) {
-    let node = rng.below(world.nodes.len());
-    match rng.below(1000) {
+fn act(world: &mut World, rng: &mut Random) {
+    let node = rng.index(world.nodes.len());
+    match rng.index(1000) {
         0..450 => deliver_any(world, rng),
         450..560 => {
-            let ticks = rng.below(4) as u64;
+            let ticks = rng.index(4) as u64;
             world.pass(ticks);
         }
         560..570 => world.pass(50),
@@ -127,7 +128,7 @@ fn act(world: &mut World, rng: &mut Rng) {
         }
         930..960 => image(world, rng),
         960..968 => {
-            let to = world.nodes[rng.below(world.nodes.len())].identity;
+            let to = world.nodes[rng.index(world.nodes.len())].identity;
             world.step(node, Input::TransferLeadership { to });
         }
         968..972 => {
@@ -142,9 +143,9 @@ fn act(world: &mut World, rng: &mut Rng) {
 
 /// The leader dies or loses its connections, perhaps before anything it sent arrives; the others
 /// notice at once.
-fn topple(world: &mut World, rng: &mut Rng) {
+fn topple(world: &mut World, rng: &mut Random) {
     let count = world.nodes.len();
-    let node = rng.below(count);
+    let node = rng.index(count);
     world.boot_if_down(node);
     let Some(leader) = any_leader(world, rng) else { return };
     let identity = world.nodes[leader].identity;
@@ -165,12 +166,12 @@ fn topple(world: &mut World, rng: &mut Rng) {
     }
 }
 
-fn deliver_any(world: &mut World, rng: &mut Rng) {
+fn deliver_any(world: &mut World, rng: &mut Random) {
     if world.packets.is_empty() {
         return;
     }
     // Mostly in order, as connections are; sometimes any.
-    let place = if rng.one_in(4) { rng.below(world.packets.len()) } else { 0 };
+    let place = if rng.one_in(4) { rng.index(world.packets.len()) } else { 0 };
     if rng.one_in(12) {
         let Packet { from, to, message } = &world.packets[place];
         let again = Packet { from: *from, to: *to, message: message.clone() };
@@ -182,10 +183,10 @@ fn deliver_any(world: &mut World, rng: &mut Rng) {
     }
 }
 
-fn any_leader(world: &World, rng: &mut Rng) -> Option<usize> {
+fn any_leader(world: &World, rng: &mut Random) -> Option<usize> {
     let leads = |n: &usize| world.is_up(*n) && world.core(*n).role() == Role::Leader;
     let leaders: Vec<_> = (0..world.nodes.len()).filter(leads).collect();
-    leaders.get(rng.below(leaders.len())).copied()
+    leaders.get(rng.index(leaders.len())).copied()
 }
 
 /// With disks any node may crash. Without disks a node crashes only if the others are a quorum in
@@ -207,10 +208,10 @@ fn crash(world: &mut World, node: usize) {
     world.crash(node);
 }
 
-fn cut(world: &mut World, rng: &mut Rng) {
+fn cut(world: &mut World, rng: &mut Random) {
     let count = world.nodes.len();
     if rng.one_in(2) {
-        let pair = (rng.below(count), rng.below(count));
+        let pair = (rng.index(count), rng.index(count));
         world.cut.insert(pair);
     } else {
         let side: Vec<bool> = (0..count).map(|_| rng.one_in(2)).collect();
@@ -234,11 +235,11 @@ fn mend(world: &mut World) {
     }
 }
 
-fn image(world: &mut World, rng: &mut Rng) {
+fn image(world: &mut World, rng: &mut Random) {
     if world.images.is_empty() {
         return;
     }
-    let image: Image = world.images.remove(rng.below(world.images.len()));
+    let image: Image = world.images.remove(rng.index(world.images.len()));
     if !rng.one_in(5) {
         world.install(image);
     }
@@ -272,10 +273,10 @@ fn readmit(world: &mut World) {
     world.step(leader, Input::ProposeConfig { members: list });
 }
 
-fn change_ranks(world: &mut World, rng: &mut Rng) {
+fn change_ranks(world: &mut World, rng: &mut Random) {
     let Some(leader) = any_leader(world, rng) else { return };
     let mut list = world.core(leader).config().current.clone();
-    let place = rng.below(list.len());
+    let place = rng.index(list.len());
     if rng.one_in(5) && list.len() > 1 {
         list.remove(place);
     } else if rng.one_in(3) {
@@ -283,7 +284,7 @@ fn change_ranks(world: &mut World, rng: &mut Rng) {
         for member in &mut list {
             let node = member.identity.node.0 as usize;
             member.identity = world.nodes[node].identity;
-            member.rank = rng.below(3) as u32;
+            member.rank = rng.index(3) as u32;
         }
     } else {
         let rank = &mut list[place].rank;

@@ -8,28 +8,9 @@ use quorate_consensus::{
     Config, Core, Entry, EntryIndex, HardState, Identity, Input, Member, Message, Output, Payload,
     Role, Settings, Start, Term,
 };
+use quorate_kit::Random;
 
 use crate::check::Truth;
-
-/// SplitMix64.
-pub(crate) struct Rng(pub u64);
-
-impl Rng {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let bits = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        bits ^ (bits >> 31)
-    }
-
-    pub(crate) fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit.max(1) as u64) as usize
-    }
-
-    pub(crate) fn one_in(&mut self, chance: usize) -> bool {
-        self.below(chance) == 0
-    }
-}
 
 /// The state that survives a crash.
 #[derive(Clone)]
@@ -88,7 +69,7 @@ pub(crate) struct World {
     /// Nodes with a disk that never answers.
     pub(crate) stuck: BTreeSet<usize>,
     pub(crate) truth: Truth,
-    pub(crate) rng: Rng,
+    pub(crate) rng: Random,
 }
 
 pub(crate) fn id(node: u32) -> Identity {
@@ -113,7 +94,7 @@ impl World {
             cut: BTreeSet::new(),
             stuck: BTreeSet::new(),
             truth: Truth::default(),
-            rng: Rng(seed),
+            rng: Random::new(seed),
         };
         for node in 0..ranks.len() {
             let disk = Disk { start: Start::genesis(genesis.clone()) };
@@ -169,7 +150,7 @@ impl World {
         if self.nodes[node].core.take().is_none() {
             return;
         }
-        let written = self.rng.below(self.nodes[node].writes.len() + 1);
+        let written = self.rng.index(self.nodes[node].writes.len() + 1);
         for _ in 0..written {
             self.write_one(node);
         }
@@ -212,7 +193,7 @@ impl World {
 
     pub(crate) fn propose(&mut self, node: usize) {
         let first_index = self.now;
-        let payload = Payload::from(self.rng.next().to_le_bytes());
+        let payload = Payload::from(self.rng.bits().to_le_bytes());
         self.step(node, Input::Propose { first_index, count: 1, payload });
     }
 
@@ -250,7 +231,7 @@ impl World {
     }
 
     pub(crate) fn tick(&mut self, node: usize) {
-        let random = self.rng.next();
+        let random = self.rng.bits();
         self.step(node, Input::Tick { random });
     }
 

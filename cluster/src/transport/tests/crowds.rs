@@ -3,7 +3,7 @@
 //! Linux answers on all of 127.0.0.0/8, so one machine can be many strangers.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdTcpListener, TcpStream as StdTcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream as StdTcpStream};
 
 use socket2::{Domain, Socket as RawSocket, Type};
 
@@ -21,12 +21,11 @@ struct Besieged {
 
 impl Besieged {
     fn new() -> Self {
-        let free = || StdTcpListener::bind("127.0.0.1:0").unwrap();
-        let ports = [free(), free()].map(|listener| listener.local_addr().unwrap());
-        let nodes = ports.iter().map(|port| ClusterNodeParams::new(port.to_string())).collect();
+        let addresses = free_addresses(2);
+        let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
         let mut net = Net::new();
         net.open_by(&ClusterParams::new(0, nodes));
-        Self { net, address: ports[0], strangers: Vec::new() }
+        Self { net, address: addresses[0].parse().unwrap(), strangers: Vec::new() }
     }
 
     /// Connects from 127.0.x.y, and gives the node a turn to accept.

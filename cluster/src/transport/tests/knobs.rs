@@ -1,15 +1,12 @@
 //! The effect of a cluster's parameters on its connections.
 
-use std::net::TcpListener as StdTcpListener;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use quorate_consensus::Term;
 use quorate_engine::TransactionId;
 use socket2::SockRef;
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Metadata, Subscriber};
+use tracing::Level;
 
 use super::super::socket::Target;
 use super::*;
@@ -36,11 +33,10 @@ impl End {
     }
 }
 
-/// Two nodes with a link over TCP. A port that is free is not always free a moment later.
+/// Two nodes with a link over TCP.
 fn over_tcp(tweak: fn(ClusterParams) -> ClusterParams) -> Net {
-    let free = || StdTcpListener::bind("127.0.0.1:0").unwrap();
     let mut net = Net::new();
-    let ports = [free(), free()].map(|listener| listener.local_addr().unwrap().to_string());
+    let ports = free_addresses(2);
     for node in 0..2 {
         let nodes = ports.iter().map(ClusterNodeParams::new).collect();
         net.open_by(&tweak(ClusterParams::new(node, nodes)));
@@ -235,36 +231,11 @@ fn heartbeat_is_a_quarter_of_the_pause_after_which_an_idle_connection_is_used() 
     }
 }
 
-/// Counts events of the protocol log.
-struct Listening(AtomicUsize);
-
-impl Subscriber for Listening {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.target() == "quorate::protocol"
-    }
-
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-
-    fn record(&self, _: &Id, _: &Record<'_>) {}
-
-    fn record_follows_from(&self, _: &Id, _: &Id) {}
-
-    fn event(&self, _: &Event<'_>) {
-        self.0.fetch_add(1, Ordering::SeqCst);
-    }
-
-    fn enter(&self, _: &Id) {}
-
-    fn exit(&self, _: &Id) {}
-}
-
 #[test]
 fn debug_output_traces_each_message_where_it_leaves_and_where_it_arrives() {
     for (debug_output, traced) in [(false, 0), (true, 2 * 5)] {
-        let listening = Arc::new(Listening(AtomicUsize::new(0)));
-        with_default(Arc::clone(&listening), || {
+        let log = Log::at(Level::TRACE);
+        log.of(|| {
             let mut net = Net::new();
             for node in 0..2 {
                 net.open_by(&params(&net, node, 2).with_debug_output(debug_output));
@@ -274,7 +245,7 @@ fn debug_output_traces_each_message_where_it_leaves_and_where_it_arrives() {
             (0..5).for_each(|_| net.ends[1].transport.send(to, &bulky(10)));
             net.until("all of them", |ends| ends[0].messages() == 5);
         });
-        assert_eq!(listening.0.load(Ordering::SeqCst), traced);
+        assert_eq!(log.count(&["quorate::protocol:"]), traced);
     }
 }
 

@@ -6,7 +6,7 @@ use quorate_engine::{
 };
 use quorate_schema::{Dictionary, Value};
 
-use super::relay::Relay;
+use super::wire::Wire;
 use super::{expect_equal, patient, put_picture, visit};
 use crate::support::{Cluster, PATIENCE, amount, eventually, text, try_add};
 
@@ -67,9 +67,9 @@ fn a_guest_gets_the_records_of_its_classes_and_no_others() {
         two.into_iter().try_for_each(|handle| tx.delete(handle))
     };
     node.transact(Isolation::Snapshot, delete_two).unwrap(); // the image has free places
-    let relay = Relay::to(&cluster.addresses[0]);
+    let wire = Wire::to(&cluster.addresses[0]);
     let options = patient().with_classes(["Order"]).with_addresses([""; 0]);
-    let guest = Database::visit(&relay.addr, options).unwrap();
+    let guest = Database::visit(&wire.relay.addr(), options).unwrap();
     assert_eq!(content(&guest, "Order"), content(node, "Order"));
     for round in 10..30 {
         trade(round);
@@ -80,7 +80,7 @@ fn a_guest_gets_the_records_of_its_classes_and_no_others() {
     assert_eq!(content(&guest, "Order"), content(node, "Order"));
     assert_eq!(guest.visible_index(), node.visible_index());
     guest.check().unwrap();
-    assert!(relay.carried("coffee") && !relay.carried("private"));
+    assert!(wire.carried("coffee") && !wire.carried("private"));
     assert_eq!(guest.guest_status().unwrap().images, 1);
     cluster.stop();
 }

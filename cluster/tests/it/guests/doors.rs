@@ -16,6 +16,7 @@ use quorate_engine::{
     Access, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, DatabaseParams,
     Index, Isolation, Submission, TransactionId,
 };
+use quorate_kit::certificates::Ca;
 use quorate_schema::Value;
 use quorate_schema::bytes::{Reader, Writer};
 
@@ -23,7 +24,6 @@ use super::{expect_equal, patient, put_picture, visit};
 use crate::support::{
     Cluster, PATIENCE, dictionary, eventually, free_addresses, open, params, stop, text, try_add,
 };
-use crate::tls::Ca;
 
 const SECRET: &str = "3f8a0c1e5b7d9246";
 

@@ -6,10 +6,11 @@ use quorate_cluster::{ClusterParams, Database, FreshError, Freshness, NodeId, Op
 use quorate_engine::{CommitError, DatabaseParams, Isolation, TapEnd, Tapped};
 use quorate_schema::Value;
 
-use super::relay::{ANSWER_LOST, COMMIT_LOST, Relay, SLOW};
+use super::wire::{ANSWER_LOST, COMMIT_LOST, SLOW, Wire};
 use super::{expect_equal, patient, put_picture, visit};
-use crate::support::proxy::Proxy;
-use crate::support::{Cluster, amount, dictionary, eventually, free_addresses, params, try_add};
+use crate::support::{
+    Cluster, Relay, amount, dictionary, eventually, free_addresses, params, try_add,
+};
 
 fn problem(guest: &Database) -> String {
     guest.guest_status().unwrap().problem.unwrap_or_default()
@@ -60,7 +61,7 @@ fn a_guest_moves_when_its_node_dies_and_says_so_when_the_cluster_is_lost() {
 #[test]
 fn a_guest_leaves_a_node_that_falls_silent() {
     let cluster = Cluster::start(&[1, 1]);
-    let proxy = Proxy::to(&cluster.addresses[0]);
+    let proxy = Relay::to(&cluster.addresses[0]);
     let options = patient().with_addresses([&cluster.addresses[1]]);
     let guest = Database::visit(&proxy.addr(), options).unwrap();
     proxy.freeze();
@@ -87,18 +88,18 @@ fn a_guest_leaves_a_node_that_has_no_part_in_the_quorum() {
 fn a_commit_whose_connection_breaks_ends_as_another_node_says() {
     let cluster = Cluster::start(&[1, 1]);
     for name in [ANSWER_LOST, COMMIT_LOST] {
-        let relay = Relay::to(&cluster.addresses[0]);
-        let elsewhere = Proxy::to(&cluster.addresses[1]);
+        let wire = Wire::to(&cluster.addresses[0]);
+        let elsewhere = Relay::to(&cluster.addresses[1]);
         elsewhere.cut();
         let options = patient().with_addresses([elsewhere.addr()]);
-        let guest = Database::visit(&relay.addr, options).unwrap();
+        let guest = Database::visit(&wire.relay.addr(), options).unwrap();
         let ended = thread::scope(|scope| {
             let commit = scope.spawn(|| try_add(&guest, name, 1));
-            eventually("it is lost", || relay.has_lost());
+            eventually("it is lost", || wire.has_lost());
             if name == ANSWER_LOST {
                 eventually("it committed", || amount(cluster.db(0), name).is_some());
             }
-            drop(relay);
+            drop(wire);
             eventually("it is missed", || cluster.db(0).cluster_status().unwrap().guests == 0);
             // With these the cluster forgets the outcomes that their node has no more use for.
             (0..3)
@@ -118,8 +119,8 @@ fn a_commit_whose_connection_breaks_ends_as_another_node_says() {
 #[test]
 fn a_guest_stays_with_its_node_while_a_long_commit_travels() {
     let cluster = Cluster::start(&[1, 1]);
-    let relay = Relay::to(&cluster.addresses[0]);
-    let guest = Database::visit(&relay.addr, patient()).unwrap();
+    let wire = Wire::to(&cluster.addresses[0]);
+    let guest = Database::visit(&wire.relay.addr(), patient()).unwrap();
     try_add(&guest, SLOW, 1).unwrap();
     put_picture(&guest, 1, 4 << 20);
     assert_eq!(guest.guest_status().unwrap().node, Some(NodeId(0)));
@@ -132,7 +133,7 @@ fn a_guest_that_reads_nothing_hinders_no_commit_and_starts_again() {
     let cluster = Cluster::start_with(&[1], small);
     let node = cluster.db(0);
     put_picture(node, 1, 10);
-    let proxy = Proxy::to(&cluster.addresses[0]);
+    let proxy = Relay::to(&cluster.addresses[0]);
     let guest = Database::visit(&proxy.addr(), patient().with_addresses([""; 0])).unwrap();
     proxy.freeze();
     // More than the queue and the buffers of four sockets hold.

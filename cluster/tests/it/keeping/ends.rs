@@ -6,10 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use super::{is_ready_within, machines};
-use crate::support::disks::{Disks, kill};
-use crate::support::mini::disk::{Chance, END_DAMAGES};
+use crate::support::disks::Disks;
 use crate::support::mini::{Machine, Mini, settings};
-use crate::support::{add, amount, dictionary, eventually};
+use crate::support::{Node, add, amount, dictionary, eventually};
 use quorate_cluster::replica::{ReplicaSettings, Trust};
 use quorate_cluster::storage::Storage;
 use quorate_cluster::{
@@ -19,6 +18,8 @@ use quorate_cluster::{
 use quorate_consensus::{Identity, NodeId};
 use quorate_durable::DurableError;
 use quorate_engine::DatabaseParams;
+use quorate_kit::Random;
+use quorate_kit::disk::END_DAMAGES;
 use quorate_kit::doubles::overwrite_state;
 use quorate_log::LogError;
 
@@ -70,7 +71,7 @@ fn assert_the_commit_survives(mini: &mut Mini, what: &str) {
 fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started() {
     for (way, starts) in (0..END_DAMAGES).flat_map(|way| [(way, 1), (way, 3)]) {
         let (mut mini, mut disks) = acknowledged_by_two();
-        let what = disks[0].log.damage_end(way, &mut Chance(starts)).unwrap();
+        let what = disks[0].log.damage_end(way, &mut Random::for_disk(starts)).unwrap();
         (0..starts).for_each(|_| restart(&mut mini, 0, &mut disks[0]));
         assert_the_commit_survives(&mut mini, &what);
     }
@@ -79,7 +80,7 @@ fn damage_to_the_newest_write_loses_no_commit_however_often_the_node_is_started(
 /// Node 0 has lost the commit, node 1 has it, and node 2 is away.
 fn cut_and_waiting() -> Mini {
     let (mut mini, mut disks) = acknowledged_by_two();
-    disks[0].log.damage_end(3, &mut Chance(0)).unwrap();
+    disks[0].log.damage_end(3, &mut Random::for_disk(0)).unwrap();
     restart(&mut mini, 0, &mut disks[0]);
     restart(&mut mini, 1, &mut disks[1]);
     assert!(!is_ready_within(&mut mini, &[0, 1], 3_000));
@@ -108,7 +109,7 @@ fn a_cut_node_is_recovered_once_the_peer_with_the_newer_log_is_gone() {
 #[test]
 fn the_doubt_survives_a_start_on_a_disk_without_room_for_its_note() {
     let (mut mini, mut disks) = acknowledged_by_two();
-    disks[0].log.damage_end(3, &mut Chance(0)).unwrap();
+    disks[0].log.damage_end(3, &mut Random::for_disk(0)).unwrap();
     disks[0].log.limit_files(Some(0));
     restart(&mut mini, 0, &mut disks[0]);
     assert!(!mini.store(0), "a write would destroy the evidence");
@@ -145,7 +146,7 @@ fn tear_all(mini: &mut Mini, disks: &mut [Machine]) {
     mini.submit(0, "torn");
     mini.settle();
     for (node, disk) in disks.iter_mut().enumerate() {
-        disk.log.damage_end(node as u64 + 1, &mut Chance(0)).unwrap();
+        disk.log.damage_end(node as u64 + 1, &mut Random::for_disk(0)).unwrap();
         restart(mini, node, disk);
     }
 }
@@ -217,13 +218,13 @@ fn raise_term(folder: &Path) {
 #[test]
 fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     let disks = Disks::new(3);
-    disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     let copied = disks.folder.path().join("copied");
     crate::put_back::copy(&disks.path(0), &copied);
     let nodes = disks.open_all(&[0, 1]);
     add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
     add(&mut nodes[1].db.connect().unwrap(), "lost", 1).unwrap();
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     crate::put_back::put_back_unseen(&disks, &copied, 0);
     fs::remove_file(disks.path(1).join("log/seen")).unwrap(); // node 1 is no witness
     raise_term(&disks.path(2));
@@ -238,14 +239,14 @@ fn a_contradicted_node_says_so_and_leaves_its_folder_alone_from_then_on() {
     assert!(error.contains("quorate backup save"), "{error}");
     let read = |id| StoppedNode::read_contradicted(&disks.path(id), DatabaseParams::default());
     assert_eq!(amount(&read(1).unwrap().unwrap().database, "lost"), Some(2));
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
     assert!(read(0).unwrap().is_none());
 }
 
 #[test]
 fn nodes_that_wait_for_a_third_do_not_report_each_other_as_down() {
     let disks = Disks::new(3);
-    disks.open_all(&[0, 1, 2]).into_iter().for_each(kill);
+    disks.open_all(&[0, 1, 2]).into_iter().for_each(Node::kill);
     fs::write(disks.path(0).join("log/seen"), "damaged").unwrap();
     let nodes = thread::scope(|scope| {
         let disks = &disks;
@@ -263,5 +264,5 @@ fn nodes_that_wait_for_a_third_do_not_report_each_other_as_down() {
         let last = disks.open(2).unwrap();
         opening.map(|node| node.join().unwrap()).into_iter().chain([last]).collect::<Vec<_>>()
     });
-    nodes.into_iter().for_each(kill);
+    nodes.into_iter().for_each(Node::kill);
 }

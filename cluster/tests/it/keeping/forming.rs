@@ -4,13 +4,13 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use super::{is_ready_within, machines};
-use crate::support::mini::disk::Simulated;
 use crate::support::mini::{DDL, Machine, Mini, settings};
 use quorate_cluster::replica::{Replica, ReplicaSettings};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_consensus::Identity;
 use quorate_durable::Disks;
 use quorate_engine::Index;
+use quorate_kit::disk::Simulated;
 use quorate_log::{Disk, File};
 use quorate_schema::Dictionary;
 

@@ -3,16 +3,22 @@
 
 use std::io::ErrorKind;
 
-use crate::support::mini::disk::{Chance, Passing, Trouble};
 use crate::support::mini::{Machine, Mini};
 use quorate_consensus::NodeId;
 use quorate_engine::{CommitError, Outcome};
+use quorate_kit::Random;
+use quorate_kit::disk::{Passing, Trouble};
 
 /// A full disk, on which files cannot even be written over; see btrfs and ZFS.
 fn fill(machine: &Machine) {
     let error = Passing::Kind(ErrorKind::StorageFull);
     for disk in [&machine.log, &machine.checkpoints[0], &machine.checkpoints[1]] {
-        disk.begin_trouble(Trouble { error, after: 0, lasts: u64::MAX, chance: Chance(7) });
+        disk.begin_trouble(Trouble {
+            error,
+            after: 0,
+            lasts: u64::MAX,
+            chance: Random::for_disk(7),
+        });
     }
 }
 
@@ -120,7 +126,7 @@ fn a_state_that_was_half_stored_is_stored_to_its_end() {
         }
         for disk in &disks[ill].checkpoints {
             let error = Passing::ALL[after as usize % Passing::ALL.len()];
-            disk.begin_trouble(Trouble { error, after, lasts: 3, chance: Chance(after) });
+            disk.begin_trouble(Trouble { error, after, lasts: 3, chance: Random::for_disk(after) });
         }
         let tries = (1..).find(|_| mini.store(ill)).unwrap();
         assert!(tries < 9, "{tries} tries for 3 errors");
@@ -129,7 +135,7 @@ fn a_state_that_was_half_stored_is_stored_to_its_end() {
         // All nodes lose their power, and the node still has everything that it acknowledged.
         drop(mini);
         for Machine { log, checkpoints: [a, b] } in &disks {
-            [log, a, b].iter().for_each(|disk| disk.lose_power(&mut Chance(after)));
+            [log, a, b].iter().for_each(|disk| disk.lose_power(&mut Random::for_disk(after)));
         }
         let mut mini = formed(&disks);
         mini.run_until("all", |mini| mini.nodes[ill].knows(&fact(number)));

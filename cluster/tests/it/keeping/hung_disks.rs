@@ -2,9 +2,9 @@
 
 use quorate_cluster::replica::Input;
 use quorate_engine::CommitError;
+use quorate_kit::Random;
 
 use super::machines;
-use crate::support::mini::disk::Chance;
 use crate::support::mini::{Machine, Mini, ready};
 
 fn formed(machines: &[Machine]) -> Mini {
@@ -37,7 +37,7 @@ fn all_nodes_commit_at_once_while_any_one_disk_takes_nothing() {
         }
         assert_ne!(mini.leader(), Some(ill));
         drop(mini);
-        disks.iter().for_each(|machine| machine.log.lose_power(&mut Chance(1)));
+        disks.iter().for_each(|machine| machine.log.lose_power(&mut Random::for_disk(1)));
         let mini = formed_again(&disks);
         assert!(mini.nodes.iter().all(|node| node.knows("149")));
     }

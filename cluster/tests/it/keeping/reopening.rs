@@ -2,23 +2,13 @@
 
 use std::net::TcpListener;
 
-use crate::support::{Node, add, amount, dictionary, free_addresses, params};
-use quorate_cluster::{Database, Durability, OpenError, Options};
+use crate::support::{Node, add, amount, disks, free_addresses, params};
+use quorate_cluster::{Durability, OpenError, Options};
 use quorate_engine::Isolation;
 use quorate_schema::Value;
 
 fn open_one(folder: &std::path::Path, addresses: &[String]) -> Result<Node, OpenError> {
-    let params = params(addresses, &[1], 0).with_connect(3_000, 50);
-    let durability = Durability::sync(folder).checkpoint_bytes(1 << 16);
-    let options = Options::default().cluster(params).durable(durability);
-    let db = Database::open("test", dictionary(), options)?;
-    let listener = db.spawn_listener().unwrap();
-    Ok(Node { id: 0, db, listener })
-}
-
-fn kill(node: Node) {
-    drop(node.db);
-    let _ = node.listener.join();
+    disks::open(folder, params(addresses, &[1], 0).with_connect(3_000, 50))
 }
 
 /// A damaged log was put aside, and that start failed for another reason (the port was taken).
@@ -31,7 +21,7 @@ fn a_node_with_a_damaged_log_does_not_begin_empty_at_the_second_try() {
     (0..2_000).for_each(|_| add(&mut con, "shared", 1).unwrap());
     drop(con);
     std::thread::sleep(std::time::Duration::from_millis(2_500)); // checkpoints
-    kill(node);
+    node.kill();
     let log = folder.path().join("log");
     for entry in std::fs::read_dir(&log).unwrap() {
         let file = entry.unwrap().path();
@@ -67,32 +57,15 @@ fn the_last_one_that_detached_can_be_opened_again() {
 /// All leave, one after the other.
 #[test]
 fn a_cluster_that_all_have_left_can_be_opened_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let addresses = free_addresses(3);
-    let open = |id: u32| {
-        let params = params(&addresses, &[1, 1, 1], id).with_connect(10_000, 50);
-        let durability = Durability::sync(folder.path().join(id.to_string()));
-        let options =
-            Options::default().cluster(params).durable(durability.checkpoint_bytes(1 << 16));
-        let db = Database::open("test", dictionary(), options)?;
-        let listener = db.spawn_listener().unwrap();
-        Ok::<Node, OpenError>(Node { id, db, listener })
-    };
-    let open_all = || {
-        std::thread::scope(|scope| {
-            let open = &open;
-            let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
-            openers.into_iter().map(|opener| opener.join().unwrap()).collect::<Vec<_>>()
-        })
-    };
-    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
+    let disks = disks::Disks::new(3);
+    let nodes = disks.open_all(&[0, 1, 2]);
     add(&mut nodes[0].db.connect().unwrap(), "shared", 1).unwrap();
     for node in nodes {
         node.db.connect().unwrap().detach().unwrap();
         node.listener.join().unwrap();
         drop(node.db);
     }
-    let nodes: Vec<Node> = open_all().into_iter().map(Result::unwrap).collect();
+    let nodes = disks.open_all(&[0, 1, 2]);
     assert!(nodes.iter().all(|node| amount(&node.db, "shared") == Some(1)));
 }
 
@@ -102,9 +75,7 @@ fn a_node_writes_one_checkpoint_of_a_load_when_it_ends() {
         let (folder, addresses) = (tempfile::tempdir().unwrap(), free_addresses(1));
         let open = || {
             let options = Options::default().cluster(params(&addresses, &[1], 0));
-            let options = options.durable(Durability::sync(folder.path()));
-            let db = Database::open("test", dictionary(), options).unwrap();
-            Node { id: 0, listener: db.spawn_listener().unwrap(), db }
+            crate::support::open(options.durable(Durability::sync(folder.path()))).unwrap()
         };
         let node = open();
         for number in 0..12 {
@@ -119,7 +90,7 @@ fn a_node_writes_one_checkpoint_of_a_load_when_it_ends() {
         if detaches {
             node.db.connect().unwrap().detach().unwrap();
         }
-        kill(node);
+        node.kill();
         let length = |name: &str| -> u64 {
             let files = std::fs::read_dir(folder.path().join(name)).unwrap();
             files.map(|file| file.unwrap().metadata().unwrap().len()).sum()

@@ -2,12 +2,12 @@
 //! every acknowledged commit.
 
 use super::{formed, machines, write_checkpoint};
-use crate::support::mini::disk::Chance;
 use crate::support::mini::{Machine, Mini};
 use quorate_cluster::replica::Input;
 use quorate_cluster::storage::Ending;
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::Identity;
+use quorate_kit::random::{GOLDEN, Random};
 
 fn for_seeds(run: fn(u64) -> Result<(), String>) {
     for seed in 0..50 {
@@ -23,7 +23,7 @@ fn clusters_that_ended_somehow_come_back() {
 }
 
 fn end_and_open(seed: u64) -> Result<(), String> {
-    let mut chance = Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 77);
+    let mut chance = Random::for_disk(seed.wrapping_mul(GOLDEN) ^ 77);
     let count = 2 + chance.below(2) as usize;
     let disks = machines(count);
     let mut acknowledged: Vec<String> = Vec::new();
@@ -57,7 +57,7 @@ fn end_and_open(seed: u64) -> Result<(), String> {
 
 /// Each node stops, detaches or does nothing, at a random time; in half of the cases all end in
 /// order.
-fn end_somehow(mini: &mut Mini, chance: &mut Chance) {
+fn end_somehow(mini: &mut Mini, chance: &mut Random) {
     let (count, is_orderly) = (mini.nodes.len(), chance.below(2) == 0);
     let least = u64::from(is_orderly);
     let wants = (0..count).map(|_| (chance.below(3).max(least), chance.below(1_500)));
@@ -85,7 +85,7 @@ fn end_somehow(mini: &mut Mini, chance: &mut Chance) {
     }
 }
 
-fn cut_power(disks: &[Machine], chance: &mut Chance) {
+fn cut_power(disks: &[Machine], chance: &mut Random) {
     for disk in disks {
         disk.log.lose_power(chance);
         disk.checkpoints.iter().for_each(|disk| disk.lose_power(chance));
@@ -123,7 +123,7 @@ fn clusters_formed_again_come_back_after_power_cuts() {
 }
 
 fn recover_and_open(seed: u64) -> Result<(), String> {
-    let mut chance = Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 99);
+    let mut chance = Random::for_disk(seed.wrapping_mul(GOLDEN) ^ 99);
     let disks = machines(3);
     let mut mini = formed(&[1, 1, 1], &disks, true);
     let mut acknowledged = Vec::new();

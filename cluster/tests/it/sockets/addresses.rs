@@ -1,10 +1,11 @@
 //! The address that a node listens on, the address that others dial, and the warnings when the two
 //! differ.
 
-use crate::support::log::Log;
-use crate::support::proxy::Proxy;
-use crate::support::{Cluster, Node, add, amount, eventually, free_addresses, open, params};
+use crate::support::{
+    Cluster, Node, Relay, add, amount, eventually, free_addresses, open, params, side_by_side,
+};
 use quorate_cluster::{OpenError, ParamsError};
+use quorate_kit::Log;
 
 fn refused(result: Result<Node, OpenError>) -> String {
     result.map(|node| node.id).expect_err("it was opened").to_string()
@@ -26,13 +27,10 @@ fn a_waiting_node_names_the_missing_nodes_and_the_reason() {
 #[test]
 fn a_node_listens_elsewhere_than_others_look_for_it() {
     let own = free_addresses(2);
-    let translated = Proxy::to(&own[0]);
+    let translated = Relay::to(&own[0]);
     let list = [translated.addr().to_owned(), own[1].clone()];
-    let nodes = std::thread::scope(|scope| {
-        let first = params(&list, &[1, 1], 0).with_listen(&own[0]);
-        let opening = [first, params(&list, &[1, 1], 1)].map(|one| scope.spawn(|| open(one)));
-        opening.map(|node| node.join().unwrap().unwrap())
-    });
+    let first = params(&list, &[1, 1], 0).with_listen(&own[0]);
+    let nodes = side_by_side([first, params(&list, &[1, 1], 1)], |one| open(one).unwrap());
     add(&mut nodes[1].db.connect().unwrap(), "a", 1).unwrap();
     add(&mut nodes[0].db.connect().unwrap(), "a", 1).unwrap();
     assert_eq!(amount(&nodes[0].db, "a"), Some(2));

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, thread};
 
-use crate::support::{amount, dictionary, eventually, free_addresses, open, params, try_add};
+use crate::support::{amount, eventually, free_addresses, open, params, try_add};
 use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{ForkResult, Pid, fork};
@@ -35,9 +35,7 @@ fn open_on_disk(folder: &str, addresses: &[String]) -> Database {
     let options = Options::default()
         .durable(Durability::sync(folder).checkpoint_bytes(1 << 20))
         .cluster(params(addresses, &[1, 1], 1));
-    let db = Database::open("test", dictionary(), options).unwrap();
-    db.spawn_listener().unwrap();
-    db
+    open(options).unwrap().db
 }
 
 /// See the module. The other process is told of the child by a line.

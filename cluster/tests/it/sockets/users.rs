@@ -12,10 +12,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, thread};
 
-use crate::support::log::Log;
 use crate::support::{eventually, open, params};
 use nix::unistd::geteuid;
 use quorate_cluster::{AdminAnswer, AdminClient, AdminClientError, AdminRequest, Canceller};
+use quorate_kit::{Log, skip};
 
 /// The stranger's role: a node with this id, an operator that expects a refusal, or a guest that
 /// expects an answer.
@@ -82,7 +82,7 @@ fn open_file(path: &Path) {
 #[test]
 fn another_user_does_not_ask_a_node() {
     if !geteuid().is_root() {
-        return;
+        return skip("only root can start a process as another user");
     }
     for (insecure, role) in [(false, "operator"), (true, "guest")] {
         let folder = open_folder();
@@ -97,7 +97,7 @@ fn another_user_does_not_ask_a_node() {
 #[test]
 fn another_user_is_no_node_in_either_direction() {
     if !geteuid().is_root() {
-        return;
+        return skip("only root can start a process as another user");
     }
     for (own, role) in [(0, "1"), (1, "0")] {
         let folder = open_folder();

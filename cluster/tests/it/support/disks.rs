@@ -1,11 +1,10 @@
 //! Clusters of nodes with folders, which can be opened again.
 
 use std::path::{Path, PathBuf};
-use std::thread;
 
-use quorate_cluster::{ClusterParams, Database, Durability, OpenError, Options};
+use quorate_cluster::{ClusterParams, Durability, OpenError, Options};
 
-use super::{Node, dictionary, free_addresses, params};
+use super::{Node, free_addresses, params, side_by_side};
 
 /// Nodes by id, each with a folder of its own.
 pub struct Disks {
@@ -29,24 +28,11 @@ impl Disks {
 
     /// Opens these nodes side by side.
     pub fn open_all(&self, ids: &[u32]) -> Vec<Node> {
-        thread::scope(|scope| {
-            let openers: Vec<_> = ids.iter().map(|id| scope.spawn(|| self.open(*id))).collect();
-            openers.into_iter().map(|opener| opener.join().unwrap().unwrap()).collect()
-        })
+        side_by_side(ids, |id| self.open(*id).unwrap())
     }
 }
 
 pub fn open(folder: &Path, params: ClusterParams) -> Result<Node, OpenError> {
-    let id = params.node_id;
     let durability = Durability::sync(folder).checkpoint_bytes(1 << 16);
-    let options = Options::default().cluster(params).durable(durability);
-    let db = Database::open("test", dictionary(), options)?;
-    let listener = db.spawn_listener().unwrap();
-    Ok(Node { id, db, listener })
-}
-
-/// Ends a node abruptly.
-pub fn kill(node: Node) {
-    drop(node.db);
-    assert!(node.listener.join().is_err());
+    super::open(Options::from(params).durable(durability))
 }

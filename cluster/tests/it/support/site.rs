@@ -2,11 +2,10 @@
 //! in threads of one process over TCP, or in the processes of a job over MPI.
 
 use std::sync::Mutex;
-use std::thread;
 
 use quorate_cluster::{ClusterParams, Database, NetworkType, OpenError};
 
-use super::{Node, eventually, free_addresses, open, params};
+use super::{Node, eventually, free_addresses, open, params, side_by_side};
 
 /// Where one node plays.
 pub struct Site<'a> {
@@ -75,23 +74,18 @@ impl<'a> Site<'a> {
 pub fn on_tcp(scenario: Scenario) {
     let addresses = free_addresses(3);
     let said: Mutex<Vec<Vec<u64>>> = Mutex::new(vec![Vec::new(); 3]);
-    thread::scope(|scope| {
-        for id in 0..3_u32 {
-            let (addresses, said) = (addresses.clone(), &said);
-            scope.spawn(move || {
-                let exchange = |says| {
-                    let round = {
-                        let own = &mut said.lock().unwrap()[id as usize];
-                        own.push(says);
-                        own.len()
-                    };
-                    let have_all = || said.lock().unwrap().iter().all(|all| all.len() >= round);
-                    eventually("all nodes are here", have_all);
-                    said.lock().unwrap().iter().map(|all| all[round - 1]).collect()
-                };
-                let nw_type = NetworkType::Tcp;
-                scenario(&Site { id, nw_type, addresses, exchange: &exchange });
-            });
-        }
+    side_by_side(0..3, |id| {
+        let exchange = |says| {
+            let round = {
+                let own = &mut said.lock().unwrap()[id as usize];
+                own.push(says);
+                own.len()
+            };
+            let have_all = || said.lock().unwrap().iter().all(|all| all.len() >= round);
+            eventually("all nodes are here", have_all);
+            said.lock().unwrap().iter().map(|all| all[round - 1]).collect()
+        };
+        let nw_type = NetworkType::Tcp;
+        scenario(&Site { id, nw_type, addresses: addresses.clone(), exchange: &exchange });
     });
 }

@@ -19,6 +19,7 @@ use quorate_consensus::{
     Payload, Term,
 };
 use quorate_engine::TransactionId;
+use quorate_kit::Random;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::{Reader, Writer};
 
@@ -40,22 +41,6 @@ fn payload_bytes(message: &PeerMessage) -> Vec<u8> {
 fn lineage() -> Lineage {
     let ddl = "declare database d; class A { string s; list; };";
     Lineage::new(Arc::new(Dictionary::parse(ddl).unwrap()))
-}
-
-/// xorshift64*: a seed that fails can be tried again.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit as u64) as usize
-    }
 }
 
 fn samples() -> Vec<PeerMessage> {
@@ -110,21 +95,21 @@ fn samples() -> Vec<PeerMessage> {
 #[test]
 fn mutated_messages_are_decoded_or_refused_and_never_harm() {
     let samples: Vec<Vec<u8>> = samples().iter().map(payload_bytes).collect();
-    let mut random = Random(0x51_4F52_4154_4531);
+    let mut random = Random::xorshift_star(0x51_4F52_4154_4531);
     let (mut accepted, mut refused) = (0, 0);
     for _ in 0..100_000 {
-        let mut bytes = samples[random.below(samples.len())].clone();
-        for _ in 0..1 + random.below(4) {
-            let at = random.below(bytes.len());
-            match random.below(6) {
-                0 => bytes[at] ^= 1 << random.below(8),
-                1 => bytes[at] = [0, 1, 0x7F, 0x80, 0xFF][random.below(5)],
-                2 => bytes.insert(at, random.next() as u8),
+        let mut bytes = samples[random.index(samples.len())].clone();
+        for _ in 0..1 + random.index(4) {
+            let at = random.index(bytes.len());
+            match random.index(6) {
+                0 => bytes[at] ^= 1 << random.index(8),
+                1 => bytes[at] = [0, 1, 0x7F, 0x80, 0xFF][random.index(5)],
+                2 => bytes.insert(at, random.bits() as u8),
                 3 => bytes.truncate(at.max(1)),
                 4 if bytes.len() >= at + 4 => {
                     bytes[at..at + 4].copy_from_slice(&u32::MAX.to_le_bytes());
                 }
-                _ => bytes[at] = random.next() as u8,
+                _ => bytes[at] = random.bits() as u8,
             }
         }
         match decode(&bytes) {
@@ -151,14 +136,14 @@ fn mutated_handshakes_are_decoded_or_refused() {
     let mut writer = Writer::new();
     Hello::new(card, NodeId(0), Channel::Control).encode(&mut writer);
     let hello = writer.finish();
-    let mut random = Random(99);
+    let mut random = Random::xorshift_star(99);
     for _ in 0..100_000 {
         let mut bytes = hello.clone();
-        for _ in 0..1 + random.below(4) {
-            let at = random.below(bytes.len());
-            bytes[at] = random.next() as u8;
+        for _ in 0..1 + random.index(4) {
+            let at = random.index(bytes.len());
+            bytes[at] = random.bits() as u8;
         }
-        bytes.truncate(1 + random.below(2 * bytes.len()));
+        bytes.truncate(1 + random.index(2 * bytes.len()));
         let _ = Hello::decode(&mut Reader::new(&bytes)).map(|hello| hello.common_version());
         let _ = Welcome::decode(&mut Reader::new(&bytes));
         let _ = decode_reject(&mut Reader::new(&bytes));

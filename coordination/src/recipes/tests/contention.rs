@@ -58,10 +58,10 @@ fn recipes_keep_their_guarantees_through_an_expiry_and_the_loss_of_the_leader() 
         (Lock::new(&dying, "/lock").acquire().unwrap(), queue.get().unwrap());
     thread::scope(|scope| {
         sessions.iter().for_each(|session| _ = scope.spawn(|| work(session, &record)));
-        eventually(|| names(&dying, "/lock").len() == 1 + WORKERS);
+        until(|| names(&dying, "/lock").len() == 1 + WORKERS);
         assert_eq!(*record.tokens.lock(), [0; 0]);
         expire(&leader, &dying);
-        eventually(|| record.tokens.lock().len() >= WORKERS);
+        until(|| record.tokens.lock().len() >= WORKERS);
         drop(leader);
     });
     let tokens = record.tokens.into_inner();
@@ -76,5 +76,5 @@ fn recipes_keep_their_guarantees_through_an_expiry_and_the_loss_of_the_leader() 
     let mut done = record.jobs.into_inner();
     done.sort_unstable();
     assert_eq!(done, jobs);
-    eventually(|| sessions.iter().all(|session| session.ephemerals("/").unwrap().is_empty()));
+    until(|| sessions.iter().all(|session| session.ephemerals("/").unwrap().is_empty()));
 }

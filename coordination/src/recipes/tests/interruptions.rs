@@ -11,11 +11,11 @@ fn with_cut<T: Send>(
 ) -> T {
     // The second round trip comes after the answers to the removals of watches.
     session.sync().and_then(|_| session.sync()).unwrap();
-    relay.allow(bytes);
+    relay.cut_after(bytes);
     thread::scope(|scope| {
         let action = scope.spawn(action);
-        eventually(|| action.is_finished() || session.state() == SessionState::Suspended);
-        relay.allow(usize::MAX);
+        until(|| action.is_finished() || session.state() == SessionState::Suspended);
+        relay.heal();
         action.join().unwrap()
     })
 }
@@ -23,8 +23,8 @@ fn with_cut<T: Send>(
 #[test]
 fn a_cut_at_any_answer_leaves_one_znode_for_each_guard() {
     let node = Node::alone();
-    let relay = Relay::to(&node);
-    let session = Session::connect(&relay.host, patient()).unwrap();
+    let relay = node.relay();
+    let session = Session::connect(&relay.addr(), patient()).unwrap();
     let (lock, slots) = (Lock::new(&session, "/lock"), Semaphore::new(&session, "/slots", 1));
     let party = Party::new(&session, "/party");
     let takers: [&(dyn Fn() -> _ + Sync); 3] = [
@@ -36,7 +36,7 @@ fn a_cut_at_any_answer_leaves_one_znode_for_each_guard() {
         drop(take());
         for bytes in (1..answer_bytes).step_by(90) {
             let guard = with_cut(&relay, &session, bytes, take);
-            eventually(|| session.ephemerals("/").unwrap() == [guard.fence().path.clone()]);
+            until(|| session.ephemerals("/").unwrap() == [guard.fence().path.clone()]);
             with_cut(&relay, &session, 1, || guard.release()).unwrap();
             assert_eq!(session.ephemerals("/").unwrap(), [""; 0], "cut at {bytes}");
         }
@@ -46,8 +46,8 @@ fn a_cut_at_any_answer_leaves_one_znode_for_each_guard() {
 #[test]
 fn a_cut_at_any_answer_neither_counts_twice_nor_repeats_or_loses_an_entry() {
     let node = Node::alone();
-    let relay = Relay::to(&node);
-    let session = Session::connect(&relay.host, patient()).unwrap();
+    let relay = node.relay();
+    let session = Session::connect(&relay.addr(), patient()).unwrap();
     let (counter, queue) = (Counter::new(&session, "/n"), LockingQueue::new(&session, "/q"));
     let plain = Queue::new(&session, "/plain");
     counter.add(0).and_then(|_| queue.put(b"")).and_then(|()| queue.get()?.consume()).unwrap();
@@ -81,22 +81,22 @@ fn a_cut_at_any_answer_neither_counts_twice_nor_repeats_or_loses_an_entry() {
 #[test]
 fn a_guard_dropped_while_suspended_is_released_when_the_session_recovers() {
     let node = Node::alone();
-    let (relay, other) = (Relay::to(&node), node.local());
-    let session = Session::connect(&relay.host, patient()).unwrap();
+    let (relay, other) = (node.relay(), node.local());
+    let session = Session::connect(&relay.addr(), patient()).unwrap();
     let lock = Lock::new(&session, "/lock");
     let guard = lock.acquire().unwrap();
     // The connection breaks while the guard sets its watch.
-    relay.allow(0);
+    relay.cut_after(0);
     assert_eq!(guard.wait_while(GuardState::Held, LIMIT), GuardState::Suspended);
-    relay.allow(usize::MAX);
+    relay.heal();
     assert_eq!(guard.wait_while(GuardState::Suspended, LIMIT), GuardState::Held);
 
-    relay.cut(&session);
+    lose_answer(&relay, &session);
     await_state(&session.states(), SessionState::Suspended);
     drop(guard);
     assert_eq!(code(lock.try_acquire_for(MOMENT)), ErrorCode::ConnectionLoss);
     assert_eq!(names(&other, "/lock").len(), 1);
-    relay.allow(usize::MAX);
-    eventually(|| names(&other, "/lock").is_empty());
+    relay.heal();
+    until(|| names(&other, "/lock").is_empty());
     session.sync().unwrap();
 }

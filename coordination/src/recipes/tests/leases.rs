@@ -48,7 +48,7 @@ fn a_contender_that_has_waited_long_is_confirmed_before_it_holds() {
     let guard = Lock::new(&first, "/lock").acquire().unwrap();
     thread::scope(|scope| {
         let waiter = scope.spawn(|| Lock::new(&second, "/lock").acquire().unwrap().state());
-        eventually(|| !second.watched_paths().is_empty());
+        until(|| !second.watched_paths().is_empty());
         second.forget_confirmation();
         drop(guard);
         assert_eq!(waiter.join().unwrap(), GuardState::Held);

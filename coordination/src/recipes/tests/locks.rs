@@ -13,7 +13,7 @@ fn waiters_go_in_their_order_and_each_watches_only_its_predecessor() {
         let waiters = [0, 1, 2].map(|index| {
             let lock = Lock::new(&sessions[index], "/a/lock").identifier(index.to_string());
             let waiter = scope.spawn(move || lock.acquire().unwrap());
-            eventually(|| !sessions[index].watched_paths().is_empty());
+            until(|| !sessions[index].watched_paths().is_empty());
             waiter
         });
         let line = Lock::new(&observer, "/a/lock").contenders().unwrap();
@@ -47,7 +47,7 @@ fn a_wait_that_times_out_or_is_cancelled_leaves_no_znode_and_no_watch() {
         assert_eq!(session.watched_paths(), [""; 0]);
         thread::scope(|scope| {
             let waiter = scope.spawn(|| lock.acquire());
-            eventually(|| !session.watched_paths().is_empty());
+            until(|| !session.watched_paths().is_empty());
             lock.cancel();
             assert!(matches!(waiter.join().unwrap(), Err(Error::Cancelled { .. })));
         });
@@ -88,11 +88,11 @@ fn readers_share_and_do_not_overtake_a_waiting_writer() {
     let readers = [reader.acquire().unwrap(), reader.try_acquire().unwrap().unwrap()];
     thread::scope(|scope| {
         let waiter = scope.spawn(|| writer.acquire().unwrap());
-        eventually(|| reader.contenders().unwrap().len() == 3);
+        until(|| reader.contenders().unwrap().len() == 3);
         assert!(reader.try_acquire().unwrap().is_none());
         let [first, second] = readers;
         drop(second);
-        eventually(|| session.watched_paths() == [first.fence().path.clone()]);
+        until(|| session.watched_paths() == [first.fence().path.clone()]);
         drop(first);
         drop(waiter.join().unwrap());
     });
@@ -155,7 +155,7 @@ fn a_waiter_whose_znode_is_deleted_lines_up_again_and_an_expired_one_fails() {
     thread::scope(|scope| {
         let [deleted, expired] = [&second, &third].map(|session| {
             let waiter = scope.spawn(|| Lock::new(session, "/lock").acquire());
-            eventually(|| !session.watched_paths().is_empty());
+            until(|| !session.watched_paths().is_empty());
             waiter
         });
         expire(&node, &third);
@@ -180,7 +180,7 @@ fn a_semaphore_has_its_number_of_leases_and_refuses_another_number() {
     }
     thread::scope(|scope| {
         let waiter = scope.spawn(|| slots("c").acquire().unwrap());
-        eventually(|| session.watched_paths() == ["/slots"]);
+        until(|| session.watched_paths() == ["/slots"]);
         assert_eq!(names(&session, "/slots-__lock__").len(), 1);
         drop(first);
         let _third = waiter.join().unwrap();
@@ -201,7 +201,7 @@ fn an_observer_follows_the_leaders_of_an_election() {
     assert!(candidate("bob").try_campaign().unwrap().is_none());
     thread::scope(|scope| {
         let second = scope.spawn(|| candidate("bob").run(|_| next()).unwrap());
-        eventually(|| identifiers(candidate("").contenders()) == ["ann", "bob"]);
+        until(|| identifiers(candidate("").contenders()) == ["ann", "bob"]);
         assert_eq!(&candidate("").leader().unwrap().unwrap().fence, first.fence());
         assert_eq!(leaders.recv_timeout(MOMENT).unwrap(), None);
         drop(first);

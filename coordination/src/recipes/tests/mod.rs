@@ -12,10 +12,11 @@ use std::thread;
 use std::time::Duration;
 
 use quorate::Isolation;
+use quorate_kit::{Relay, until};
 
 use super::*;
-use crate::session::tests::interruptions::Relay;
-use crate::session::tests::{LIMIT, Node, await_state, code, create, eventually, patient};
+use crate::session::tests::interruptions::lose_answer;
+use crate::session::tests::{LIMIT, Node, await_state, code, create, patient};
 use crate::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Fence, Session, SessionState, Znode};
 
 const MOMENT: Duration = Duration::from_millis(20);
@@ -30,7 +31,7 @@ fn expire(node: &Node, session: &Session) {
     let end = |tx: &quorate::Transaction<'_>| {
         Ok(node.tree.write(tx, |writer| writer.end_session(session.id(), false).map(drop))?)
     };
-    eventually(|| node.tree.database().transact(Isolation::Serializable, end).is_ok());
+    until(|| node.tree.database().transact(Isolation::Serializable, end).is_ok());
 }
 
 /// Creates a znode whose next child gets this sequence number.

@@ -15,7 +15,7 @@ fn the_paths_of_locks_end_after_their_last_use() {
     for _ in 0..2 {
         drop(Lock::new(&session, "/own/a/b/lock").acquire().unwrap());
         drop(Semaphore::new(&session, "/own/c/slots", 2).acquire().unwrap());
-        eventually(|| session.children("/own").unwrap().0.is_empty());
+        until(|| session.children("/own").unwrap().0.is_empty());
     }
     assert_eq!((names(&session, "/kept").len(), names(&session, "/kept/queue").len()), (3, 2));
 }
@@ -41,7 +41,7 @@ fn a_path_that_a_lock_has_created_stays_once_it_is_asked_for() {
     drop(guards);
     // This path takes more rounds of the collector than the others would.
     drop(Lock::new(&session, "/last/a/b/c/lock").acquire().unwrap());
-    eventually(|| session.children("/last").unwrap().0.is_empty());
+    until(|| session.children("/last").unwrap().0.is_empty());
     let mut left = names(&session, "/top");
     left.sort();
     assert_eq!(left, kept);
@@ -62,7 +62,7 @@ fn a_path_stays_once_a_client_has_stored_something_there() {
     session.set("/container", Some(b"ends as in ZooKeeper"), ANY_VERSION).unwrap();
     drop(guards);
     drop(Lock::new(&session, "/container").acquire());
-    eventually(|| names(&session, "/").len() == 3);
+    until(|| names(&session, "/").len() == 3);
     assert_eq!(session.get("/data").unwrap().0.unwrap(), b"balance");
     node.tree.read(|tree| tree.check()).unwrap();
     session.delete("/acl", ANY_VERSION).unwrap();

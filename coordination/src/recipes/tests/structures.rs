@@ -14,7 +14,7 @@ fn a_barrier_holds_until_it_is_removed_even_if_it_is_raised_again() {
     assert!(!seen.try_wait_for(MOMENT).unwrap());
     thread::scope(|scope| {
         let waiter = scope.spawn(|| seen.try_wait_for(LIMIT).unwrap());
-        eventually(|| !waiting.watched_paths().is_empty());
+        until(|| !waiting.watched_paths().is_empty());
         let again = crate::Op::create("/a/b", None, Acl::OPEN, CreateMode::PERSISTENT);
         session.multi(&[crate::Op::delete("/a/b", 0), again]).unwrap();
         assert!(waiter.join().unwrap());
@@ -104,7 +104,7 @@ fn a_queue_goes_by_priority_and_age_also_where_sequence_numbers_wrap() {
     assert_eq!(rest.join(&b' '), b"urgent b c d last");
     thread::scope(|scope| {
         let consumer = scope.spawn(|| queue.try_get_for(LIMIT).unwrap());
-        eventually(|| !session.watched_paths().is_empty());
+        until(|| !session.watched_paths().is_empty());
         producer.put(b"late").unwrap();
         assert_eq!(consumer.join().unwrap().unwrap(), b"late");
     });
@@ -124,7 +124,7 @@ fn a_locked_entry_returns_unless_it_is_consumed() {
     assert!(queue.try_get().unwrap().is_none());
     let again = thread::scope(|scope| {
         let consumer = scope.spawn(|| queue.try_get_for(LIMIT).unwrap().unwrap());
-        eventually(|| session.watched_paths().len() == 2);
+        until(|| session.watched_paths().len() == 2);
         expire(&node, &dying);
         consumer.join().unwrap()
     });

@@ -43,8 +43,8 @@ fn describe(event: TreeEvent) -> String {
 #[test]
 fn a_tree_cache_reports_changes_and_catches_up_after_a_gap() {
     let node = Node::alone();
-    let (relay, writer) = (Relay::to(&node), node.local());
-    let session = Session::connect(&relay.host, patient()).unwrap();
+    let (relay, writer) = (node.relay(), node.local());
+    let session = Session::connect(&relay.addr(), patient()).unwrap();
     writer.ensure_path("/t/a/b", Acl::OPEN).unwrap();
     let (sender, events) = mpsc::channel();
     let listener = move |event| _ = sender.send(describe(event));
@@ -59,13 +59,13 @@ fn a_tree_cache_reports_changes_and_catches_up_after_a_gap() {
     assert_eq!(cache.children("/t").unwrap(), ["a", "a-z"]);
     assert_eq!((cache.data("/t/a").unwrap().data, cache.children("/u")), (b"new".to_vec(), None));
 
-    relay.cut(&session);
+    lose_answer(&relay, &session);
     expect(&["Suspended"]);
     assert!(!cache.is_live());
     ["/t/a/b", "/t/a"].iter().for_each(|path| writer.delete(path, ANY_VERSION).unwrap());
     create(&writer, "/t/c", CreateMode::PERSISTENT);
     overflow_journal(&writer);
-    relay.allow(usize::MAX);
+    relay.heal();
     let mut caught_up = [(); 4].map(|()| events.recv_timeout(LIMIT).unwrap()).to_vec();
     caught_up.retain(|event| event != "Reconnected");
     assert_eq!(caught_up, ["-/t/a/b", "-/t/a", "+/t/c"]);
@@ -110,7 +110,7 @@ fn a_tree_cache_converges_under_random_changes_and_never_adds_an_orphan() {
     wanted.sort_by_key(|(path, _)| (path.len(), path.clone()));
     for cache in caches {
         let cached = || cache.snapshot().into_iter().map(|(path, node)| (path, node.stat.mzxid));
-        eventually(|| cached().eq(wanted.iter().cloned()));
+        until(|| cached().eq(wanted.iter().cloned()));
         assert!(cache.is_live());
     }
 }

@@ -2,9 +2,9 @@
 
 use std::io::Write;
 
+use quorate_kit::Log;
 use serde_json::{Value, json};
 
-use super::log::Log;
 use super::{ANY_PORT, ask, dial, options, rest, serve, session, until};
 use crate::wire::request::Request;
 use crate::{Acl, AdminOptions, Id, Server, ServerOptions};

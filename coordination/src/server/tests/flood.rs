@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use quorate::{ClusterNodeParams, ClusterParams, Database, ListenerHandle, Options};
+use quorate_kit::{Log, PATIENCE, free_addresses, poll, side_by_side};
 
 use super::admin::{command, request};
-use super::log::Log;
 use super::stores::stored;
 use super::tls::{hello, open, tls};
 use super::words::metric;
-use super::{ANY_PORT, ask, free_addresses, options, session, until};
+use super::{ANY_PORT, ask, options, session, until};
 use crate::wire::request::Request;
 use crate::{
     Acl, Coordination, ErrorCode, Id, Mode, Port, Server, ServerOptions, TreeOptions,
@@ -79,13 +79,8 @@ fn flood(ports: &[SocketAddr], waves: &AtomicUsize, end: &Receiver<()>) {
 }
 
 /// Tries until the server has room for the connection.
-fn admitted<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let mut result = None;
-    until(|| {
-        result = attempt();
-        result.is_some()
-    });
-    result.unwrap()
+fn admitted<T>(attempt: impl FnMut() -> Option<T>) -> T {
+    poll(PATIENCE, attempt).expect("the server has room")
 }
 
 fn check_guards(server: &Server) {
@@ -108,16 +103,12 @@ fn check_guards(server: &Server) {
 
 #[test]
 fn guard_20_nodes_commit_and_rejoin_and_guards_hold_during_a_flood() {
-    let (log, began, addresses) = (Log::start(), Instant::now(), &free_addresses::<3>());
-    let mut nodes = thread::scope(|scope| {
-        [0, 1, 2]
-            .map(|id| scope.spawn(move || Node::start(id, addresses)))
-            .map(|it| it.join().unwrap())
-    });
+    let (log, began, addresses) = (Log::start(), Instant::now(), &free_addresses(3));
+    let mut nodes = side_by_side(0..3, |id| Node::start(id, addresses));
     let leads = |node: &Node| metric(&node.server, "synced_followers") == Some(2);
     let place = admitted(|| nodes.iter().position(leads));
     nodes.swap(0, place);
-    let [leader, follower, third] = nodes;
+    let [leader, follower, third] = [(); 3].map(|()| nodes.remove(0));
     until(|| command(&follower.server, "leader")["leader_id"] == leader.id + 1);
     let view = command(&follower.server, "voting_view");
     assert_eq!(view["current_config"]["3"]["server_addresses"][0], addresses[2]);

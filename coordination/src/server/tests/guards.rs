@@ -6,10 +6,10 @@ use std::process::Command;
 use std::{env, iter};
 
 use nix::sys::resource::{Resource, setrlimit};
+use quorate_kit::Log;
 
 use super::admin::{get, request};
 use super::client::Client;
-use super::log::Log;
 use super::tls::tls;
 use super::words::metric;
 use super::{ANY_PORT, ask, dial, options, rest, serve, session, try_serve, until};

@@ -4,24 +4,21 @@ mod admin;
 mod client;
 mod flood;
 mod guards;
-mod log;
 mod stores;
 mod tls;
 mod words;
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::net::{SocketAddr, TcpStream};
 
 use quorate::{Database, Options};
+use quorate_kit::{PATIENCE, until};
 
 use self::client::Client;
 use crate::{
     AdminOptions, Coordination, Error, Port, Server, ServerOptions, TreeOptions, tree_dictionary,
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const ANY_PORT: &str = "127.0.0.1:0";
 
 /// All words and the AdminServer are on, and no connection ends because the machine is slow.
@@ -70,20 +67,4 @@ fn ask(address: SocketAddr, text: &str) -> String {
     let mut stream = dial(address);
     let _ = stream.write_all(text.as_bytes()); // the server may have refused the connection
     rest(stream)
-}
-
-#[track_caller]
-fn until(mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "the condition never held");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Addresses for nodes, below the ports that the system gives to outgoing connections.
-fn free_addresses<const N: usize>() -> [String; N] {
-    let candidate = || ("127.0.0.1", 10_000 + (getrandom::u32().unwrap() % 20_000) as u16);
-    let bind = |()| (0..1000).find_map(|_| TcpListener::bind(candidate()).ok()).unwrap();
-    [(); N].map(bind).map(|listener| listener.local_addr().unwrap().to_string())
 }

@@ -7,26 +7,23 @@ use std::net::TcpStream;
 use std::sync::Arc;
 
 use quorate::{AdminClient, ClusterNodeParams, ClusterParams, Database, Options, TlsParams};
+use quorate_kit::certificates::{AnyServer, Certificate, as_ca};
+use quorate_kit::{Log, free_addresses};
 use rcgen::ExtendedKeyUsagePurpose::ServerAuth;
 use rcgen::{
-    BasicConstraints, CertificateParams, CustomExtension, DnType, GeneralSubtree, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, NameConstraints, date_time_ymd,
+    CertificateParams, CustomExtension, GeneralSubtree, KeyUsagePurpose, NameConstraints,
+    date_time_ymd,
 };
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring::{default_provider, sign::any_supported_type};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    ClientConfig, ClientConnection, DigitallySignedStruct, Error, SignatureScheme, StreamOwned,
-    SupportedProtocolVersion,
-};
+use rustls::{ClientConfig, ClientConnection, StreamOwned, SupportedProtocolVersion};
 
 use super::client::Client;
-use super::log::Log;
 use super::stores::{load, stored};
-use super::{ANY_PORT, PATIENCE, ask, dial, free_addresses, options, rest, try_serve, until};
+use super::{ANY_PORT, PATIENCE, ask, dial, options, rest, try_serve, until};
 use crate::wire::request::Request;
 use crate::{
     Acl, ClientAuth, ClientTls, ErrorCode, Id, Port, Server, ServerOptions, TlsOptions,
@@ -58,6 +55,7 @@ fn connection(
 ) -> ClientConnection {
     let builder = ClientConfig::builder_with_provider(default_provider().into());
     let builder = builder.with_protocol_versions(&[version]).unwrap().dangerous();
+    // The tests judge the server's view of clients, and rustls refuses a server of version 1.
     let builder = builder.with_custom_certificate_verifier(Arc::new(AnyServer));
     let config = match identity {
         Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
@@ -101,33 +99,8 @@ pub(super) fn subject_at(server: &Server, pem: &[u8]) -> Option<String> {
     subject_of(server, identity(pem))
 }
 
-/// A new key with its chain of certificates.
-struct Made {
-    issuer: Issuer<'static, KeyPair>,
-    key: String,
-    chain: String,
-}
-
-impl Made {
-    fn new(name: &str, by: Option<&Made>, change: fn(&mut CertificateParams)) -> Self {
-        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        change(&mut params);
-        let key = KeyPair::generate().unwrap();
-        let chain = match by {
-            Some(by) => params.signed_by(&key, &by.issuer).unwrap().pem() + &by.chain,
-            None => params.self_signed(&key).unwrap().pem(),
-        };
-        Self { key: key.serialize_pem(), chain, issuer: Issuer::new(params, key) }
-    }
-
-    fn counts_at(&self, server: &Server) -> bool {
-        subject_at(server, format!("{}{}", self.key, self.chain).as_bytes()).is_some()
-    }
-}
-
-fn as_ca(params: &mut CertificateParams) {
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+fn counts_at(client: &Certificate, server: &Server) -> bool {
+    subject_at(server, format!("{}{}", client.key, client.chain).as_bytes()).is_some()
 }
 
 fn expired(params: &mut CertificateParams) {
@@ -192,23 +165,26 @@ fn a_client_cannot_issue_certificates_even_if_its_own_is_in_the_trust_store() {
         assert!(subject_at(&server, &stored("ann.pem")).is_some());
         assert_eq!(subject_at(&server, &[stored("by-ann.pem"), stored("ann.crt")].concat()), None);
     }
-    let (own, old) = (Made::new("own", None, |_| {}), Made::new("old", None, expired));
+    let (own, old) =
+        (Certificate::new("own", None, |_| {}), Certificate::new("old", None, expired));
     let server = trusting(own.chain.clone() + &old.chain);
-    assert!(own.counts_at(&server) && !old.counts_at(&server));
-    assert!(!Made::new("admin", Some(&own), |_| {}).counts_at(&server));
+    assert!(counts_at(&own, &server) && !counts_at(&old, &server));
+    assert!(!counts_at(&Certificate::new("admin", Some(&own), |_| {}), &server));
 }
 
 #[test]
 fn dates_purposes_and_constraints_of_a_chain_hold() {
-    let ca = Made::new("ca", None, as_ca);
-    let between = Made::new("between", Some(&ca), |it| {
+    let ca = Certificate::new("ca", None, as_ca);
+    let between = Certificate::new("between", Some(&ca), |it| {
         as_ca(it);
         let excluded_subtrees = vec![GeneralSubtree::DnsName("barred".into())];
         it.name_constraints =
             Some(NameConstraints { permitted_subtrees: vec![], excluded_subtrees });
     });
     let server = trusting(&ca.chain);
-    let counts = |name, change| Made::new(name, Some(&between), change).counts_at(&server);
+    let counts = |name, change: fn(&mut CertificateParams)| {
+        counts_at(&Certificate::new(name, Some(&between), change), &server)
+    };
     assert!(counts("app", |_| {}) && counts("app", as_ca));
     assert!(!counts("barred", |_| {}));
     assert!(!counts("app", expired));
@@ -223,15 +199,17 @@ fn dates_purposes_and_constraints_of_a_chain_hold() {
 
 #[test]
 fn guard_2_no_certificate_opens_both_the_nodes_port_and_the_clients_port() {
-    let (log, ca) = (Log::start(), Made::new("ca", None, as_ca));
+    let (log, ca) = (Log::start(), Certificate::new("ca", None, as_ca));
     let [node, operator, client] = ["node-0.quorate", "operator.quorate", "app"]
-        .map(|name| Made::new(name, Some(&ca), |_| {}));
+        .map(|name| Certificate::new(name, Some(&ca), |_| {}));
     let server = trusting(&ca.chain);
-    assert!(client.counts_at(&server) && !node.counts_at(&server) && !operator.counts_at(&server));
+    assert!(
+        counts_at(&client, &server) && !counts_at(&node, &server) && !counts_at(&operator, &server)
+    );
     assert!(log.count(&["127.0.0.1", "does not count here"]) > 0);
 
-    let files = |made: &Made| TlsParams::new(&made.chain, &made.key, &ca.chain);
-    let [address] = free_addresses();
+    let files = |made: &Certificate| TlsParams::new(&made.chain, &made.key, &ca.chain);
+    let address = free_addresses(1).remove(0);
     let params = ClusterParams::new(0, vec![ClusterNodeParams::new(&address)]);
     let options =
         Options::default().cluster(params.with_connect(60_000, 20).with_tls(files(&node)));
@@ -297,44 +275,5 @@ fn each_reply_has_a_record_of_its_own() {
         let mut record = [0; 5 + 20 + 1 + 16];
         client.stream.sock.read_exact(&mut record).unwrap();
         assert_eq!(record[..5], [23, 3, 3, 0, 37]);
-    }
-}
-
-/// The tests judge the server's view of clients, and rustls refuses a server of version 1.
-#[derive(Debug)]
-struct AnyServer;
-
-impl ServerCertVerifier for AnyServer {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
     }
 }

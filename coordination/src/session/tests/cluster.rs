@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use quorate::{Access, CallOptions, CommitError, Isolation, NodeId};
 
-use super::interruptions::Relay;
 use super::*;
 use crate::EventKind::{Created, DataChanged, Deleted};
 use crate::tree::PIECE_ZNODES;
@@ -24,10 +23,11 @@ fn count_up(session: &Session, version: i32) {
 fn survives_the_loss_of(victim: usize) {
     let mut nodes = Vec::from(three_nodes(|_| {}));
     let victim = nodes.remove(victim);
-    let (first, second) = (Relay::to(&victim), Relay::to(&nodes[0]));
-    second.allow(0);
-    let moving = Session::connect(&format!("{},{}", first.host, second.host), patient()).unwrap();
-    second.allow(usize::MAX);
+    let (first, second) = (victim.relay(), nodes[0].relay());
+    second.cut_after(0);
+    let moving =
+        Session::connect(&format!("{},{}", first.addr(), second.addr()), patient()).unwrap();
+    second.heal();
     let (staying, states) = (nodes[1].local(), moving.states());
     let sessions = [&moving, &staying];
     let watches = sessions.map(|session| {
@@ -36,8 +36,8 @@ fn survives_the_loss_of(victim: usize) {
     });
     thread::scope(|scope| {
         scope.spawn(|| (0..60).for_each(|version| count_up(&staying, version)));
-        eventually(|| watches[0].is_ready());
-        first.allow(0);
+        until(|| watches[0].is_ready());
+        first.cut_after(0);
         drop(victim);
     });
     await_state(&states, SessionState::Suspended);
@@ -62,21 +62,21 @@ fn a_session_and_its_watches_move_after_the_loss_of_their_node() {
 #[test]
 fn silent_sessions_expire_and_idle_ones_stay() {
     let [leader, follower, leaving] = three_nodes(|_| {});
-    let (relay, host) = (Relay::to(&follower), follower.server.address().to_string());
+    let (relay, host) = (follower.relay(), follower.server.address().to_string());
     let idle = [follower.tree.session(short_lived()), Session::connect(&host, short_lived())];
-    let cut = Session::connect(&relay.host, short_lived()).unwrap();
+    let cut = Session::connect(&relay.addr(), short_lived()).unwrap();
     let options = SessionOptions { request_limit: Duration::from_secs(3), ..short_lived() };
     let stranded = leaving.tree.session(options).unwrap();
     create(&cut, "/cut", CreateMode::EPHEMERAL);
     create(&stranded, "/stranded", CreateMode::EPHEMERAL);
     let observer = leader.local();
     let watches = ["/cut", "/stranded"].map(|path| (observer.get_watched(path).unwrap().1, path));
-    relay.allow(0);
+    relay.cut_after(0);
     leaving.tree.database().connect().unwrap().detach().unwrap();
     await_state(&stranded.states(), SessionState::Suspended);
     assert_eq!(code(stranded.delete("/cut", 0)), ErrorCode::ConnectionLoss);
     watches.iter().for_each(|(watch, path)| _ = expect_event(watch, Deleted, path));
-    relay.allow(usize::MAX);
+    relay.heal();
     await_state(&cut.states(), SessionState::Expired);
     assert_eq!(code(cut.get("/")), ErrorCode::SessionExpired);
     idle.into_iter().for_each(|session| _ = session.unwrap().sync().unwrap());
@@ -193,7 +193,7 @@ fn a_new_leader_collects_emptied_containers_and_old_ttl_znodes() {
     session.sync().unwrap();
     create(&session, "/old", CreateMode::new(Lifetime::Ttl(1)));
     session.delete("/emptied/child", 0).unwrap();
-    eventually(|| session.children("/").unwrap().0 == ["full", "unused", "young", "zookeeper"]);
+    until(|| session.children("/").unwrap().0 == ["full", "unused", "young", "zookeeper"]);
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_full_database_refuses_growth_and_still_deletes() {
     }
     assert_eq!(code(grow(200_000)), ErrorCode::QuotaExceeded);
     paths.iter().rev().for_each(|path| session.delete(path, 0).unwrap());
-    eventually(|| grow(200_000).is_ok());
+    until(|| grow(200_000).is_ok());
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn after_recover_zxids_jump_and_a_suspended_session_goes_on() {
     drop((leader, follower));
     await_state(&session.states(), SessionState::Suspended);
     assert_eq!(session.exists("/before").unwrap(), Some(before));
-    eventually(|| survivor.tree.database().cluster().unwrap().recover().is_ok());
+    until(|| survivor.tree.database().cluster().unwrap().recover().is_ok());
     let after = create(&session, "/after", CreateMode::PERSISTENT);
     assert!(after.czxid > before.czxid + (1 << 32), "{after:?}");
     expect_event(&once, Created, "/after");
@@ -236,7 +236,7 @@ fn posts_reach_their_topic_and_the_newest_wins() {
     let [from, to] = [&first, &second].map(|cluster| cluster.status().unwrap().node_id);
     assert_eq!((second.take_posts("a"), second.take_posts("b")), (vec![], vec![]));
     assert!(!first.post(to, "a", vec![0; 1 << 20]) && !first.post(NodeId(9), "a", vec![]));
-    eventually(|| {
+    until(|| {
         assert!(first.post(to, "a", vec![1]) && first.post(to, "a", vec![2; 1_000_000]));
         second.take_posts("a") == [(from, vec![2; 1_000_000])]
     });
@@ -259,7 +259,7 @@ fn idle_sessions_live_and_commit_nothing() {
     ];
     let lease = idle[0].lease();
     let ledgers = nodes.each_ref().map(|node| &node.tree.node.timekeeper.ledger);
-    eventually(|| {
+    until(|| {
         let before = nodes[0].tree.database().visible_index();
         thread::sleep(Duration::from_millis(4_500));
         nodes[0].tree.database().visible_index() == before && !lease.left().is_zero()

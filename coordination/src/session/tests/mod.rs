@@ -5,11 +5,11 @@ pub(crate) mod interruptions;
 pub(crate) mod operations;
 
 use std::fmt::Debug;
-use std::net::TcpListener;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{ClusterNodeParams, ClusterParams, Database, DatabaseParams, Dictionary, Options};
+use quorate_kit::{Relay, free_addresses, until};
 
 use crate::{
     Acl, Coordination, CreateMode, Error, ErrorCode, EventKind, Mode, Port, Server, ServerOptions,
@@ -48,6 +48,11 @@ impl Node {
         Self { server: tree.serve(&ports, options).unwrap(), tree }
     }
 
+    /// A relay to the node's first port.
+    pub(crate) fn relay(&self) -> Relay {
+        Relay::to(&self.server.address().to_string())
+    }
+
     pub(crate) fn local(&self) -> Session {
         self.tree.session(patient()).unwrap()
     }
@@ -69,18 +74,17 @@ pub(crate) fn three_nodes(tune: fn(&mut ClusterParams)) -> [Node; 3] {
 }
 
 fn three_nodes_with(database: &DatabaseParams, tune: fn(&mut ClusterParams)) -> [Node; 3] {
-    let free = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let members = free.map(|port| ClusterNodeParams::new(port.local_addr().unwrap().to_string()));
+    let members = Vec::from_iter(free_addresses(3).iter().map(ClusterNodeParams::new));
     let opening = [0, 1, 2].map(|id| {
-        let mut params = ClusterParams::new(id, members.to_vec()).with_connect(60_000, 20);
+        let mut params = ClusterParams::new(id, members.clone()).with_connect(60_000, 20);
         params.election_timeout_ms = 1_500;
         tune(&mut params);
         let options = Options::default().database(database.clone()).cluster(params);
         thread::spawn(|| Node::open(options))
     });
     let mut nodes = opening.map(|thread| thread.join().unwrap());
-    eventually(|| nodes.iter().any(|node| node.tree.mode() == Mode::Leader));
-    eventually(|| nodes.iter().all(|node| node.tree.mode() != Mode::CutOff));
+    until(|| nodes.iter().any(|node| node.tree.mode() == Mode::Leader));
+    until(|| nodes.iter().all(|node| node.tree.mode() != Mode::CutOff));
     nodes.sort_by_cached_key(|node| node.tree.mode() != Mode::Leader);
     nodes
 }
@@ -91,15 +95,6 @@ pub(crate) fn patient() -> SessionOptions {
 
 fn short_lived() -> SessionOptions {
     SessionOptions { timeout: Duration::from_secs(2), ..patient() }
-}
-
-#[track_caller]
-pub(crate) fn eventually(mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < LIMIT, "the condition never held");
-        thread::sleep(Duration::from_millis(10));
-    }
 }
 
 #[track_caller]

@@ -1,5 +1,7 @@
 //! Both links give the same answers and events.
 
+use std::net::TcpListener;
+
 use super::*;
 use crate::EventKind::{ChildrenChanged, Created, DataChanged, Deleted};
 use crate::{ANY_VERSION, Id, Lifetime, Op, OpResult, REQUEST_BYTES_MAX, WatchMode};

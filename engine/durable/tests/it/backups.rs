@@ -5,12 +5,13 @@ mod histories;
 
 use std::thread;
 
-use crate::support::{Chance, Machine, dictionary, insert, insert_sized, numbers};
+use crate::support::{Machine, dictionary, insert, insert_sized, numbers};
 use quorate_durable::{
     Backup, BackupError, Durability, DurableError, Keeper, RestoreError, backup, backup_since,
     restore_on,
 };
 use quorate_engine::{Database, DatabaseParams, Index};
+use quorate_kit::Random;
 
 fn durability() -> Durability {
     Durability::sync("").checkpoint_bytes(1 << 20)
@@ -212,7 +213,7 @@ fn damaged_and_cut_backups_are_refused() {
     for cut in 0..increment.len() {
         restore(&all, &increment[..cut]).unwrap_err();
     }
-    let mut chance = Chance(1);
+    let mut chance = Random::for_disk(1);
     for round in 0..4000 {
         let (mut one, mut other) = (all.clone(), increment.clone());
         let changed = if round % 2 == 0 { &mut one } else { &mut other };
@@ -265,7 +266,7 @@ fn a_restore_that_does_not_end_is_not_taken_for_a_database() {
         let machine = Machine::default();
         machine.0[which].fail_after(Some(operations));
         let has_restored = machine.restore(read()).is_ok();
-        machine.lose_power(&mut Chance(operations));
+        machine.lose_power(&mut Random::for_disk(operations));
         let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
         match copy.open(&durability()) {
             Ok((opened, _keeper)) if numbers(&opened).is_empty() => {

@@ -4,13 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{Chance, DDL, Machine, Passing, Simulated, Trouble, insert, numbers};
+use crate::support::{DDL, Machine, insert, numbers};
 use quorate_durable::doctor::{Verdict, examine_on, salvage_on};
 use quorate_durable::{Backup, BackupError, Durability, DurableError, Keeper};
 use quorate_durable::{backup, backup_since};
 use quorate_engine::{
     Database, DatabaseParams, EvolveError, Index, SchemaChangeError, dictionary_digest,
 };
+use quorate_kit::Random;
+use quorate_kit::disk::{Passing, Simulated, Trouble};
 use quorate_schema::Dictionary;
 
 /// Changes of each kind, as replacements in the schema's text.
@@ -133,7 +135,7 @@ fn a_power_cut_at_any_step_leaves_the_state_before_or_after() {
                 cut.0[0].fail_after(Some(operation));
                 let changed = change(&db, &keeper, number);
                 drop((db, keeper));
-                cut.lose_power(&mut Chance(operation));
+                cut.lose_power(&mut Random::for_disk(operation));
                 let verdict = examine_on(&cut.disks()).unwrap().verdict;
                 let (db, keeper) = cut.open(&durability).unwrap();
                 let (found, at) = (state(&db), format!("change {number}, operation {operation}"));
@@ -164,12 +166,12 @@ fn a_power_cut_at_any_step_leaves_the_state_before_or_after() {
 fn a_commit_after_a_failed_change_is_stored_or_refused() {
     let mut refused = 0;
     for seed in 0..120 {
-        let (machine, mut chance) = (Machine::default(), Chance(seed));
+        let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
         let (db, keeper) = machine.open(&never()).unwrap();
         insert(&db, 0).unwrap();
         let error = Passing::ALL[chance.below(10) as usize];
         let (after, lasts) = (chance.below(2), 2 + chance.below(4));
-        machine.0[0].begin_trouble(Trouble { error, after, lasts, chance: Chance(seed) });
+        machine.0[0].begin_trouble(Trouble { error, after, lasts, chance: Random::for_disk(seed) });
         let changed = change(&db, &keeper, 0);
         refused += u32::from(matches!(changed, Err(SchemaChangeError::Unavailable { .. })));
         let stored = (0..5).filter(|number| *number == 0 || insert(&db, *number).is_ok());
@@ -213,7 +215,7 @@ fn increments_pass_a_refused_change_and_begin_again_at_one_that_is_made() {
 fn the_doctor_salvages_a_state_with_the_schema_of_its_time() {
     let (mut earlier, mut usable) = (0, 0);
     for seed in 0..12 {
-        let (machine, mut chance) = (Machine::default(), Chance(seed));
+        let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
         let durability = if seed % 3 == 0 { never() } else { often().checkpoint_bytes(40_000) };
         let states = grow(&machine, &durability, 3 + chance.below(12));
         for _ in 0..12 {

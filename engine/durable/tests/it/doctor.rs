@@ -6,10 +6,12 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::support::{Chance, Machine, Simulated, dictionary, insert, insert_sized, numbers};
+use crate::support::{Machine, dictionary, insert, insert_sized, numbers};
 use quorate_durable::doctor::{DoctorError, Verdict, examine, examine_on, salvage, salvage_on};
 use quorate_durable::{Durability, DurableError, open};
 use quorate_engine::{DatabaseParams, Index};
+use quorate_kit::Random;
+use quorate_kit::disk::Simulated;
 use quorate_log::Log;
 
 fn durability() -> Durability {
@@ -19,7 +21,7 @@ fn durability() -> Durability {
 /// A database that was opened several times, mostly ending in a power cut, and its numbers in order
 /// of insertion.
 fn grown(seed: u64) -> (Machine, Vec<u64>) {
-    let (machine, mut chance, mut next) = (Machine::default(), Chance(seed), 0);
+    let (machine, mut chance, mut next) = (Machine::default(), Random::for_disk(seed), 0);
     for _ in 0..4 {
         let (db, keeper) = machine.open(&durability()).unwrap();
         machine.0[0].fail_after(Some(40 + chance.below(300)));
@@ -47,7 +49,7 @@ fn a_salvaged_state_is_one_that_the_database_had() {
     let (mut saved, mut lost, mut usable, mut unhurt) = (0, 0, 0, 0);
     for seed in 0..25 {
         let (machine, history) = grown(seed);
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         for _ in 0..12 {
             let copy = Machine(machine.0.clone().map(|disk| disk.copy()));
             let what = copy.0[chance.below(4).saturating_sub(1) as usize].damage(&mut chance);

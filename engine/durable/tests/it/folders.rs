@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::{env, fs};
 
 use crate::support::{dictionary, insert_sized, numbers};
 use quorate_durable::doctor::{Verdict, examine, salvage};
 use quorate_durable::{Durability, Keeper, open};
 use quorate_engine::{Database, DatabaseParams, Index};
+use quorate_kit::mount::Mounts;
 
 /// Files are short, so that commits need new ones.
 fn opened(folder: impl Into<PathBuf>) -> (Database, Keeper) {
@@ -97,35 +97,6 @@ fn a_copy_in_the_place_of_a_folder_that_was_moved_is_left_alone() {
     assert_eq!(numbers(&opened(&moved).0), (0..200).collect::<Vec<_>>());
 }
 
-const MOUNTED: &str = "QUORATE_TEST_MOUNTED";
-
-/// Runs a test of this file again, in a process that sees another disk at `place`, and gives that
-/// to it as [`MOUNTED`]. Only root may do that, so other users test nothing here.
-#[allow(clippy::print_stdout, reason = "it says why nothing was tested")]
-fn run_with_a_disk_at(place: &Path, test: &str) {
-    let mount = "mount -t tmpfs none \"$QUORATE_TEST_MOUNTED\" || exit 77; exec \"$@\"";
-    let ran = Command::new("unshare")
-        .args(["--mount", "--propagation", "private", "sh", "-c", mount, "sh"])
-        .arg(env::current_exe().unwrap())
-        .args(["--exact", test, "--nocapture"])
-        .env(MOUNTED, place)
-        .output();
-    match ran {
-        Ok(ran) if ran.status.success() => assert!(
-            String::from_utf8_lossy(&ran.stdout).contains("1 passed"),
-            "there is no test {test}"
-        ),
-        Ok(ran) if ran.stdout.is_empty() => println!("no disk can be mounted here: {ran:?}"),
-        Ok(ran) => panic!("{}", String::from_utf8_lossy(&ran.stderr)),
-        Err(error) => println!("no disk can be mounted here: {error}"),
-    }
-}
-
-/// The folder that another disk is mounted at, in the process that was started for it.
-fn mounted() -> Option<PathBuf> {
-    env::var_os(MOUNTED).map(PathBuf::from)
-}
-
 /// Damages a log that cannot be renamed, and salvages it; twice.
 fn save_in_place(folder: &Path) {
     let log = folder.join("log");
@@ -152,15 +123,18 @@ fn save_in_place(folder: &Path) {
 
 #[test]
 fn a_log_on_a_disk_of_its_own_is_saved_there() {
-    if let Some(log) = mounted() {
-        return save_in_place(log.parent().unwrap());
-    }
+    let Some(mounts) = Mounts::private() else { return };
     let place = tempfile::tempdir().unwrap();
-    let [log, elsewhere] = ["mounted/log", "elsewhere"].map(|name| place.path().join(name));
+    let log = place.path().join("log");
     fs::create_dir_all(&log).unwrap();
-    run_with_a_disk_at(&log, "folders::a_log_on_a_disk_of_its_own_is_saved_there");
-    // People use links for it, too.
-    let linked = place.path().join("linked");
+    let Some(_disk) = mounts.disk_at(&log) else { return };
+    save_in_place(place.path());
+}
+
+#[test]
+fn a_log_behind_a_link_is_saved_there() {
+    let place = tempfile::tempdir().unwrap();
+    let [linked, elsewhere] = ["linked", "elsewhere"].map(|name| place.path().join(name));
     fs::create_dir(&elsewhere).unwrap();
     fs::create_dir(&linked).unwrap();
     symlink(&elsewhere, linked.join("log")).unwrap();
@@ -172,13 +146,10 @@ fn a_log_on_a_disk_of_its_own_is_saved_there() {
 /// `/proc`, which fails in the same way as squashfs.
 #[test]
 fn a_disk_in_a_folder_that_cannot_be_synced_holds_databases() {
-    if let Some(disk) = mounted() {
-        for folder in [disk.clone(), disk.join("new/folder")] {
-            fill(&opened(&folder).0, 0);
-            assert_eq!(numbers(&opened(&folder).0).len(), 100);
-        }
-        return;
+    let disk = Path::new("/proc/irq");
+    let Some(_disk) = Mounts::private().and_then(|mounts| mounts.disk_at(disk)) else { return };
+    for folder in [disk.to_owned(), disk.join("new/folder")] {
+        fill(&opened(&folder).0, 0);
+        assert_eq!(numbers(&opened(&folder).0).len(), 100);
     }
-    let test = "folders::a_disk_in_a_folder_that_cannot_be_synced_holds_databases";
-    run_with_a_disk_at(Path::new("/proc/irq"), test);
 }

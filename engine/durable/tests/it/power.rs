@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use crate::support::{Chance, Machine, dictionary, insert, numbers};
+use crate::support::{Machine, dictionary, insert, numbers};
 use quorate_durable::{Durability, DurableError, open};
 use quorate_engine::{CommitError, DatabaseParams, EvolveError};
+use quorate_kit::Random;
 use quorate_schema::Dictionary;
 
 /// Power cuts while commits go on; gives how many, and how many checkpoints there were in the end.
 fn cut_again_and_again(durability: &Durability) -> (u32, u64) {
     let (mut cuts, mut checkpoints) = (0, 0);
     for seed in 0..40 {
-        let (machine, mut chance) = (Machine::default(), Chance(seed));
+        let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
         let (mut acknowledged, mut in_doubt, mut next) = (Vec::new(), Vec::new(), 1);
         for _ in 0..12 {
             let (db, keeper) = machine.open(durability).unwrap();

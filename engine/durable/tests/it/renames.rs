@@ -1,8 +1,9 @@
 //! Schema changes that rename or drop classes and fields, in a standalone database on disk.
 
-use crate::support::{Chance, DDL, Machine, insert, numbers};
+use crate::support::{DDL, Machine, insert, numbers};
 use quorate_durable::{Backup, Durability, Keeper, backup, backup_since, restore_on};
 use quorate_engine::{Access, Database, DatabaseParams, Index, Isolation};
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
 
 const RENAMED: &str = "declare database d;
@@ -160,7 +161,7 @@ fn a_power_cut_drops_all_or_nothing() {
             let cut = machine.copy();
             cut.0[which].fail_after(Some(operation));
             let is_open = cut.open_as(DROPPED, &durability()).is_ok();
-            cut.lose_power(&mut Chance(operation));
+            cut.lose_power(&mut Random::for_disk(operation));
             let has_text = schema_file(&cut).contains("string text");
             *(if has_text { &mut before } else { &mut after }) += 1;
             assert!(!(has_text && is_open), "disk {which}, operation {operation}");

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{Chance, DDL, Machine, insert, insert_sized, numbers};
+use crate::support::{DDL, Machine, insert, insert_sized, numbers};
 use quorate_durable::{Durability, DurableError};
 use quorate_engine::{
     Access, Database, EvolveError, Isolation, SchemaChangeError, dictionary_digest,
 };
+use quorate_kit::{Random, until};
 use quorate_log::{Log, Params};
 use quorate_schema::Value;
 
@@ -79,7 +80,7 @@ fn cut_everywhere(durability: &Durability, count: u64) -> (u32, u32) {
             let opened = cut.open_as(&text, durability);
             let is_open = opened.is_ok();
             drop(opened);
-            cut.lose_power(&mut Chance(operation));
+            cut.lose_power(&mut Random::for_disk(operation));
 
             let (db, _keeper) = cut.copy().open(durability).unwrap();
             assert_eq!(numbers(&db), all, "{at}");
@@ -126,7 +127,7 @@ fn leftovers_of_a_power_cut_are_never_taken_for_newer_data() {
     let modes = modes.map(|durability| durability.checkpoint_bytes(20_000));
     for seed in 0..60 {
         let durability = &modes[seed as usize % 2];
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         let machine = filled(durability, 20);
         let (mut next, mut schema) = (20, 0);
         for _ in 0..8 {
@@ -158,7 +159,7 @@ fn a_change_while_open_is_whole_or_absent_after_a_failing_disk_and_a_cut() {
     let mut outcomes = [0; 3];
     for seed in 0..60 {
         let durability = modes[seed as usize % 2].clone().checkpoint_bytes(20_000);
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         let machine = filled(&durability, 20);
         let (mut next, mut possible) = (20, 1..=1);
         for round in 0..6 {
@@ -329,9 +330,7 @@ fn damage_to_one_checkpoint_costs_nothing_soon_after() {
     let text = newer(NEWER[1]);
     let (db, keeper) = machine.open_as(&text, &durability).unwrap();
     insert_sized(&db, 50, 10).unwrap();
-    while machine.0[1..].iter().any(|disk| disk.names_of(".log") == 0) {
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    until(|| machine.0[1..].iter().all(|disk| disk.names_of(".log") > 0));
     drop((db, keeper));
     for which in 1..3 {
         let copy = machine.copy();

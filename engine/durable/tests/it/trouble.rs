@@ -4,9 +4,11 @@
 
 use std::time::Duration;
 
-use crate::support::{Chance, Machine, Passing, Trouble, insert, insert_sized, numbers};
+use crate::support::{Machine, insert, insert_sized, numbers};
 use quorate_durable::{Durability, Fate, Keeper, Mode};
 use quorate_engine::{Access, CommitError, CommitOptions, Database, Isolation, TransactionId};
+use quorate_kit::disk::{Passing, Trouble};
+use quorate_kit::{Random, until};
 use quorate_schema::Value;
 
 fn durability() -> Durability {
@@ -36,7 +38,7 @@ struct Counts {
 }
 
 fn in_and_out_of_trouble(seed: u64, durability: &Durability, counts: &mut Counts) {
-    let (machine, mut chance) = (Machine::default(), Chance(seed));
+    let (machine, mut chance) = (Machine::default(), Random::for_disk(seed));
     let (mut there, mut next) = (Vec::new(), 0);
     for _ in 0..4 {
         let (db, keeper) = machine.open(durability).unwrap();
@@ -49,7 +51,7 @@ fn in_and_out_of_trouble(seed: u64, durability: &Durability, counts: &mut Counts
                     error: Passing::ALL[chance.below(10) as usize],
                     after: chance.below(6),
                     lasts: 1 + chance.below(8),
-                    chance: Chance(chance.below(1 << 30)),
+                    chance: Random::for_disk(chance.below(1 << 30)),
                 });
             }
             match insert_within(&db, next, Duration::from_millis(chance.below(4))) {
@@ -102,7 +104,12 @@ fn a_bad_moment_is_not_noticed() {
         let machine = Machine::default();
         let (db, _keeper) = machine.open(&durability()).unwrap();
         insert(&db, 1).unwrap();
-        machine.0[0].begin_trouble(Trouble { error, after, lasts: 3, chance: Chance(after) });
+        machine.0[0].begin_trouble(Trouble {
+            error,
+            after,
+            lasts: 3,
+            chance: Random::for_disk(after),
+        });
         let mut refused = 0;
         for number in 2..6 {
             while let Err(why) = insert(&db, number) {
@@ -121,7 +128,12 @@ fn a_refusal_quotes_the_system_error_and_leaves_the_data_as_it_was() {
     insert(&db, 1).unwrap();
     assert_eq!(keeper.trouble(), None);
     let error = Passing::Kind(std::io::ErrorKind::StorageFull);
-    machine.0[0].begin_trouble(Trouble { error, after: 0, lasts: 1 << 20, chance: Chance(3) });
+    machine.0[0].begin_trouble(Trouble {
+        error,
+        after: 0,
+        lasts: 1 << 20,
+        chance: Random::for_disk(3),
+    });
     for number in 2..6 {
         let refused = insert(&db, number).unwrap_err().to_string();
         assert!(
@@ -143,7 +155,12 @@ fn a_commit_in_doubt_is_decided_when_the_disk_works_again() {
     let (db, keeper) = machine.open(&durability()).unwrap();
     insert(&db, 1).unwrap();
     let error = Passing::Number(5);
-    machine.0[0].begin_trouble(Trouble { error, after: 1, lasts: 1 << 20, chance: Chance(3) });
+    machine.0[0].begin_trouble(Trouble {
+        error,
+        after: 1,
+        lasts: 1 << 20,
+        chance: Random::for_disk(3),
+    });
     let in_doubt = insert_within(&db, 2, Duration::from_millis(20));
     let Err(CommitError::InDoubt(id)) = in_doubt else { panic!("{in_doubt:?}") };
     let refused = insert_within(&db, 3, Duration::from_millis(20));
@@ -166,7 +183,5 @@ fn a_checkpoint_without_room_is_tried_again() {
     let has_image = || machine.0[1..].iter().any(|disk| disk.names_of(".log") > 0);
     assert!(!has_image());
     machine.0[1..].iter().for_each(|disk| disk.heal());
-    while !has_image() {
-        std::thread::sleep(Duration::from_millis(5)); // nobody commits, and it comes all the same
-    }
+    until(has_image); // nobody commits, and it comes all the same
 }

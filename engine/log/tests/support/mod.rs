@@ -1,14 +1,12 @@
 //! A log on a simulated disk beside a model: every state that the log was ever in.
-#![allow(dead_code, unreachable_pub, unused_imports, reason = "each test uses some of it")]
+#![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_kit::Random;
+use quorate_kit::disk::{Passing, Simulated, Trouble};
 use quorate_log::{Entry, Log, LogError, Params};
-
-mod disk;
-
-pub use disk::{Chance, END_DAMAGES, Passing, Simulated, Trouble};
 
 /// Terms and bytes by log index.
 pub type Entries = BTreeMap<u64, (u64, Vec<u8>)>;
@@ -48,7 +46,7 @@ impl World {
     }
 
     /// Does something; an error that lasts ends the log, and then the power goes.
-    pub fn act(&mut self, chance: &mut Chance) {
+    pub fn act(&mut self, chance: &mut Random) {
         let (is_in_trouble, range) = (self.disk.is_in_trouble(), self.log.range());
         let result = match chance.below(20) {
             0..10 => self.append(chance),
@@ -98,16 +96,16 @@ impl World {
     }
 
     /// The disk gets into trouble that passes, in a while.
-    pub fn begin_trouble(&mut self, chance: &mut Chance) {
+    pub fn begin_trouble(&mut self, chance: &mut Random) {
         self.disk.begin_trouble(Trouble {
             error: Passing::ALL[chance.below(Passing::ALL.len() as u64) as usize],
             after: chance.below(8),
             lasts: 1 + chance.below(12),
-            chance: Chance(chance.below(1 << 30)),
+            chance: Random::for_disk(chance.below(1 << 30)),
         });
     }
 
-    fn append(&mut self, chance: &mut Chance) -> Result<(), LogError> {
+    fn append(&mut self, chance: &mut Random) -> Result<(), LogError> {
         let (start, end) = self.log.range();
         let least = start.max(self.released + 1);
         let back = if chance.below(6) == 0 { chance.below(4) } else { 0 };
@@ -117,7 +115,7 @@ impl World {
             false => end.saturating_sub(back).clamp(least.min(end), end),
         };
         self.counts.replaced += end.saturating_sub(first);
-        let bytes = |chance: &mut Chance| {
+        let bytes = |chance: &mut Random| {
             let most = if chance.below(30) == 0 { 90_000 } else { 900 };
             vec![chance.below(256) as u8; chance.below(most) as usize]
         };
@@ -141,7 +139,7 @@ impl World {
 
     /// Cuts the power and opens the log: it must be in an earlier state, not older than the last
     /// sync.
-    pub fn lose_power(&mut self, chance: &mut Chance) {
+    pub fn lose_power(&mut self, chance: &mut Random) {
         self.counts.power_cuts += 1;
         self.disk.lose_power(chance);
         while chance.below(3) == 0 {
@@ -170,7 +168,7 @@ impl World {
 
 /// A log after some random use, completely synced and marked.
 pub fn grown(seed: u64, params: Params) -> World {
-    let (mut world, mut chance) = (World::new(params), Chance(seed));
+    let (mut world, mut chance) = (World::new(params), Random::for_disk(seed));
     (0..100).for_each(|_| world.act(&mut chance));
     world.lose_power(&mut chance);
     (0..1 + chance.below(20)).for_each(|_| world.append(&mut chance).unwrap());
@@ -214,7 +212,7 @@ pub fn keeps_what_it_found(params: Params) -> bool {
     (1..5).all(|index| {
         open().append(index, &[Entry { term: 1, bytes: b"x" }]).unwrap();
         assert_eq!(open().range(), (1, index + 1), "the power was not cut yet");
-        disk.lose_power(&mut Chance(index));
+        disk.lose_power(&mut Random::for_disk(index));
         open().range() == (1, index + 1)
     })
 }

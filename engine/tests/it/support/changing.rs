@@ -1,6 +1,6 @@
 //! A random schema that changes at random, mostly in ways that its records can follow.
 
-use super::Random;
+use quorate_kit::Random;
 
 /// Types with a default; each can be widened to the next in its row.
 const TYPES: [&[(&str, &str)]; 11] = [
@@ -74,15 +74,15 @@ impl Changing {
     fn field(&mut self, random: &mut Random, types: usize) -> Field {
         self.names += 1;
         let ty = (random.below(types as u64) as usize, 0);
-        let is_nullable = (random.once_in(3) || ty.0 == 6) && ty.0 != 10;
+        let is_nullable = (random.one_in(3) || ty.0 == 6) && ty.0 != 10;
         Field { name: format!("f{}", self.names), ty, is_nullable, is_renamed: false }
     }
 
     fn add_class(&mut self, random: &mut Random, at: usize) {
         let name = format!("C{}", self.names);
-        let is_local = !self.classes.is_empty() && random.once_in(4);
+        let is_local = !self.classes.is_empty() && random.one_in(4);
         let fields = (0..2 + random.below(3)).map(|_| self.field(random, TYPES.len())).collect();
-        let has_autoid = random.once_in(3);
+        let has_autoid = random.one_in(3);
         let mut class = Declared { name, is_local, has_autoid, fields, ..Declared::default() };
         (0..random.below(4)).for_each(|_| class.put_index(random));
         self.classes.insert(at, class);
@@ -91,7 +91,7 @@ impl Changing {
     /// Makes one change.
     pub(crate) fn change(&mut self, random: &mut Random) {
         let at = random.below(self.classes.len() as u64) as usize;
-        let is_in_struct = random.once_in(5);
+        let is_in_struct = random.one_in(5);
         let new = self.field(random, if is_in_struct { PLAIN } else { TYPES.len() });
         let declared = if is_in_struct { &mut self.part } else { &mut self.classes[at] };
         let field = random.below(declared.fields.len() as u64) as usize;
@@ -116,11 +116,11 @@ impl Changing {
             }
             9 if self.classes[at].name != "C0" => {
                 self.drops += &format!("drop class {};\n", self.classes.remove(at).name);
-                if random.once_in(2) {
+                if random.one_in(2) {
                     self.add_class(random, at);
                 }
             }
-            10 => match self.members.0.pop().filter(|_| random.once_in(2)) {
+            10 => match self.members.0.pop().filter(|_| random.one_in(2)) {
                 Some(member) => self.members.1 += &format!("drop member m{member}, "),
                 None => self.members.0.push(2 + self.names),
             },
@@ -144,15 +144,15 @@ impl Changing {
 impl Declared {
     /// Adds an index, perhaps in place of one with its name. The tree `i0` is clustered.
     fn put_index(&mut self, random: &mut Random) {
-        let (number, is_tree) = (random.below(4), !random.once_in(3));
+        let (number, is_tree) = (random.below(4), !random.one_in(3));
         let mut keys: Vec<&Field> = self.fields.iter().filter(|field| field.ty.0 < 10).collect();
         let mut parts = Vec::new();
         for _ in 0..keys.len().min(1 + random.below(2) as usize) {
             let field = keys.swap_remove(random.below(keys.len() as u64) as usize);
             let rests = if field.ty.0 == PLAIN { [".a", ".a desc"] } else { ["", " desc"] };
-            parts.push((field.name.clone(), rests[usize::from(is_tree && random.once_in(4))]));
+            parts.push((field.name.clone(), rests[usize::from(is_tree && random.one_in(4))]));
         }
-        let unique = if random.once_in(3) { "unique " } else { "" };
+        let unique = if random.one_in(3) { "unique " } else { "" };
         let kind = match is_tree {
             true if number == 0 => "clustered tree",
             true => "tree",

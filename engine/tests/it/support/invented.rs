@@ -1,9 +1,8 @@
 //! Random schemas, and values for them: few of each type, so that the keys of records meet.
 
 use quorate_engine::Handle;
+use quorate_kit::Random;
 use quorate_schema::{ClassId, Dictionary, FieldDef, Reference, Type, Value};
-
-use super::Random;
 
 /// All types that can be part of a key.
 const KEYS: [&str; 21] = [
@@ -44,7 +43,7 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
         let mut keys = Vec::new();
         for field in 0..1 + random.below(5) {
             let ty = random.pick(&KEYS).replace("C0", if others == 0 { "Last" } else { "C0" });
-            let nullable = if random.once_in(3) { "nullable " } else { "" };
+            let nullable = if random.one_in(3) { "nullable " } else { "" };
             ddl += &match random.below(12) {
                 0 => format!("    vector<{ty}> f{field};\n"),
                 1 => format!("    {nullable}{ty} f{field}[2];\n"),
@@ -60,7 +59,7 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
                 }
             };
         }
-        if random.once_in(3) {
+        if random.one_in(3) {
             keys.push("id".to_owned());
             ddl += "    autoid id;\n";
         }
@@ -75,9 +74,9 @@ struct Part { unsigned<1> a; nullable string b; ref<C0> c; };
             if parts.is_empty() {
                 break;
             }
-            let unique = if random.once_in(3) { "" } else { "unique " };
-            let is_tree = random.once_in(2);
-            if is_tree && random.once_in(3) {
+            let unique = if random.one_in(3) { "" } else { "unique " };
+            let is_tree = random.one_in(2);
+            if is_tree && random.one_in(3) {
                 parts[0] += " desc";
             }
             let kind = match is_tree {
@@ -102,7 +101,7 @@ pub(crate) struct Inventor<'a> {
 
 impl Inventor<'_> {
     pub(crate) fn field(&mut self, field: &FieldDef) -> Value {
-        match field.accepts_null() && self.random.once_in(4) {
+        match field.accepts_null() && self.random.one_in(4) {
             true => Value::Null,
             false => self.value(&field.ty, false),
         }
@@ -111,7 +110,7 @@ impl Inventor<'_> {
     fn value(&mut self, ty: &Type, in_list: bool) -> Value {
         let random = &mut *self.random;
         match ty {
-            Type::Boolean => Value::Boolean(random.once_in(2)),
+            Type::Boolean => Value::Boolean(random.one_in(2)),
             Type::Signed(bytes) => {
                 let unused = 64 - 8 * u32::from(*bytes);
                 Value::Signed(*random.pick(&[i64::MIN >> unused, -1, 0, 1, i64::MAX >> unused]))
@@ -145,7 +144,7 @@ impl Inventor<'_> {
             Type::Ref(class) => {
                 let is_target = |target: &&(ClassId, Reference)| target.0 == *class;
                 let targets: Vec<_> = self.targets.iter().filter(is_target).collect();
-                match targets.is_empty() || random.once_in(4) {
+                match targets.is_empty() || random.one_in(4) {
                     true if in_list => Value::Ref(Handle::NOTHING),
                     true => Value::Null,
                     false => Value::Ref(random.pick(&targets).1),

@@ -9,10 +9,10 @@ use quorate_engine::{
     Access, Database, DatabaseParams, Event, EventKind, Handle, Index, Interest, Isolation, Lagged,
     Record, Subscription, Tail, Transaction,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::Value;
 
-use super::Random;
 use super::captured;
 
 const DDL: &str = "
@@ -59,7 +59,7 @@ struct World {
 pub(crate) fn run(seed: u64, params: DatabaseParams) -> Schedule {
     let (db, capture) = captured::open(DDL, params.clone());
     let (other, _) = captured::open(DDL, params);
-    let random = Random::new(seed);
+    let random = Random::xorshift53(seed);
     let schedule = Schedule::default();
     let mut world = World { db, capture, other, is_behind: false, random, schedule };
     let mut mirrors: Vec<Mirror> = (0..4).map(|_| world.subscribe()).collect();
@@ -85,7 +85,7 @@ pub(crate) fn run(seed: u64, params: DatabaseParams) -> Schedule {
 
 impl World {
     fn subscribe(&mut self) -> Mirror {
-        let is_partial = self.random.once_in(2);
+        let is_partial = self.random.one_in(2);
         let interest = match is_partial {
             true => Interest::class("Item").inserts().updates_of(&["v"]).deletes(),
             false => Interest::all_classes(),
@@ -130,7 +130,7 @@ impl World {
             let class = *self.random.pick(classes);
             let there: Vec<Handle> = tx.scan(class).unwrap().map(|(handle, _)| handle).collect();
             let v = ("v", Value::Signed(self.random.below(3) as i64));
-            if there.is_empty() || self.random.once_in(3) {
+            if there.is_empty() || self.random.one_in(3) {
                 let k = ("k", Value::Unsigned(self.random.below(256)));
                 let fields = if class == "Item" { vec![k, v] } else { vec![v] };
                 let _ = tx.insert_values(class, &fields); // the key may be taken

@@ -6,9 +6,6 @@ pub(crate) mod dumb;
 pub(crate) mod invented;
 pub(crate) mod mirror;
 mod open;
-mod random;
 pub(crate) mod serial;
 pub(crate) mod sums;
 pub(crate) mod world;
-
-pub(crate) use random::Random;

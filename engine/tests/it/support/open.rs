@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use quorate_engine::{Error, Handle, Record, Transaction};
+use quorate_kit::Random;
 use quorate_schema::{Reference, Value};
 
-use super::Random;
 use super::dumb::{Added, Addition, INDEXES, Read, Row, State, View, place, sorted, view};
 
 /// An open transaction, with its view, reads and writes in the model.
@@ -40,10 +40,10 @@ impl Open {
         let links: Vec<Reference> =
             self.view.values().map(|(handle, _)| handle.reference()).collect();
         let link =
-            if links.is_empty() || random.once_in(2) { None } else { Some(*random.pick(&links)) };
+            if links.is_empty() || random.one_in(2) { None } else { Some(*random.pick(&links)) };
         let mut items = Vec::new();
-        while random.once_in(3) {
-            let nothing = links.is_empty() || random.once_in(8);
+        while random.one_in(3) {
+            let nothing = links.is_empty() || random.one_in(8);
             items.push(if nothing { Handle::NOTHING } else { *random.pick(&links) });
         }
         Row {
@@ -54,13 +54,13 @@ impl Open {
             links: items,
             n: None,
             c: random.below(256) as i64 - 128,
-            u: if random.once_in(4) { None } else { Some(random.below(256)) },
+            u: if random.one_in(4) { None } else { Some(random.below(256)) },
         }
     }
 
     /// A handle from the view, or one that may be gone, or is of the future.
     fn random_handle(&self, random: &mut Random, newest: &State) -> Option<Handle> {
-        let handles: Vec<Handle> = if random.once_in(6) {
+        let handles: Vec<Handle> = if random.one_in(6) {
             view(newest).values().map(|(handle, _)| *handle).collect()
         } else {
             self.view.values().map(|(handle, _)| *handle).collect()
@@ -128,7 +128,7 @@ impl Open {
         let Some(handle) = self.random_handle(random, newest) else { return false };
         let new = self.random_row(random);
         let all = new.values();
-        let changes: Vec<(&str, Value)> = all.into_iter().filter(|_| random.once_in(2)).collect();
+        let changes: Vec<(&str, Value)> = all.into_iter().filter(|_| random.one_in(2)).collect();
         let updated = self.tx.update_fields(handle, &changes);
         self.note_record(handle);
         if !self.has(handle) {
@@ -273,7 +273,7 @@ impl Open {
     /// The key of some row, seen or not.
     fn random_key(&self, random: &mut Random, index: &super::dumb::Index) -> Vec<Value> {
         let rows: Vec<&Row> = self.view.values().map(|(_, row)| row).collect();
-        let mut row = if rows.is_empty() || random.once_in(2) {
+        let mut row = if rows.is_empty() || random.one_in(2) {
             self.random_row(random)
         } else {
             (*random.pick(&rows)).clone()
@@ -305,7 +305,7 @@ impl Open {
             false => self.view.values().cloned().collect(),
         };
         rows.retain(|(_, row)| index.contains(&low, &high, &row.key(index)));
-        let backward = random.once_in(3);
+        let backward = random.one_in(3);
         if backward {
             rows.reverse();
         }
@@ -347,7 +347,7 @@ impl Open {
 
     fn random_bound(&self, random: &mut Random, index: &super::dumb::Index) -> Bound<Vec<Value>> {
         let mut key = self.random_key(random, index);
-        if key.len() > 1 && random.once_in(2) {
+        if key.len() > 1 && random.one_in(2) {
             key.pop();
         }
         match random.below(3) {

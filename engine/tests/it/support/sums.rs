@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Handle, Isolation, Transaction,
 };
+use quorate_kit::Random;
 use quorate_schema::{Dictionary, Value};
-
-use super::Random;
 
 const DDL: &str = "declare database sums; class Counter { signed<8> sum; string name; };";
 
@@ -32,7 +31,7 @@ struct Open {
 type Done = (BTreeMap<Handle, i64>, bool);
 
 pub(crate) fn run(seed: u64, params: DatabaseParams) -> Schedule {
-    let mut random = Random::new(seed);
+    let mut random = Random::xorshift53(seed);
     let params = params.with_max_connections(u32::MAX - 1);
     let db = Database::open("sums", Dictionary::parse(DDL).unwrap(), params).unwrap();
     let counters = counters(&db);
@@ -77,11 +76,11 @@ fn number(tx: &Transaction<'_>, counter: Handle) -> i64 {
 }
 
 fn begin(db: &Database, random: &mut Random, counters: &[Handle], snapshot: usize) -> Open {
-    let serializable = random.once_in(2);
+    let serializable = random.one_in(2);
     let isolation = if serializable { Isolation::Serializable } else { Isolation::Snapshot };
     let connection = Box::leak(Box::new(db.connect().unwrap()));
     let tx = connection.begin(Access::ReadWrite, isolation).unwrap();
-    let mut open = Open { tx, snapshot, deltas: BTreeMap::new(), writes: random.once_in(4) };
+    let mut open = Open { tx, snapshot, deltas: BTreeMap::new(), writes: random.one_in(4) };
     for _ in 0..=random.below(3) {
         let counter = *random.pick(counters);
         let delta = random.below(21) as i64 - 10;

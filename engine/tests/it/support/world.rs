@@ -12,11 +12,11 @@ use quorate_engine::{
     Access, Applier, CommitError, Database, DatabaseParams, Handle, Index, Isolation, Outcome,
     Refusal, Submission, Tail, WriteSet,
 };
+use quorate_kit::Random;
 use quorate_kit::doubles::Capture;
 use quorate_schema::bytes::{Reader, Writer};
 use quorate_schema::{Dictionary, Value};
 
-use super::Random;
 use super::captured;
 use super::dumb::{Added, DDL, State, Writes, view};
 use super::open::{Open, values};
@@ -68,7 +68,7 @@ impl World {
     pub(crate) fn new(seed: u64, params: DatabaseParams) -> World {
         let params = params.with_max_connections(u32::MAX - 1);
         World {
-            random: Random::new(seed),
+            random: Random::xorshift53(seed),
             leader: Node::new(params),
             follower: Node::new(DatabaseParams::default()),
             tail: Tail::new(Index(1)),
@@ -87,11 +87,11 @@ impl World {
             match self.random.below(20) {
                 0 | 1 => self.apply_some(),
                 2 => self.follow(),
-                3 if self.random.once_in(4) => self.lead_anew(),
-                4 if self.random.once_in(10) => self.start_from_image(),
+                3 if self.random.one_in(4) => self.lead_anew(),
+                4 if self.random.one_in(10) => self.start_from_image(),
                 5 => self.repeat(),
                 6..=8 if self.open[slot].is_some() => self.commit(slot),
-                9 if self.random.once_in(5) => self.open[slot] = None,
+                9 if self.random.one_in(5) => self.open[slot] = None,
                 _ if self.open[slot].is_none() => self.begin(slot),
                 _ => self.operate(slot),
             }
@@ -100,7 +100,7 @@ impl World {
     }
 
     fn begin(&mut self, slot: usize) {
-        let serializable = self.random.once_in(2);
+        let serializable = self.random.one_in(2);
         let isolation = if serializable { Isolation::Serializable } else { Isolation::Snapshot };
         let connection = Box::leak(Box::new(self.leader.db.connect().unwrap()));
         let tx = connection.begin(Access::ReadWrite, isolation).unwrap();
@@ -199,7 +199,7 @@ impl World {
             self.leader.applier.apply(Index(index), &self.log[index as usize - 1]).unwrap();
         }
         self.leader.applier.publish();
-        if self.random.once_in(2) {
+        if self.random.one_in(2) {
             self.tail.settle(Index(upto));
         }
         check(&self.leader.db, &self.states[upto as usize]);

@@ -1,21 +1,19 @@
 //! Random choices that a seed repeats.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 
-/// SplitMix64.
-pub(super) struct Dice(Cell<u64>);
+use quorate_kit::Random;
+
+/// A generator that the nested closures of a grammar can share.
+pub(super) struct Dice(RefCell<Random>);
 
 impl Dice {
     pub(super) fn new(seed: u64) -> Dice {
-        Dice(Cell::new(seed))
+        Dice(RefCell::new(Random::new(seed)))
     }
 
     pub(super) fn below(&self, limit: usize) -> usize {
-        self.0.set(self.0.get().wrapping_add(0x9E37_79B9_7F4A_7C15));
-        let bits = self.0.get();
-        let bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        ((bits ^ (bits >> 31)) % limit as u64) as usize
+        self.0.borrow_mut().index(limit)
     }
 
     pub(super) fn one_in(&self, cases: usize) -> bool {

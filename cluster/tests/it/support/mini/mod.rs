@@ -2,8 +2,6 @@
 //! wait and when time passes. There are no sockets, no clock and no randomness.
 
 mod clients;
-#[path = "../../../../../engine/log/tests/support/disk.rs"]
-pub mod disk;
 mod node;
 
 use std::collections::VecDeque;
@@ -11,7 +9,7 @@ use std::collections::VecDeque;
 use quorate_cluster::AdminRequest;
 use quorate_cluster::replica::{Input, Output, PeerMessage, ReplicaSettings};
 use quorate_cluster::storage::Storage;
-use quorate_consensus::{Identity, NodeId, Role, Settings};
+use quorate_consensus::{Identity, Message, MessageBody, NodeId, Role, Settings};
 
 pub use node::{Machine, MiniNode};
 
@@ -67,6 +65,20 @@ pub fn ranks(mini: &Mini, node: usize) -> Vec<(u32, u32)> {
     let config = mini.nodes[node].replica.core().unwrap().config().clone();
     assert!(config.next.is_none(), "{config:?}");
     config.current.iter().map(|member| (member.identity.node.0, member.rank)).collect()
+}
+
+/// Whether a message carries log entries.
+pub fn has_entries(message: &PeerMessage) -> bool {
+    let PeerMessage::Core(Message { body: MessageBody::Append { entries, .. }, .. }) = message
+    else {
+        return false;
+    };
+    !entries.is_empty()
+}
+
+/// The two other nodes of three.
+pub fn others(leader: usize) -> [usize; 2] {
+    [(leader + 1) % 3, (leader + 2) % 3]
 }
 
 pub fn ready(mini: &Mini, node: usize) -> bool {

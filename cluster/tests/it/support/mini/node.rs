@@ -17,11 +17,10 @@ use quorate_engine::{
     Access, Acknowledged, CommitError, Connection, Database, DatabaseParams, Index, Isolation,
     Outcome, TransactionId,
 };
+use quorate_kit::disk::Simulated;
 use quorate_kit::doubles::Capture;
 use quorate_log::Params;
 use quorate_schema::{Dictionary, Value};
-
-use super::disk::Simulated;
 
 /// The disks of one node.
 #[derive(Clone, Default)]

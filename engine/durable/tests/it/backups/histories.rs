@@ -3,8 +3,9 @@
 
 use quorate_durable::{Backup, Durability, Keeper, RestoreError, backup, backup_since, restore_on};
 use quorate_engine::{Database, DatabaseParams, Index};
+use quorate_kit::Random;
 
-use crate::support::{Chance, Machine, dictionary, insert, numbers};
+use crate::support::{Machine, dictionary, insert, numbers};
 
 /// The number that each transaction of a database inserted, in order.
 type History = Vec<u64>;
@@ -46,7 +47,7 @@ impl Running {
 impl World {
     /// A few databases and their backups. Each database but the first was restored from a backup of
     /// another.
-    fn new(chance: &mut Chance) -> World {
+    fn new(chance: &mut Random) -> World {
         let mut world = World::default();
         world.running.push(Running::new(Machine::default(), History::new()));
         for _ in 0..25 {
@@ -76,7 +77,7 @@ impl World {
         running.opened = Some(running.machine.open(&durability()).unwrap());
     }
 
-    fn save(&mut self, which: usize, chance: &mut Chance) {
+    fn save(&mut self, which: usize, chance: &mut Random) {
         let Running { opened, history, begins, .. } = &self.running[which];
         let (db, keeper) = opened.as_ref().unwrap();
         let mut bytes = Vec::new();
@@ -91,7 +92,7 @@ impl World {
         self.saved.push(Saved { bytes, since, history: history.clone() });
     }
 
-    fn branch(&mut self, chance: &mut Chance) {
+    fn branch(&mut self, chance: &mut Random) {
         let full: Vec<&Saved> = self.saved.iter().filter(|saved| saved.since.is_none()).collect();
         if full.is_empty() {
             return;
@@ -128,7 +129,7 @@ fn expected(chain: &[&Saved], up_to: Option<usize>) -> Result<History, usize> {
 }
 
 /// A full backup and increments without a gap, and sometimes a log index to stop at.
-fn chain<'w>(world: &'w World, chance: &mut Chance) -> Option<(Vec<&'w Saved>, Option<usize>)> {
+fn chain<'w>(world: &'w World, chance: &mut Random) -> Option<(Vec<&'w Saved>, Option<usize>)> {
     let mut pick = |fits: &dyn Fn(&&Saved) -> bool| {
         let all: Vec<&Saved> = world.saved.iter().filter(fits).collect();
         (!all.is_empty()).then(|| all[chance.below(all.len() as u64) as usize])
@@ -151,7 +152,7 @@ fn chain<'w>(world: &'w World, chance: &mut Chance) -> Option<(Vec<&'w Saved>, O
 fn a_restore_is_of_one_history_or_refused() {
     let (mut restored, mut refused) = (0, 0);
     for seed in 0..60 {
-        let mut chance = Chance(seed);
+        let mut chance = Random::for_disk(seed);
         let world = World::new(&mut chance);
         for attempt in 0..40 {
             let Some((chain, up_to)) = chain(&world, &mut chance) else { break };

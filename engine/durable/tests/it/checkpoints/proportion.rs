@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::support::{Simulated, dictionary, insert_sized};
+use crate::support::{dictionary, insert_sized};
 use quorate_durable::{Durability, Keeper, Schedule, backup, backup_since, doctor, open};
 use quorate_engine::{Database, DatabaseParams, Index, Isolation};
+use quorate_kit::disk::Simulated;
 use quorate_log::{Log, Params};
 use quorate_schema::Value;
 

@@ -1,14 +1,12 @@
 //! A small database on three simulated disks.
 #![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
 
-#[path = "../../../../log/tests/support/disk.rs"]
-mod disk;
-
-pub use disk::{Chance, Passing, Simulated, Trouble};
 use std::sync::Arc;
 
 use quorate_durable::{Disks, Durability, DurableError, Keeper, open_on};
 use quorate_engine::{Access, Database, DatabaseParams, Isolation};
+use quorate_kit::Random;
+use quorate_kit::disk::Simulated;
 use quorate_schema::{Dictionary, Value};
 
 pub const DDL: &str = "declare database d;
@@ -46,7 +44,7 @@ impl Machine {
         Machine(self.0.clone().map(|disk| disk.copy()))
     }
 
-    pub fn lose_power(&self, chance: &mut Chance) {
+    pub fn lose_power(&self, chance: &mut Random) {
         self.0.iter().for_each(|disk| disk.lose_power(chance));
     }
 }

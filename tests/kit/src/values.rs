@@ -1,34 +1,29 @@
-//! Code that several tests share: values of every type, and a small random generator whose runs
-//! repeat exactly.
+//! Strategies for property tests: records and values of every type.
 
-#![allow(dead_code, clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, reason = "only tests use it")]
 
 use proptest::prelude::*;
 use quorate_schema::{ClassDef, Dictionary, FieldDef, Reference, Type, Value};
 
-/// A dictionary with one of everything.
-pub(crate) fn airports() -> Dictionary {
-    Dictionary::parse(include_str!("../../golden/airports.ddl")).unwrap()
-}
-
 /// Values equal to the last bit, not-a-number counting as one value.
-pub(crate) fn same(a: &[Value], b: &[Value]) -> bool {
+pub fn same(a: &[Value], b: &[Value]) -> bool {
     format!("{a:?}") == format!("{b:?}")
 }
 
 /// Values for each field of a class, its autoid null.
-pub(crate) fn record(dictionary: &Dictionary, class: &ClassDef) -> BoxedStrategy<Vec<Value>> {
+pub fn record(dictionary: &Dictionary, class: &ClassDef) -> BoxedStrategy<Vec<Value>> {
     let fields: Vec<_> = class.fields.iter().map(|field| field_value(dictionary, field)).collect();
     fields.boxed()
 }
 
-pub(crate) fn field_value(dictionary: &Dictionary, field: &FieldDef) -> BoxedStrategy<Value> {
+/// Values of a field, null among them if the field accepts it.
+pub fn field_value(dictionary: &Dictionary, field: &FieldDef) -> BoxedStrategy<Value> {
     let some = value(dictionary, &field.ty);
     if field.accepts_null() { prop_oneof![1 => Just(Value::Null), 3 => some].boxed() } else { some }
 }
 
 /// Values of a type, the awkward ones among them.
-pub(crate) fn value(dictionary: &Dictionary, ty: &Type) -> BoxedStrategy<Value> {
+pub fn value(dictionary: &Dictionary, ty: &Type) -> BoxedStrategy<Value> {
     match ty {
         Type::Boolean => any::<bool>().prop_map(Value::Boolean).boxed(),
         Type::Signed(bytes) => {
@@ -94,7 +89,7 @@ pub(crate) fn value(dictionary: &Dictionary, ty: &Type) -> BoxedStrategy<Value> 
 }
 
 /// Texts that often share prefixes, with NUL, non-ASCII and astral characters.
-pub(crate) fn text() -> BoxedStrategy<String> {
+pub fn text() -> BoxedStrategy<String> {
     let char = prop::sample::select(vec!['a', 'b', '\0', '\u{1}', '\u{ff}', 'é', '\u{10ffff}']);
     prop::collection::vec(char, 0..6).prop_map(|chars| chars.into_iter().collect()).boxed()
 }
@@ -108,46 +103,4 @@ fn cut(mut text: String, limit: usize) -> String {
         text.pop();
     }
     text
-}
-
-/// Marsaglia's xorshift64: fuzzing that finds the same each time.
-pub(crate) struct Random(u64);
-
-impl Random {
-    pub(crate) fn new(seed: u64) -> Self {
-        Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
-    }
-
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0
-    }
-
-    pub(crate) fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit.max(1) as u64) as usize
-    }
-
-    /// Damages bytes in one of the ways that files and networks do, or attackers would.
-    pub(crate) fn damage(&mut self, bytes: &mut Vec<u8>) {
-        for _ in 0..=self.below(3) {
-            let at = self.below(bytes.len());
-            match self.below(6) {
-                _ if bytes.is_empty() => bytes.push(self.next() as u8),
-                0 => bytes[at] ^= 1 << self.below(8),
-                1 => bytes[at] = [0, 1, 0x7F, 0x80, 0xFF][self.below(5)],
-                2 => bytes.truncate(at),
-                3 => bytes.insert(at, self.next() as u8),
-                4 => {
-                    bytes.remove(at);
-                }
-                _ => {
-                    let end = (at + 4).min(bytes.len());
-                    let word = (self.next() as u32 >> self.below(32)).to_le_bytes();
-                    bytes[at..end].copy_from_slice(&word[..end - at]);
-                }
-            }
-        }
-    }
 }

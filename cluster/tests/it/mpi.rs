@@ -1,9 +1,10 @@
 //! A cluster over MPI: each of three processes is a node. To be run by `cargo xtask mpi`.
+//!
+//! This is a program of its own, no module of `main.rs`. It stands here to share `support`.
 
 #![allow(clippy::unwrap_used)]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it has no harness that would")]
 
-#[path = "../it/support/mod.rs"]
 mod support;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,7 +1,5 @@
-//! A disk in memory that loses unsynced data, tears writes and fails. Tests of higher crates
-//! include this file too.
-#![allow(dead_code, unreachable_pub, reason = "each test uses some of it")]
-#![allow(clippy::unwrap_used)]
+//! A disk in memory that loses unsynced data, tears writes and fails.
+#![allow(clippy::unwrap_used, reason = "only tests use it")]
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,14 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_log::{Disk, File};
 
-/// Numbers from a seed.
-#[derive(Debug)]
-pub struct Chance(pub u64);
+use crate::Random;
 
-impl Chance {
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963);
-        (self.0 >> 33) % limit
+impl Random {
+    /// The sequence that the tests of disks were recorded with.
+    pub fn for_disk(seed: u64) -> Self {
+        Self::congruential(seed, 1_442_695_040_888_963)
     }
 }
 
@@ -62,7 +58,7 @@ pub struct Trouble {
     /// The number of operations that then fail.
     pub lasts: u64,
     /// How much the operations that fail do all the same.
-    pub chance: Chance,
+    pub chance: Random,
 }
 
 /// Temporary errors of a system.
@@ -174,10 +170,12 @@ impl Simulated {
         self.machine().fails_sync = true;
     }
 
+    /// The disk has room for this many files; `None` for any number.
     pub fn limit_files(&self, files: Option<usize>) {
         self.machine().files_max = files;
     }
 
+    /// Sets the free space that the disk reports.
     pub fn report_free_bytes(&self, bytes: u64) {
         self.machine().free_bytes = Some(bytes);
     }
@@ -200,7 +198,7 @@ impl Simulated {
     }
 
     /// Cuts the power: a random subset of the unsynced sectors survives.
-    pub fn lose_power(&self, chance: &mut Chance) {
+    pub fn lose_power(&self, chance: &mut Random) {
         let mut machine = self.machine();
         (machine.left, machine.trouble) = (None, None);
         let kept_of_ten = chance.below(11);
@@ -271,7 +269,7 @@ impl Simulated {
     }
 
     /// Writes a block of a file to another place, overwriting the block there.
-    pub fn misdirect(&self, chance: &mut Chance) -> String {
+    pub fn misdirect(&self, chance: &mut Random) -> String {
         const BLOCK: usize = 4096;
         let mut machine = self.machine();
         let names: Vec<String> = machine.files.keys().cloned().collect();
@@ -287,7 +285,7 @@ impl Simulated {
     }
 
     /// Changes a byte of a file, or some blocks; returns a description.
-    pub fn damage(&self, chance: &mut Chance) -> String {
+    pub fn damage(&self, chance: &mut Random) -> String {
         let mut machine = self.machine();
         let mut files: Vec<_> = machine.files.iter_mut().collect();
         files.retain(|(_, content)| !content.on_disk.is_empty());
@@ -301,7 +299,7 @@ impl Simulated {
 
     /// Damages the newest batch of a log in one of [`END_DAMAGES`] ways; returns a description, or
     /// `None` if there is no batch. All writes count as synced afterwards.
-    pub fn damage_end(&self, way: u64, chance: &mut Chance) -> Option<String> {
+    pub fn damage_end(&self, way: u64, chance: &mut Random) -> Option<String> {
         let mut what = None;
         self.edit(|files| {
             let Some((name, at, used)) = newest_batch(files) else { return };
@@ -324,7 +322,7 @@ impl Simulated {
     }
 
     /// Cuts a file short.
-    pub fn truncate_any(&self, chance: &mut Chance) -> String {
+    pub fn truncate_any(&self, chance: &mut Random) -> String {
         let mut machine = self.machine();
         let number = chance.below(machine.files.len() as u64) as usize;
         let (name, content) = machine.files.iter_mut().nth(number).unwrap();
@@ -333,7 +331,8 @@ impl Simulated {
         format!("{name} cut to {bytes} bytes")
     }
 
-    pub fn remove_any(&self, chance: &mut Chance) -> String {
+    /// Removes a file, and returns its name.
+    pub fn remove_any(&self, chance: &mut Random) -> String {
         let mut machine = self.machine();
         let number = chance.below(machine.files.len() as u64) as usize;
         let name = machine.files.keys().nth(number).unwrap().clone();
@@ -465,9 +464,9 @@ impl File for Handle {
         if machine.files[&self.1].unsynced.is_empty() {
             return machine.avoid_trouble();
         }
-        let mut trouble = machine
-            .trouble()
-            .map(|trouble| (trouble.error.error(), Chance(trouble.chance.below(1 << 30))));
+        let mut trouble = machine.trouble().map(|trouble| {
+            (trouble.error.error(), Random::for_disk(trouble.chance.below(1 << 30)))
+        });
         let content = machine.files.get_mut(&self.1).unwrap();
         if fails {
             content.forgotten.append(&mut content.unsynced);

@@ -1,14 +1,24 @@
-//! The help of a command describes its JSON: users of an installed command have no other page.
+//! Runs the command `quorate`, and compares its JSON with its help.
+
+#![allow(dead_code, reason = "each test uses some of it")]
 
 use std::process::Command;
 
+use quorate_kit::command::{Ended, finish, isolated};
 use serde_json::Value;
 
-/// Fails if `quorate ... --help` does not name a field of this answer of the command.
+pub(crate) fn quorate(arguments: &[&str]) -> Command {
+    isolated(env!("CARGO_BIN_EXE_quorate"), arguments)
+}
+
+pub(crate) fn run(arguments: &[&str]) -> Ended {
+    finish(&mut quorate(arguments))
+}
+
+/// Fails if `quorate ... --help` does not name a field of this answer of the command. Users of
+/// an installed command have no other page.
 pub(crate) fn assert_described(command: &[&str], answer: &Value) {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let help = program.args(command).arg("--help").output().expect("the command runs").stdout;
-    let help = String::from_utf8(help).expect("it is text");
+    let (_, help, _) = run(&[command, &["--help"]].concat());
     let words: Vec<&str> = help.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     for field in fields(answer) {
         assert!(words.contains(&field), "{field} is not in the help of {command:?}:\n{help}");
