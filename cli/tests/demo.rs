@@ -3,9 +3,8 @@
 
 mod support;
 
-use std::io::Read as _;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -126,17 +125,20 @@ fn version_and_help_go_to_standard_output() {
 
 #[cfg(target_os = "linux")]
 mod endings {
+    use quorate_kit::process::{Process, Signal};
+
     use super::*;
 
     /// A running demo, killed if the test fails, and its node processes.
     struct Running {
-        demo: Child,
+        demo: Process,
         nodes: Vec<u32>,
     }
 
     impl Running {
         fn start() -> Self {
-            let demo = quorate(&["demo", "--seconds", "30", "--json"]).spawn().expect("runs");
+            let demo =
+                Process::start(&mut quorate(&["demo", "--seconds", "30", "--json"])).expect("runs");
             let mut running = Self { demo, nodes: Vec::new() };
             let all = || Some(children(running.demo.id())).filter(|nodes| nodes.len() >= 3);
             running.nodes = poll(LIMIT, all).expect("the nodes start");
@@ -145,23 +147,14 @@ mod endings {
         }
 
         fn wait(&mut self) -> ExitStatus {
-            poll(LIMIT, || self.demo.try_wait().expect("a child can be waited for"))
+            poll(LIMIT, || self.demo.exit_status().expect("a child can be waited for"))
                 .expect("the demo ends")
         }
 
         /// The summary that the demo printed, once it has ended.
         fn summary(&mut self) -> Value {
-            let mut stdout = String::new();
-            let pipe = self.demo.stdout.as_mut().expect("piped");
-            pipe.read_to_string(&mut stdout).expect("text");
+            let stdout: String = std::iter::from_fn(|| self.demo.answer(LIMIT).ok()).collect();
             serde_json::from_str(&stdout).expect("JSON to the end")
-        }
-    }
-
-    impl Drop for Running {
-        fn drop(&mut self) {
-            let _ = self.demo.kill();
-            let _ = self.demo.wait();
         }
     }
 
@@ -221,7 +214,7 @@ mod endings {
     #[test]
     fn nodes_do_not_outlive_a_demo_that_was_killed() {
         let mut running = Running::start();
-        running.demo.kill().expect("it runs");
+        running.demo.signal(Signal::SIGKILL).expect("it runs");
         running.wait();
         assert_all_end(&running.nodes);
     }

@@ -1,10 +1,8 @@
 //! `quorate lock` and `quorate elect` as real processes, with a server in this process.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::process::{Command, Stdio};
 use std::thread;
 
 use nix::sys::signal::{Signal, kill, killpg};
@@ -17,7 +15,8 @@ use quorate_coordination::{
 };
 use quorate_kit::certificates::Certificate;
 use quorate_kit::command::{Ended, ended, finish};
-use quorate_kit::until;
+use quorate_kit::process::Process;
+use quorate_kit::{poll, until};
 
 use super::{PATIENCE, quorate};
 
@@ -67,18 +66,14 @@ impl Site {
     }
 
     fn start(&self, words: &str, script: &str) -> Running {
-        let mut command = self.command(words, script);
-        let mut child = command.stdin(Stdio::piped()).stderr(Stdio::inherit()).spawn().unwrap();
-        let (output, (sender, lines)) = (child.stdout.take().unwrap(), mpsc::channel());
-        thread::spawn(move || BufReader::new(output).lines().try_for_each(|it| sender.send(it)));
-        Running { child, lines }
+        Running(Process::start(self.command(words, script).stderr(Stdio::inherit())).unwrap())
     }
 
     /// Starts a holder, again if a busy machine made it miss a short lease.
     fn hold(&self, words: &str, script: &str) -> (Running, i64, [Pid; 3]) {
         let attempt = |_| {
             let running = self.start(words, script);
-            let line = running.lines.recv_timeout(PATIENCE).ok()?.unwrap();
+            let line = running.0.answer(PATIENCE).ok()?;
             let numbers = Vec::from_iter(line.split(' ').map(|it| it.parse::<i64>().unwrap()));
             Some((running, numbers[0], [1, 2, 3].map(|at| Pid::from_raw(numbers[at] as i32))))
         };
@@ -90,29 +85,19 @@ impl Site {
     }
 }
 
-struct Running {
-    child: Child,
-    lines: Receiver<std::io::Result<String>>,
-}
+struct Running(Process);
 
 impl Running {
     fn id(&self) -> Pid {
-        Pid::from_raw(self.child.id() as i32)
+        Pid::from_raw(self.0.id() as i32)
     }
 
     fn line(&self) -> String {
-        self.lines.recv_timeout(PATIENCE).unwrap().unwrap()
+        self.0.answer(PATIENCE).unwrap()
     }
 
     fn status(&mut self) -> Option<i32> {
-        until(|| self.child.try_wait().unwrap().is_some());
-        self.child.wait().unwrap().code()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill().and_then(|()| self.child.wait());
+        poll(PATIENCE, || self.0.exit_status().unwrap()).expect("the command ends").code()
     }
 }
 
@@ -130,7 +115,8 @@ fn the_command_gets_its_fence_and_its_streams_and_gives_its_status() {
     let holder = Lock::new(&site.session, "/jobs/backup").contenders().unwrap().remove(0);
     assert_eq!(line, format!("/jobs/backup {} {}", holder.fence.path, holder.fence.token));
     assert_eq!(holder.identifier, "ann");
-    running.child.stdin.take().unwrap().write_all(b"7\n").unwrap();
+    running.0.send(7).unwrap();
+    running.0.close_input();
     assert_eq!((running.status(), site.contenders("/jobs/backup")), (Some(7), 0));
     for (words, script, status) in [
         ("lock /a", "kill -KILL $$", 137),
@@ -270,7 +256,7 @@ fn elect_prints_and_follows_the_leader() {
     let line = format!("{} a\\nb", leader.line());
     assert_eq!(follower.line(), line);
     assert_eq!(site.run("elect boss --leader", "").1, format!("{line}\n"));
-    drop(leader.child.stdin.take());
+    leader.0.close_input();
     assert_eq!(follower.line(), "");
 }
 

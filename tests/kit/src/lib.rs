@@ -10,6 +10,7 @@
 //! | [`free_ports`], [`free_addresses`] | places for nodes on loopback | |
 //! | [`Relay`] | a TCP link that can be cut, frozen or filtered | |
 //! | [`command`] | runs a program to its end | |
+//! | [`process`] | drives a running program line by line, and kills it at the end | |
 //! | [`mount`] | a second disk, for root | |
 //! | [`skip()`] | reports a test that cannot run on this machine | |
 //! | `cluster` | nodes in the test's process, which can be killed and reopened | `cluster` |
@@ -38,6 +39,7 @@ pub mod doubles;
 mod log;
 pub mod mount;
 mod ports;
+pub mod process;
 pub mod random;
 mod relay;
 mod skip;
