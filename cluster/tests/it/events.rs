@@ -1,6 +1,6 @@
 //! The events that operators' changes cause in the notify callback: replicas in one thread.
 
-use crate::support::mini::{Mini, settings};
+use crate::support::mini::{Mini, set_rank, settings};
 use quorate_cluster::replica::PeerMessage;
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest, ClusterEvent};
 use quorate_consensus::{Identity, NodeId};
@@ -33,10 +33,6 @@ fn roster(node: u32, rank: Option<u32>) -> ClusterEvent {
 
 fn rank(node: u32, rank: u32) -> ClusterEvent {
     ClusterEvent::RankChanged { node: NodeId(node), rank }
-}
-
-fn set_rank(node: u32, rank: u32) -> AdminRequest {
-    AdminRequest::SetRank { node: NodeId(node), rank }
 }
 
 #[test]

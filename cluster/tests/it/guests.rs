@@ -17,7 +17,7 @@ use quorate_engine::{
 };
 use quorate_schema::Value;
 
-use crate::support::{Cluster, PATIENCE, add, amount, eventually, text, try_add};
+use crate::support::{Cluster, PATIENCE, add, amount, eventually, put_picture, text, try_add};
 
 /// The options of a guest on a busy machine.
 fn patient() -> GuestOptions {
@@ -33,12 +33,6 @@ fn expect_equal(guest: &Database, node: &Database) {
     let state = |db: &Database| (db.visible_index(), db.state_hash());
     eventually("the guest holds what the node does", || state(guest) == state(node));
     guest.check().unwrap();
-}
-
-fn put_picture(db: &Database, number: u32, bytes: usize) {
-    let fields =
-        [("number", Value::Unsigned(number.into())), ("bytes", Value::Bytes(vec![7; bytes]))];
-    db.transact(Isolation::Snapshot, |tx| tx.insert_values("Picture", &fields)).unwrap();
 }
 
 #[test]

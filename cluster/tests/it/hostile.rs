@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Cluster, eventually, works};
+use crate::support::{Cluster, add_everywhere, eventually};
 use quorate_cluster::replica::{Channel, PeerMessage};
 use quorate_cluster::wire::{
     AdminHello, AdminWelcome, Card, FrameWriter, HEADER_BYTES, Hello, Incoming, Kind, Stamp,
@@ -159,7 +159,7 @@ fn random_bytes_and_absurd_lengths_close_their_connection_only() {
         stranger.send(&case);
         assert_eq!(stranger.answer(), Answer::Closed, "{:?}", &case[..HEADER_BYTES]);
     }
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -187,7 +187,7 @@ fn strangers_are_refused_by_reason() {
     assert_eq!(refusal(lost), RejectReason::WrongNode { node: NodeId(0) });
     let newer = Hello { version_min: VERSION + 1, version_max: VERSION + 9, ..hello(card()) };
     assert!(matches!(refusal(newer), RejectReason::VersionUnsupported { max: VERSION, .. }));
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -249,7 +249,7 @@ fn a_welcomed_peer_that_misbehaves_loses_its_link_only() {
         }
         eventually("the link is down", || !connected());
     }
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -259,11 +259,11 @@ fn silence_before_the_handshake_is_ended_and_crowds_keep_no_node_out() {
     let mut silent: Vec<Stranger> = (0..200).map(|_| Stranger::connect(&cluster)).collect();
     // The real node 2 comes in between strangers that say nothing.
     cluster.open_all(&[2]);
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     for stranger in &mut silent {
         assert_eq!(stranger.answer(), Answer::Closed);
     }
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -318,12 +318,12 @@ fn a_node_joins_and_all_commit_while_strangers_flood_a_port() {
             eventually("the flood goes on", || count.load(Ordering::Relaxed) > before + 300);
         };
         goes_on();
-        works(&cluster);
+        add_everywhere(&cluster, "works");
         cluster.open_all(&[2]);
         goes_on();
-        works(&cluster);
+        add_everywhere(&cluster, "works");
     });
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -342,7 +342,7 @@ fn part_of_a_link_is_no_link_and_does_not_keep_the_node_out() {
     for stranger in &mut strangers {
         assert_eq!(stranger.answer(), Answer::Closed);
     }
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -425,7 +425,7 @@ fn an_operators_program_that_misbehaves_loses_its_connection_only() {
     stranger.send(&joined(frame, Kind::AdminHello, Stamp::default()));
     let refused = RejectReason::VersionUnsupported { min: VERSION, max: VERSION };
     assert_eq!(stranger.answer(), Answer::Reject(refused));
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -440,7 +440,7 @@ fn bytes_of_an_old_admin_connection_mean_nothing_on_a_new_one() {
     assert_ne!(epoch, other);
     new.send(&recorded);
     assert_eq!(new.frame(), None);
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -466,7 +466,7 @@ fn an_operator_that_asks_faster_than_it_listens_is_read_no_further() {
         assert!(sent < 256 << 20, "the node reads on for ever");
     };
     assert!(matches!(blocked, ErrorKind::WouldBlock | ErrorKind::ConnectionReset), "{blocked}");
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     let (mut modest, epoch) = operator(&cluster);
     modest.send(&ask(&AdminRequest::Status, epoch));
     assert_eq!(modest.frame().unwrap().0, Kind::AdminAnswer);
@@ -510,6 +510,6 @@ fn replayed_bytes_of_a_link_change_nothing_while_it_lives_or_after() {
     eventually("the link is down", || !connected());
     replay(10);
     assert!(!connected());
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::support::mini::Mini;
 use crate::support::{
     Cluster, Node, Relay, add, amount, counters, eventually, free_addresses, open, open_all,
-    params, side_by_side, stop,
+    params, put_picture, side_by_side, stop,
 };
 use quorate_cluster::replica::ReplicaSettings;
 use quorate_cluster::{ClusterParams, Database, OpenError, Options};
@@ -99,12 +99,8 @@ fn conn_pool_factor_is_how_many_commits_are_under_way_before_others_wait() {
 }
 
 /// Inserts `count` pictures of `bytes` bytes each.
-fn paint(db: &Database, count: u64, bytes: usize) {
-    for number in 0..count {
-        let fields = [("number", Value::Unsigned(number)), ("bytes", Value::Bytes(vec![7; bytes]))];
-        db.transact(Isolation::Snapshot, |tx| tx.insert_values("Picture", &fields).map(|_| ()))
-            .unwrap();
-    }
+fn paint(db: &Database, count: u32, bytes: usize) {
+    (0..count).for_each(|number| put_picture(db, number, bytes));
 }
 
 #[test]

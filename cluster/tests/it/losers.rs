@@ -9,14 +9,8 @@ use quorate_consensus::{Message, MessageBody};
 use quorate_engine::{Access, CommitError, CommitOptions, Isolation, TransactionId};
 use quorate_schema::Value;
 
-use crate::support::mini::Mini;
+use crate::support::mini::{Mini, has_entries};
 use crate::support::{Cluster, add, amount, dictionary, eventually, text};
-
-/// Entries of the log; heartbeats have none.
-fn is_entries(message: &PeerMessage) -> bool {
-    let PeerMessage::Core(Message { body, .. }) = message else { return false };
-    matches!(body, MessageBody::Append { entries, .. } if !entries.is_empty())
-}
 
 /// True if it was told that it lost. Panics if its next transaction would not see why.
 fn has_lost(mini: &Mini, node: usize, id: TransactionId, winner: &str) -> bool {
@@ -35,7 +29,7 @@ fn a_conflict_is_told_where_the_winner_shows() {
         let name = format!("of node {node}");
         let late = mini.prepare(node, &name);
         let id = late.id;
-        mini.hold(|_, _, message| is_entries(message));
+        mini.hold(|_, _, message| has_entries(message));
         let winner = mini.submit(leader, &name);
         mini.settle();
         mini.step(node, Input::Submit((&late).into(), CommitOptions::default()));
@@ -67,7 +61,7 @@ fn no_loser_waits_for_a_winner_that_is_lost_with_its_leader() {
     let node = (leader + 1) % 3;
     let late = mini.prepare(node, "a");
     let id = late.id;
-    mini.hold(|_, _, message| is_entries(message));
+    mini.hold(|_, _, message| has_entries(message));
     let winner = mini.submit(leader, "a");
     mini.settle();
     mini.step(node, Input::Submit((&late).into(), CommitOptions::default()));
@@ -92,7 +86,7 @@ fn a_node_without_quorum_and_one_that_ends_tell_at_once() {
         let leader = mini.leader().unwrap();
         let late = mini.prepare(leader, "a");
         let id = late.id;
-        mini.hold(|_, _, message| is_entries(message));
+        mini.hold(|_, _, message| has_entries(message));
         mini.submit(leader, "a");
         mini.step(leader, Input::Submit((&late).into(), CommitOptions::default()));
         mini.settle();

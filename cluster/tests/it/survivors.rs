@@ -4,20 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::support::{Cluster, add, amount, eventually, open, params, try_add};
+use crate::support::{Cluster, add, add_everywhere, amount, eventually, open, params, try_add};
 use quorate_cluster::{Canceller, ClusterError, ClusterParams, Phase};
 use quorate_engine::{CommitError, Error};
 use quorate_kit::Log;
 
 fn impatient(params: ClusterParams) -> ClusterParams {
     params.with_commit_limit(1_000).with_stop(1_500, 500)
-}
-
-/// Adds on every live node; all must get through.
-fn add_everywhere(cluster: &Cluster, name: &str) {
-    for node in cluster.live() {
-        add(&mut node.db.connect().unwrap(), name, 1).unwrap();
-    }
 }
 
 /// Every live node refuses to commit, and loses nothing by it.

@@ -148,9 +148,7 @@ fn three_nodes_form_commit_and_take_one_back() {
         })
         .unwrap();
     }
-    let Node { db, listener, .. } = nodes.pop().unwrap();
-    drop(db);
-    assert_eq!(listener.join(), Err(ClusterError::Ended));
+    assert_eq!(nodes.pop().unwrap().end(), Err(ClusterError::Ended));
     add(&mut nodes[0].db.connect().unwrap(), "shared", 1).unwrap();
     // It gets the state over TLS too.
     nodes.push(crate::support::open(params(&addresses, 2).with_tls(ca.node(2))).unwrap());

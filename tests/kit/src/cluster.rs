@@ -131,7 +131,8 @@ impl Node {
         assert!(self.end().is_err(), "the node was stopped in order before");
     }
 
-    fn end(self) -> Result<(), ClusterError> {
+    /// [`Node::kill`] for a node that may have ended before. Returns its listener's result.
+    pub fn end(self) -> Result<(), ClusterError> {
         drop(self.db);
         self.listener.join()
     }

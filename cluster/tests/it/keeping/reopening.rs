@@ -90,7 +90,7 @@ fn a_node_writes_one_checkpoint_of_a_load_when_it_ends() {
         if detaches {
             node.db.connect().unwrap().detach().unwrap();
         }
-        node.kill();
+        let _ = node.end();
         let length = |name: &str| -> u64 {
             let files = std::fs::read_dir(folder.path().join(name)).unwrap();
             files.map(|file| file.unwrap().metadata().unwrap().len()).sum()

@@ -9,9 +9,11 @@ pub mod scenarios;
 pub mod site;
 
 use quorate_cluster::{Counters, Database, Options};
+use quorate_engine::Isolation;
 pub use quorate_kit::cluster::{Cluster, Node, Tweak, node_list, params, stop};
 pub use quorate_kit::counters::{DDL, add, amount, dictionary, open, text, try_add};
 pub use quorate_kit::{PATIENCE, Relay, eventually, free_addresses, side_by_side};
+use quorate_schema::Value;
 
 /// Opens these nodes side by side, each with the options for its id.
 pub fn open_all<O: Into<Options>>(
@@ -35,11 +37,18 @@ pub fn counters(db: &Database) -> Counters {
     db.cluster_status().unwrap().counters
 }
 
-/// Checks that every live node commits.
-pub fn works(cluster: &Cluster) {
+/// Adds 1 to a counter on every live node, and so checks that all commit.
+pub fn add_everywhere(cluster: &Cluster, name: &str) {
     for node in cluster.live() {
-        add(&mut node.db.connect().unwrap(), "works", 1).unwrap();
+        add(&mut node.db.connect().unwrap(), name, 1).unwrap();
     }
+}
+
+/// Inserts a picture of this size.
+pub fn put_picture(db: &Database, number: u32, bytes: usize) {
+    let fields =
+        [("number", Value::Unsigned(number.into())), ("bytes", Value::Bytes(vec![7; bytes]))];
+    db.transact(Isolation::Snapshot, |tx| tx.insert_values("Picture", &fields)).unwrap();
 }
 
 /// Adds 1 to the counter `shared` on this node, `times` times.

@@ -249,8 +249,7 @@ pub fn a_node_without_state_is_taken_in_again(site: &Site<'_>) {
         add(&mut node.db.connect().unwrap(), "before", 1).unwrap();
         site.settle(&node.db);
         if site.id == round {
-            drop(node.db);
-            assert_eq!(node.listener.join(), Err(ClusterError::Ended));
+            assert_eq!(node.end(), Err(ClusterError::Ended));
             node = site.open([1, 1, 1]);
             assert!(node.db.cluster_status().unwrap().counters.images_installed >= 1);
         } else {

@@ -18,11 +18,12 @@ use quorate_cluster::{
     NodeId, OpenError, ParamsError, RejectReason, TlsParams, user_secret,
 };
 use quorate_consensus::Identity;
+use quorate_kit::Log;
 use quorate_schema::bytes::{Reader, Writer};
 
-use crate::support::log::Log;
 use crate::support::{
-    Cluster, Node, PATIENCE, Tweak, add, eventually, free_addresses, open, params, stop,
+    Cluster, Node, PATIENCE, Tweak, add, add_everywhere, eventually, free_addresses, open,
+    open_all, params, stop,
 };
 
 const SECRET: &str = "3f8a0c1e5b7d9246";
@@ -51,16 +52,10 @@ fn knowing(secret: &str) -> Credentials {
     Credentials::default().with_secret(secret)
 }
 
-fn works(cluster: &Cluster) {
-    for node in cluster.live() {
-        add(&mut node.db.connect().unwrap(), "works", 1).unwrap();
-    }
-}
-
 #[test]
 fn only_a_program_with_the_secret_is_node_or_operator() {
     let mut cluster = Cluster::start_with(&[1, 1, 1], with_secret);
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     let addresses = cluster.addresses.clone();
     for addr in &addresses {
         assert!(matches!(ask(addr, &knowing(SECRET)), Ok(AdminAnswer::Status(_))));
@@ -82,7 +77,7 @@ fn only_a_program_with_the_secret_is_node_or_operator() {
     assert!(opened.contains("no secret in common"), "{opened}");
     assert!(log.text().contains("no secret in common"), "{}", log.text());
     cluster.open_all(&[2]);
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.settle();
     cluster.stop();
 }
@@ -176,13 +171,13 @@ fn a_stranger_learns_and_changes_nothing() {
         stranger.send(kind, &hello(2, offer));
         assert_eq!(stranger.hear(), None, "{kind:?}");
     }
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     let status = cluster.db(0).cluster_status().unwrap();
     assert!(status.epoch.counter == 0 && status.members.len() == 3, "{status:?}");
     assert!(status.members.iter().all(|member| member.connected && member.refusal.is_none()));
     cluster.kill(1);
     cluster.open_all(&[1]);
-    works(&cluster);
+    add_everywhere(&cluster, "works");
     cluster.stop();
 }
 
@@ -219,9 +214,7 @@ fn a_node_believes_only_answers_that_prove_the_secret() {
 fn restart(nodes: &mut [Option<Node>], addresses: &[String], tweak: Tweak) {
     let ranks = vec![1; addresses.len()];
     for id in 0..addresses.len() {
-        let Node { db, listener, .. } = nodes[id].take().unwrap();
-        drop(db);
-        let _ = listener.join();
+        nodes[id].take().unwrap().kill();
         let others = nodes.iter().flatten();
         others.for_each(|node| add(&mut node.db.connect().unwrap(), "works", 1).unwrap());
         nodes[id] = Some(open(tweak(params(addresses, &ranks, id as u32))).unwrap());
@@ -257,12 +250,7 @@ fn a_running_cluster_gets_a_secret_and_changes_it() {
 fn unix_sockets_and_tls_can_have_a_secret_too() {
     let folder = tempfile::tempdir().unwrap();
     let addresses = ["0", "1"].map(|name| format!("unix:{}", folder.path().join(name).display()));
-    let start = |id| {
-        let params = with_secret(params(&addresses, &[1, 1], id));
-        thread::spawn(move || open(params).unwrap())
-    };
-    let nodes: Vec<Node> =
-        [start(0), start(1)].into_iter().map(|node| node.join().unwrap()).collect();
+    let nodes = open_all([0, 1], |id| with_secret(params(&addresses, &[1, 1], id)));
     ask(&addresses[1], &knowing(SECRET)).unwrap();
     assert_eq!(refusal(&addresses[0], &Credentials::default()), RejectReason::NoSecret);
     stop(nodes);
@@ -320,6 +308,8 @@ fn a_users_own_cluster_is_open_to_that_user_alone() {
             .stdout(Stdio::null())
             .status();
         assert!(stranger.unwrap().success());
+    } else {
+        quorate_kit::skip("only root can start a stranger's process");
     }
     eventually("it works", || add(&mut second.db.connect().unwrap(), "works", 1).is_ok());
     stop(vec![first, second]);

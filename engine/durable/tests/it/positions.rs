@@ -1,6 +1,6 @@
 //! An older program never reads another field at a position that it knows, unless it asks for that.
 
-use crate::support::{DDL, Machine, insert, numbers};
+use crate::support::{DDL, Machine, insert, numbers, schema_file};
 use quorate_durable::{Durability, DurableError};
 use quorate_engine::{Access, Isolation};
 use quorate_schema::{FieldId, Value};
@@ -23,12 +23,6 @@ fn upgraded(older: &str, newer: &str) -> Machine {
     drop((db, keeper));
     drop(machine.open_as(newer, &Durability::sync("")).unwrap());
     machine
-}
-
-fn schema_file(machine: &Machine) -> Vec<u8> {
-    let mut text = Vec::new();
-    machine.0[0].edit(|files| text.clone_from(&files["schema"]));
-    text
 }
 
 #[test]

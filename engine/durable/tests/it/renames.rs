@@ -1,6 +1,6 @@
 //! Schema changes that rename or drop classes and fields, in a standalone database on disk.
 
-use crate::support::{DDL, Machine, insert, numbers};
+use crate::support::{DDL, Machine, filled, insert, numbers, schema_file};
 use quorate_durable::{Backup, Durability, Keeper, backup, backup_since, restore_on};
 use quorate_engine::{Access, Database, DatabaseParams, Index, Isolation};
 use quorate_kit::Random;
@@ -16,13 +16,6 @@ const DROPPED: &str = "declare database d;
 
 fn durability() -> Durability {
     Durability::sync("").checkpoint_bytes(30_000)
-}
-
-fn filled(count: u64) -> Machine {
-    let machine = Machine::default();
-    let (db, _keeper) = machine.open(&durability()).unwrap();
-    (0..count).for_each(|number| insert(&db, number).unwrap());
-    machine
 }
 
 /// The ids that the newer program finds, and the text of the last record.
@@ -49,15 +42,9 @@ fn ids(count: u64) -> Vec<Value> {
     (0..count).map(Value::Unsigned).collect()
 }
 
-fn schema_file(machine: &Machine) -> String {
-    let mut text = Vec::new();
-    machine.0[0].edit(|files| text.clone_from(&files["schema"]));
-    String::from_utf8(text).unwrap()
-}
-
 #[test]
 fn a_rename_changes_no_data_and_programs_take_turns() {
-    let machine = filled(50);
+    let machine = filled(&durability(), 50);
     let (before, mut next) = (schema_file(&machine), 50);
     for _ in 0..3 {
         let (db, keeper) = machine.open_as(RENAMED, &durability()).unwrap();
@@ -86,7 +73,7 @@ fn a_rename_changes_no_data_and_programs_take_turns() {
 
 #[test]
 fn a_field_is_dropped_once_and_its_name_is_free() {
-    let machine = filled(50);
+    let machine = filled(&durability(), 50);
     for life in 0..3 {
         let (db, _keeper) = machine.open_as(DROPPED, &durability()).unwrap();
         db.check().unwrap();
@@ -153,7 +140,7 @@ fn a_release_that_dropped_and_added_can_be_taken_back() {
 /// Lets the power go at each operation of each disk while a field is dropped.
 #[test]
 fn a_power_cut_drops_all_or_nothing() {
-    let machine = filled(60);
+    let machine = filled(&durability(), 60);
     let (mut before, mut after) = (0, 0);
     for which in 0..3 {
         let mut open = 0;
@@ -183,7 +170,7 @@ fn a_power_cut_drops_all_or_nothing() {
 
 #[test]
 fn backups_and_increments_go_on_behind_a_rename() {
-    let machine = filled(20);
+    let machine = filled(&durability(), 20);
     let (db, keeper) = machine.open(&durability()).unwrap();
     let (mut full, mut more) = (Vec::new(), Vec::new());
     let info = backup(&db, Some(&keeper), &mut full).unwrap();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{DDL, Machine, insert, insert_sized, numbers};
+use crate::support::{DDL, Machine, filled, insert, insert_sized, numbers};
 use quorate_durable::{Durability, DurableError};
 use quorate_engine::{
     Access, Database, EvolveError, Isolation, SchemaChangeError, dictionary_digest,
@@ -33,14 +33,6 @@ fn kinds(db: &Database) -> usize {
     let tx = con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap();
     let item = Value::Text("item".into());
     tx.scan("Item").unwrap().filter(|(_, record)| record.value("kind").unwrap() == item).count()
-}
-
-/// A machine with records in the log and in checkpoints.
-fn filled(durability: &Durability, count: u64) -> Machine {
-    let machine = Machine::default();
-    let (db, _keeper) = machine.open(durability).unwrap();
-    (0..count).for_each(|number| insert(&db, number).unwrap());
-    machine
 }
 
 #[test]

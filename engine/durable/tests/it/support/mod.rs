@@ -49,6 +49,20 @@ impl Machine {
     }
 }
 
+/// A machine with records in the log and in checkpoints.
+pub fn filled(durability: &Durability, count: u64) -> Machine {
+    let machine = Machine::default();
+    let (db, _keeper) = machine.open(durability).unwrap();
+    (0..count).for_each(|number| insert(&db, number).unwrap());
+    machine
+}
+
+pub fn schema_file(machine: &Machine) -> String {
+    let mut text = Vec::new();
+    machine.0[0].edit(|files| text.clone_from(&files["schema"]));
+    String::from_utf8(text).unwrap()
+}
+
 pub fn insert(db: &Database, number: u64) -> Result<(), quorate_engine::Error> {
     insert_sized(db, number, number as usize * 37 % 3000)
 }
