@@ -3,9 +3,8 @@
 
 use std::thread;
 
-use quorate_cluster::replica::{Input, PeerMessage};
+use quorate_cluster::replica::Input;
 use quorate_cluster::{Database, Durability, Options};
-use quorate_consensus::{Message, MessageBody};
 use quorate_engine::{Access, CommitError, CommitOptions, Isolation, TransactionId};
 use quorate_schema::Value;
 

@@ -36,3 +36,9 @@ fn a_skipped_test_adds_one_line_with_its_name() {
     let line = format!("{NAME}: there is no such tool\n");
     assert_eq!(fs::read_to_string(file).unwrap(), line.repeat(2));
 }
+
+#[test]
+fn the_manual_shows_the_example_that_runs() {
+    let (_, example) = include_str!("three_nodes.rs").split_once("\n\n").unwrap();
+    assert!(include_str!("../../../docs/testing.md").contains(example));
+}
