@@ -13,10 +13,10 @@ use quorate::{
     Access, CommitError, Connection, Database, Dictionary, Error, FreshError, Freshness, Handle,
     Isolation, Outcome, OutcomeError, Transaction, TransactionId, Value,
 };
+use quorate_kit::Random;
 
 use crate::history::{Answer, End, Promise, Step, Writer, now_ns};
 use crate::protocol::{Flaw, Load, Work};
-use crate::random::Random;
 use crate::trouble::{Result, Trouble};
 
 /// The initial balance of every account.

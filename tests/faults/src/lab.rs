@@ -438,8 +438,7 @@ mod tests {
     #[test]
     fn cut_nodes_do_not_hear_each_other_and_nothing_is_left_behind() {
         if let Some(why) = unavailable() {
-            eprintln!("skipped: {why}");
-            return;
+            return quorate_kit::skip(&why);
         }
         let mut lab = Lab::build(3).expect("builds");
         assert!(hears(&lab, 0, 1) && hears(&lab, 1, 2));
@@ -459,8 +458,7 @@ mod tests {
     #[test]
     fn namespaces_of_the_dead_are_deleted() {
         if let Some(why) = unavailable() {
-            eprintln!("skipped: {why}");
-            return;
+            return quorate_kit::skip(&why);
         }
         // Above the largest process id there can be.
         let name = format!("{PREFIX}-4294967295-0-hub");

@@ -24,7 +24,6 @@ pub mod nemesis;
 pub mod node;
 pub mod processes;
 pub mod protocol;
-pub mod random;
 pub mod relay;
 pub mod scenarios;
 pub mod sigpipe;

@@ -8,6 +8,7 @@ use clap::{Parser, Subcommand};
 use quorate_faults::protocol::Flaw;
 use quorate_faults::scenarios::{self, Run, Scenario};
 use quorate_faults::{Trouble, gaps, history, lab, node, relay};
+use quorate_kit::skip;
 
 /// Real node processes on networks of their own, under real faults. Needs root.
 #[derive(Parser)]
@@ -87,6 +88,7 @@ fn main() -> ExitCode {
     }
     if let Some(why) = lab::unavailable() {
         println!("SKIPPED, nothing was tested: {why}");
+        skip(&why);
         return ExitCode::SUCCESS;
     }
     let result = match command {
@@ -187,6 +189,7 @@ fn prove() -> bool {
 fn run_one(scenario: &Scenario, run: &Run) -> bool {
     if let Some(why) = scenario.unavailable() {
         println!("{:<13} SKIPPED: {why}", scenario.name);
+        skip(&format!("scenario {}: {why}", scenario.name));
         return true;
     }
     let begun = Instant::now();

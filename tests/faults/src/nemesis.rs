@@ -30,7 +30,7 @@ fn act(stage: &mut Stage) -> Result<()> {
         _ => stage.random.below(size as u64) as usize,
     };
     let others = stage.all_but(&[node]);
-    let other = stage.random.pick(&others);
+    let other = *stage.random.pick(&others);
     match stage.random.below(20) {
         0..3 if may_kill(stage, node) => {
             stage.note(format!("kill {node}"));

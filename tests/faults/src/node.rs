@@ -9,12 +9,11 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use nix::sys::prctl;
-use nix::sys::signal::Signal;
 use quorate::{
     AdminError, ClusterNodeParams, ClusterParams, Database, DatabaseParams, ListenerHandle, NodeId,
     Options,
 };
+use quorate_kit::process::end_with_parent;
 
 use crate::client::{self, Client, Control};
 use crate::history::{Writer, now_ns};
@@ -51,7 +50,7 @@ struct Node {
 /// Runs a node until its standard input closes or it cannot go on.
 pub fn run() -> ExitCode {
     crate::sigpipe::restore_default();
-    if let Err(error) = prctl::set_pdeathsig(Signal::SIGKILL) {
+    if let Err(error) = end_with_parent() {
         say(&Report::Failed { reason: format!("no signal at the conductor's end: {error}") });
         return ExitCode::FAILURE;
     }

@@ -7,30 +7,23 @@
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsRawFd as _, OwnedFd};
-use std::process::{Child, ExitCode, Stdio};
+use std::process::ExitCode;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::ifaddrs::getifaddrs;
-use nix::sys::prctl;
-use nix::sys::signal::Signal;
 use nix::sys::socket::{
     AddressFamily, LinkAddr, MsgFlags, SockFlag, SockProtocol, SockType, SockaddrLike as _, bind,
     recvfrom, send, socket,
 };
+use quorate_kit::process::{Process, end_with_parent};
 
 use crate::lab::Lab;
 use crate::trouble::{Result, Trouble};
 
 /// More than any frame here.
 const FRAME_MAX: usize = 1 << 16;
-
-/// A relay that runs until this is dropped.
-#[derive(Debug)]
-pub struct Relay {
-    child: Child,
-}
 
 /// Frames of one direction, each with the time it is due.
 #[derive(Default)]
@@ -39,34 +32,21 @@ struct Queue {
     arrived: Condvar,
 }
 
-impl Relay {
-    /// Starts a relay between two interfaces of the hub.
-    ///
-    /// # Errors
-    ///
-    /// If it cannot be started.
-    pub fn start(lab: &Lab, one: &str, other: &str, delay: Duration) -> Result<Self> {
-        let this = std::env::current_exe().map_err(Trouble::doing("finding this program"))?;
-        let mut program = lab.hub_command(&this);
-        program.args(["relay", one, other, &delay.as_micros().to_string()]);
-        let child = program.stdin(Stdio::null()).spawn();
-        Ok(Self { child: child.map_err(Trouble::doing("starting a relay"))? })
-    }
-}
-
-impl Drop for Relay {
-    fn drop(&mut self) {
-        // Both fail if it is gone already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Starts a relay between two interfaces of the hub. It runs until the result is dropped.
+///
+/// # Errors
+///
+/// If it cannot be started.
+pub fn start(lab: &Lab, one: &str, other: &str, delay: Duration) -> Result<Process> {
+    let this = std::env::current_exe().map_err(Trouble::doing("finding this program"))?;
+    let mut program = lab.hub_command(&this);
+    program.args(["relay", one, other, &delay.as_micros().to_string()]);
+    Process::start(&mut program).map_err(Trouble::doing("starting a relay"))
 }
 
 /// The relay's process: never returns unless something fails.
 pub fn run(one: &str, other: &str, delay: Duration) -> ExitCode {
-    let failed = prctl::set_pdeathsig(Signal::SIGKILL)
-        .map_err(Trouble::new)
-        .and_then(|()| relay(one, other, delay));
+    let failed = end_with_parent().map_err(Trouble::new).and_then(|()| relay(one, other, delay));
     match failed {
         Ok(()) => ExitCode::SUCCESS,
         Err(trouble) => {

@@ -6,12 +6,13 @@
 
 use std::time::Duration;
 
+use quorate_kit::Random;
+
 use crate::cluster::{self, Cluster, Options};
 use crate::history::now_ns;
 use crate::judge::{self, CutOff, Judge, Judged, Violation};
 use crate::nemesis;
 use crate::protocol::{Errand, Flaw, Load, Work};
-use crate::random::Random;
 use crate::trouble::{Result, Trouble};
 
 /// How long a fault is held at least.
@@ -214,7 +215,7 @@ impl Stage {
     fn roles(&mut self) -> Result<(usize, usize)> {
         let leader = self.cluster.await_leader()?;
         let followers = self.all_but(&[leader]);
-        Ok((leader, self.random.pick(&followers)))
+        Ok((leader, *self.random.pick(&followers)))
     }
 
     fn kill_and_restart(&mut self, node: usize) -> Result<()> {

@@ -2,19 +2,17 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use quorate_faults::lab;
+use quorate_kit::process::Process;
+use quorate_kit::{eventually, skip};
 
 /// Nodes run the same program.
 const CONDUCTOR: &str = env!("CARGO_BIN_EXE_quorate-faults");
 
-const PATIENCE: Duration = Duration::from_secs(60);
-
 /// Namespaces of a conductor.
-fn namespaces(conductor: &Child) -> Vec<String> {
+fn namespaces(conductor: &Process) -> Vec<String> {
     let prefix = format!("quorate-faults-{}-", conductor.id());
     let listed = fs::read_dir("/run/netns").map(Iterator::flatten).into_iter().flatten();
     let names = listed.filter_map(|entry| entry.file_name().into_string().ok());
@@ -35,28 +33,17 @@ fn processes(namespaces: &[String]) -> Vec<PathBuf> {
         .collect()
 }
 
-fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !done() {
-        assert!(Instant::now() < deadline, "waited too long: {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
 #[test]
 fn a_killed_conductor_takes_its_nodes_along_and_the_next_one_cleans_up() {
     if let Some(why) = lab::unavailable() {
-        eprintln!("skipped: {why}");
-        return;
+        return skip(&why);
     }
-    let mut conductor = Command::new(CONDUCTOR)
-        .args(["run", "stop", "--nodes", "3"])
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("starts");
+    let mut command = Command::new(CONDUCTOR);
+    let mut conductor =
+        Process::start(command.args(["run", "stop", "--nodes", "3"])).expect("starts");
     // Three nodes, the hub and a spare place: all nodes run on theirs.
     let mut nodes = Vec::new();
-    wait_until("nodes", || {
+    eventually("nodes", || {
         let there = namespaces(&conductor);
         nodes = processes(&there);
         there.len() == 5 && nodes.len() == 3
@@ -65,8 +52,7 @@ fn a_killed_conductor_takes_its_nodes_along_and_the_next_one_cleans_up() {
     let stopped = nodes[0].file_name().expect("a number").to_owned();
     assert!(Command::new("kill").arg("-STOP").arg(stopped).status().expect("runs").success());
     conductor.kill().expect("is running");
-    conductor.wait().expect("was killed");
-    wait_until("the end of the nodes", || nodes.iter().all(|process| !process.exists()));
+    eventually("the end of the nodes", || nodes.iter().all(|process| !process.exists()));
     // Asking builds a lab.
     assert_eq!(lab::unavailable(), None);
     assert_eq!(namespaces(&conductor), Vec::<String>::new());

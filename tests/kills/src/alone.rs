@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_faults::random::Random;
 use quorate_faults::{Result, Trouble};
+use quorate_kit::Random;
 
 use crate::copy::Copy;
 use crate::ledger::{Ledger, Tally};
@@ -60,7 +60,7 @@ impl Alone {
         let setup = Setup {
             folder: disk.join("database"),
             every_ms: if trial.kind == Kind::Trust { None } else { MODES[seed as usize % 4] },
-            checkpoint_bytes: random.pick(&CHECKPOINT_BYTES),
+            checkpoint_bytes: *random.pick(&CHECKPOINT_BYTES),
             first: 0,
             writers: 1 + random.below(8) as u32,
             node: 0,
@@ -99,7 +99,7 @@ impl Alone {
             }
             return self.check();
         };
-        let most = self.random.pick(&CALLS);
+        let most = *self.random.pick(&CALLS);
         let calls = self.random.below(most);
         let process = Process::start_followed(&self.setup, &self.ledger, record, calls)?;
         let mut record = self.live(process)?.kill()?.expect("it was followed");
@@ -180,7 +180,7 @@ impl Alone {
             }
         }
         process.say("work");
-        let most = self.random.pick(&WORK_US);
+        let most = *self.random.pick(&WORK_US);
         if is_followed {
             process.wait_for_end(WORK_MAX);
         } else {

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quorate_faults::random::Random;
 use quorate_faults::{Result, Trouble};
+use quorate_kit::Random;
 
 use crate::copy::Copy;
 use crate::ledger::{Ledger, Tally};
@@ -60,7 +60,7 @@ impl Cluster {
         // After a power cut a node checks whether the machine rebooted, and here it did not. So
         // nodes with delayed sync are only killed.
         let modes = if trial.kind.has_cuts() { [None, None] } else { [None, Some(20)] };
-        let every_ms = random.pick(&modes);
+        let every_ms = *random.pick(&modes);
         let address = |node| format!("{}:{PORT}", host(8 * trial.place + node));
         let addresses: Vec<String> = (0..NODES as u8).map(address).collect();
         let seat = |node: usize| -> std::io::Result<Seat> {

@@ -13,13 +13,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use clap::Args;
-use nix::sys::prctl;
-use nix::sys::signal::Signal;
 use quorate::{
     ClusterNodeParams, ClusterParams, CommitError, Database, DatabaseParams, Durability, Error,
     OpenError, Options,
 };
 use quorate_faults::{Result, Trouble};
+use quorate_kit::process::end_with_parent;
 
 use crate::process::Word;
 use crate::work;
@@ -94,7 +93,7 @@ impl Setup {
 ///
 /// An error that no kill explains.
 pub fn run(setup: &Setup) -> Result<()> {
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(Trouble::doing("binding its life"))?;
+    end_with_parent().map_err(Trouble::doing("binding its life"))?;
     let mut commands = io::stdin().lock().lines().map_while(io::Result::ok);
     if commands.next().as_deref() != Some("open") {
         return Ok(());

@@ -4,16 +4,17 @@
 //! death are still in the pipe, and are read to the end before the data is judged.
 
 use std::fmt;
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::io::{self, BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use nix::unistd::Pid;
 use quorate_faults::{Result, Trouble};
+use quorate_kit::process::{self as kit, Signal};
 
 use crate::follow::follow;
 use crate::ledger::Ledger;
@@ -109,23 +110,19 @@ impl Word {
 /// See the module. It is killed when this is dropped.
 #[derive(Debug)]
 pub struct Process {
-    life: Option<Life>,
-    stdin: Option<ChildStdin>,
-    answers: Receiver<Word>,
-    listener: Option<JoinHandle<()>>,
+    process: kit::Process<Word>,
+    /// The thread that reads its standard error.
+    errors: Option<JoinHandle<()>>,
+    follower: Option<Follower>,
 }
 
-/// The way in which a process is killed and reaped.
+/// The thread that follows a process. It also kills and reaps the process, because only that thread
+/// knows that the process id is not reused yet.
 #[derive(Debug)]
-enum Life {
-    /// By the owner of the [`Process`].
-    Own(Child),
-    /// By the thread that follows it. Only that thread knows that the process id is not reused yet.
-    Followed {
-        /// Makes the thread kill it.
-        must_end: Arc<AtomicBool>,
-        thread: JoinHandle<Result<Record>>,
-    },
+struct Follower {
+    /// Makes the thread kill the process.
+    must_end: Arc<AtomicBool>,
+    thread: JoinHandle<Result<Record>>,
 }
 
 /// The command that runs a process for `setup`.
@@ -177,8 +174,7 @@ impl Process {
     /// If it cannot be started.
     pub fn run(program: &mut Command, ledger: &Arc<Mutex<Ledger>>) -> Result<Process> {
         let child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let child = child.map_err(Trouble::doing("starting a process"))?;
-        Ok(Process::new(child, ledger, Life::Own))
+        Ok(Process::new(child.map_err(Trouble::doing("starting a process"))?, ledger, None))
     }
 
     /// As [`Process::start`], and records the process's file operations. It is killed automatically
@@ -207,43 +203,33 @@ impl Process {
             Ok(record)
         });
         let started = child.recv().map_err(|_| Trouble::new("a process did not start"))?;
-        let life = |_| Life::Followed { must_end, thread };
-        let process = Process::new(started, ledger, life);
+        let process = Process::new(started, ledger, Some(Follower { must_end, thread }));
         is_attached.recv().map_err(|_| Trouble::new("a process cannot be followed"))?;
         Ok(process)
     }
 
-    fn new(
-        mut child: Child,
-        ledger: &Arc<Mutex<Ledger>>,
-        life: impl FnOnce(Child) -> Life,
-    ) -> Process {
-        let stdin = child.stdin.take();
-        let stdout = BufReader::new(child.stdout.take().expect("piped"));
-        let stderr = child.stderr.take().map(BufReader::new);
-        let (answers, receiver) = channel();
-        let ledger = Arc::clone(ledger);
-        let listener = thread::spawn(move || {
-            let errors = thread::spawn(move || {
-                let lines = stderr.into_iter().flat_map(|it| it.lines().map_while(io::Result::ok));
-                lines.fold(String::new(), |all, line| format!("{all}{line}; "))
-            });
-            for line in stdout.lines().map_while(io::Result::ok) {
-                hear(&line, &ledger, &answers);
-            }
-            let errors = errors.join().unwrap_or_default();
-            if !errors.is_empty() {
-                lock(&ledger).find_wrong(errors);
-            }
+    fn new(mut child: Child, ledger: &Arc<Mutex<Ledger>>, follower: Option<Follower>) -> Process {
+        let errors = child.stderr.take().map(|stderr| {
+            let ledger = Arc::clone(ledger);
+            thread::spawn(move || {
+                let lines = BufReader::new(stderr).lines().map_while(io::Result::ok);
+                let errors = lines.fold(String::new(), |all, line| format!("{all}{line}; "));
+                if !errors.is_empty() {
+                    lock(&ledger).find_wrong(errors);
+                }
+            })
         });
-        Process { life: Some(life(child)), stdin, answers: receiver, listener: Some(listener) }
+        let ledger = Arc::clone(ledger);
+        let mut process = kit::Process::adopt(child, move |line| hear(&line, &ledger));
+        if follower.is_some() {
+            process.disown();
+        }
+        Process { process, errors, follower }
     }
 
     /// Sends a command. It is lost if the process is gone.
     pub fn say(&mut self, command: &str) {
-        if let Some(stdin) = &mut self.stdin {
-            let _ = writeln!(stdin, "{command}");
-        }
+        let _ = self.process.send(command);
     }
 
     /// Its next answer; none if it has ended.
@@ -261,42 +247,44 @@ impl Process {
     ///
     /// If it says nothing for `limit`.
     pub fn answer_within(&self, limit: Duration) -> Result<Option<Word>> {
-        match self.answers.recv_timeout(limit) {
-            Ok(answer) => Ok(Some(answer)),
-            Err(RecvTimeoutError::Disconnected) => Ok(None),
-            Err(RecvTimeoutError::Timeout) => Err(Trouble::new("a process says nothing any more")),
+        match self.process.answer(limit) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+            answer => answer.map(Some).map_err(Trouble::new),
         }
     }
 
-    /// Its process id, which is not reused while this exists. A followed process has none, because
-    /// another thread reaps it.
-    pub fn id(&self) -> Option<Pid> {
-        match &self.life {
-            Some(Life::Own(child)) => Some(Pid::from_raw(child.id() as i32)),
-            _ => None,
-        }
+    /// Its process id.
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
+    /// Sends a signal, unless the process is followed.
+    ///
+    /// # Errors
+    ///
+    /// If the system refuses.
+    pub fn signal(&mut self, signal: Signal) -> Result<()> {
+        self.process.signal(signal).map_err(Trouble::doing("sending a signal"))
     }
 
     /// True if the process's file operations are recorded.
     pub fn is_followed(&self) -> bool {
-        matches!(self.life, Some(Life::Followed { .. }))
+        self.follower.is_some()
     }
 
     /// Waits at most `time` for the process to end.
     pub fn wait_for_end(&self, time: Duration) {
-        let _ = self.answers.recv_timeout(time); // no answer is due
+        let _ = self.process.answer(time); // no answer is due
     }
 
     /// Kills it, and does not wait for its end.
     pub fn strike(&mut self) {
-        match &mut self.life {
-            // It fails if it is dead already.
-            Some(Life::Own(child)) => drop(child.kill()),
-            Some(Life::Followed { must_end, .. }) => {
-                must_end.store(true, Ordering::Relaxed);
-                self.stdin = None; // which it notices, and then it is killed
+        match &self.follower {
+            None => drop(self.signal(Signal::SIGKILL)), // the wait for its end reports an error
+            Some(follower) => {
+                follower.must_end.store(true, Ordering::Relaxed);
+                self.process.close_input(); // which it notices, and then it is killed
             }
-            None => {}
         }
     }
 
@@ -322,21 +310,14 @@ impl Process {
         if is_killed {
             self.strike();
         }
-        self.stdin = None;
-        let record = match self.life.take() {
-            None => None,
-            Some(Life::Own(mut child)) => {
-                child.wait().map_err(Trouble::doing("reaping a process"))?;
-                None
-            }
-            Some(Life::Followed { thread, .. }) => {
-                let record = thread.join().map_err(|_| Trouble::new("a follower panicked"))?;
-                Some(record?)
-            }
-        };
-        if let Some(listener) = self.listener.take() {
-            listener.join().map_err(|_| Trouble::new("a process's listener panicked"))?;
-        }
+        self.process.close_input();
+        let record = self.follower.take().map(|follower| {
+            follower.thread.join().map_err(|_| Trouble::new("a follower panicked"))?
+        });
+        let record = record.transpose()?;
+        self.process.wait().map_err(Trouble::doing("reaping a process"))?;
+        let read = self.errors.take().map_or(Ok(()), JoinHandle::join);
+        read.map_err(|_| Trouble::new("the reader of a process's errors panicked"))?;
         Ok(record)
     }
 }
@@ -348,7 +329,8 @@ impl Drop for Process {
     }
 }
 
-fn hear(line: &str, ledger: &Mutex<Ledger>, answers: &Sender<Word>) {
+/// Enters a report in the ledger, or returns it if it answers a command.
+fn hear(line: &str, ledger: &Mutex<Ledger>) -> Option<Word> {
     let mut ledger = lock(ledger);
     match Word::parse(line) {
         None => ledger.find_wrong(format!("it said `{line}`")),
@@ -356,11 +338,9 @@ fn hear(line: &str, ledger: &Mutex<Ledger>, answers: &Sender<Word>) {
         Some(Word::Acknowledged { writer, step, index }) => {
             ledger.acknowledge(writer, step, index);
         }
-        Some(answer) => {
-            // The receiver is gone if the process was killed at once.
-            let _ = answers.send(answer);
-        }
+        answer => return answer,
     }
+    None
 }
 
 /// The ledger; a thread that panicked left it whole.

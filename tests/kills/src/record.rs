@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_faults::random::Random;
+use quorate_kit::Random;
 
 use crate::follow::Call;
 

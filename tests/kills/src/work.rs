@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use quorate::{Access, Class, Database, Dictionary, Error, Isolation, SchemaErrors, Transaction};
-use quorate_faults::random::Random;
+use quorate_kit::Random;
 
 /// The most writers of a database: each has a bit in an account.
 pub const WRITERS_MAX: u32 = 60;

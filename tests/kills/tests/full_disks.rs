@@ -5,19 +5,21 @@
 //! without room, and btrfs, where that takes some. Only root can mount them; where that cannot be
 //! done, or their programs are missing, the tests say so and try nothing.
 #![allow(clippy::unwrap_used)]
-#![allow(clippy::print_stdout, reason = "a test that is skipped says so")]
+#![allow(clippy::print_stdout, reason = "a test shows the output of its second process")]
 
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate::{
     Access, ClusterNodeParams, ClusterParams, CommitError, Database, Dictionary, Durability, Error,
     Isolation, ListenerHandle, Options, Value,
 };
+use quorate_kills::cluster::host;
+use quorate_kit::{eventually, side_by_side, skip};
 
 /// Where a test that was started again finds its disk.
 const PLACE: &str = "QUORATE_TEST_DISK";
@@ -53,7 +55,7 @@ fn on_disk(make: &[&str], test: &str) {
     fs::create_dir(&mounted).unwrap();
     let made = Command::new(make[0]).args(&make[1..]).arg(&image).output();
     if !made.is_ok_and(|made| made.status.success()) {
-        return println!("skipped: {} is missing, or does not work here", make[0]);
+        return skip(&format!("{} is missing, or does not work here", make[0]));
     }
     // In a namespace of its own the mount ends with the last process, however that ends.
     let mount = format!("mount -o loop \"$1\" \"$2\" || exit {UNAVAILABLE}; shift 2; exec \"$@\"");
@@ -63,7 +65,7 @@ fn on_disk(make: &[&str], test: &str) {
     let is_unavailable = output.stdout.is_empty() && !output.status.success();
     if is_unavailable {
         let why = String::from_utf8_lossy(&output.stderr);
-        return println!("skipped: an image cannot be mounted here: {}", why.trim());
+        return skip(&format!("an image cannot be mounted here: {why}"));
     }
     judge(&output);
 }
@@ -205,9 +207,7 @@ fn a_node_outlives_a_full_btrfs() {
 
 /// Three nodes, each in its folder.
 fn open_nodes(folders: &[PathBuf; 3]) -> Vec<(Database, ListenerHandle)> {
-    // Each node gets its own IP address: any process could take a port.
-    let [high, low] = (std::process::id() as u16).to_be_bytes();
-    let address = |node| format!("127.{}.{low}.{}:7411", high | 128, 200 + node);
+    let address = |node: u8| format!("{}:7411", host(199 + node));
     let nodes: Vec<_> = (0..3).map(|node| ClusterNodeParams::new(address(node))).collect();
     let open = |id: u32| {
         let params = ClusterParams::new(id, nodes.clone()).with_log_keep(1 << 20);
@@ -215,10 +215,7 @@ fn open_nodes(folders: &[PathBuf; 3]) -> Vec<(Database, ListenerHandle)> {
         let listener = db.spawn_listener().unwrap();
         (db, listener)
     };
-    thread::scope(|scope| {
-        let openers: Vec<_> = (0..3).map(|id| scope.spawn(move || open(id))).collect();
-        openers.into_iter().map(|opener| opener.join().unwrap()).collect()
-    })
+    side_by_side(0..3, open)
 }
 
 /// The two tests above run this: the third node's disk fills up, and the other nodes write on.
@@ -248,12 +245,9 @@ fn one_node_on_a_full_disk() {
         assert!(matches!(refused, CommitError::NoQuorum { .. }), "{refused}");
         assert!(refused.to_string().contains("No space left"), "{refused}");
         make_room(&place);
-        let begun = Instant::now();
-        let is_ready = || third.cluster_status().unwrap().ready;
-        while numbers(third).len() < there as usize || !is_ready() {
-            assert!(begun.elapsed() < Duration::from_secs(60), "it is not back: {status:?}");
-            thread::sleep(Duration::from_millis(10));
-        }
+        eventually(&format!("the node is back from {status:?}"), || {
+            numbers(third).len() >= there as usize && third.cluster_status().unwrap().ready
+        });
         insert(third, there).unwrap();
         there += 1;
     }

@@ -5,23 +5,25 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use quorate_faults::{Result, Trouble};
 use quorate_kills::cluster::{host, judge};
 use quorate_kills::ledger::Ledger;
 use quorate_kills::process::{Process, Word, lock};
+use quorate_kit::process::Signal;
+use quorate_kit::{Relay, retry};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::link::{Link, RELAYED};
 use crate::protocol::{Meter, NODES, Order, Setup, Status};
 use crate::schema::Additions;
 
 pub(crate) const ALL: [usize; NODES] = [0, 1, 2];
+
+/// The node behind the relay. A node dials only nodes with lower ids, so the relay in front of the
+/// last node but one carries exactly one link.
+pub(crate) const RELAYED: usize = 1;
 
 const PORT: u16 = 7412;
 
@@ -61,11 +63,11 @@ pub(crate) struct Seat {
 }
 
 /// See the module. Its processes are killed when it is dropped.
-#[derive(Debug)]
 pub(crate) struct Cluster {
     /// The nodes, and then the guests.
     pub(crate) seats: Vec<Seat>,
-    pub(crate) link: Link,
+    /// Breaks a link without root, by holding all its bytes back.
+    pub(crate) relay: Option<Relay>,
     /// The number of items whose insertion was acknowledged.
     pub(crate) items: u64,
     pub(crate) additions: Additions,
@@ -102,7 +104,7 @@ impl Place {
         };
         let mut cluster = Cluster {
             seats: ALL.map(seat).into(),
-            link: Link::default(),
+            relay: None,
             items: 0,
             additions: Additions::default(),
             is_checked: true,
@@ -123,13 +125,11 @@ pub(crate) fn this_program() -> Result<PathBuf> {
 
 impl Cluster {
     /// Puts a relay in front of a node, before the first start.
-    pub(crate) fn relay_link(&mut self) -> Result<()> {
-        let behind = format!("{}:{}", host(RELAYED as u8), PORT + 1);
-        let setup = &mut self.seats[RELAYED].setup;
-        setup.listen = Some(behind.clone());
-        let link = Link::start(&setup.addresses[RELAYED], behind);
-        self.link = link.map_err(Trouble::doing("starting the relay"))?;
-        Ok(())
+    pub(crate) fn relay_link(&mut self) {
+        let behind = self.seats[RELAYED].setup.addresses[RELAYED].clone();
+        let relay = self.relay.insert(Relay::to(&behind));
+        self.seats[RELAYED].setup.listen = Some(behind);
+        self.seats.iter_mut().for_each(|seat| seat.setup.addresses[RELAYED] = relay.addr());
     }
 
     /// Adds a guest that is not started yet.
@@ -187,19 +187,18 @@ impl Cluster {
         Ok(())
     }
 
-    pub(crate) fn signal(&self, number: usize, signal: Signal) -> Result<()> {
-        let sent = self.id(number).map_or(Ok(()), |id| kill(id, signal));
-        sent.map_err(Trouble::doing("sending a signal"))
+    pub(crate) fn signal(&mut self, number: usize, signal: Signal) -> Result<()> {
+        self.seats[number].process.as_mut().map_or(Ok(()), |process| process.signal(signal))
     }
 
     /// The process id, unless the process was killed.
-    pub(crate) fn id(&self, number: usize) -> Option<Pid> {
-        self.seats[number].process.as_ref()?.id()
+    pub(crate) fn id(&self, number: usize) -> Option<u32> {
+        self.seats[number].process.as_ref().map(Process::id)
     }
 
     /// Ends all faults of the processes and the link, and returns to [`Cluster::work`].
     pub(crate) fn heal(&mut self) -> Result<()> {
-        self.link.set_broken(false);
+        self.relay.iter().for_each(Relay::heal);
         for node in ALL {
             if self.id(node).is_some() {
                 self.signal(node, Signal::SIGCONT)?;
@@ -290,14 +289,9 @@ impl Cluster {
         lack: &str,
         mut attempt: impl FnMut(&mut Cluster) -> Result<Option<T>>,
     ) -> Result<T> {
-        let start = Instant::now();
-        while start.elapsed() < self.patience {
-            if let Some(found) = attempt(self)? {
-                return Ok(found);
-            }
-            sleep(POLL);
-        }
-        Err(Trouble::new(format!("{lack} for {} s", self.patience.as_secs())))
+        let limit = self.patience;
+        let found = retry(limit, POLL, || attempt(self).transpose().ok_or(()));
+        found.unwrap_or_else(|()| Err(Trouble::new(format!("{lack} for {} s", limit.as_secs()))))
     }
 
     pub(crate) fn tell(&mut self, number: usize, order: &Order) -> Result<()> {

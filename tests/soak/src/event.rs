@@ -5,11 +5,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use nix::sys::signal::Signal;
 use quorate_faults::Result;
+use quorate_kit::Relay;
+use quorate_kit::process::Signal;
 
-use crate::cluster::{ALL, Cluster};
-use crate::link::RELAYED;
+use crate::cluster::{ALL, Cluster, RELAYED};
 use crate::protocol::{NODES, Order};
 use crate::schema::Part;
 use crate::syncs::HANGS_MS;
@@ -144,7 +144,7 @@ impl Course<'_> {
             Event::PausedFollower => self.pause(follower),
             Event::PausedLeader => self.pause(leader),
             Event::BrokenLink => {
-                self.cluster.link.set_broken(true);
+                self.cluster.relay.iter().for_each(Relay::freeze);
                 self.hold()
             }
             Event::KilledFollower => {

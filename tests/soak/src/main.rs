@@ -3,7 +3,7 @@
 //! ```text
 //!   soak, stalls, upgrade      choose events, and judge or print their outcomes
 //!   event, schema, watch       one event, and the measurements around it
-//!   cluster, link              the processes: start, ask, pause, kill, cut
+//!   cluster                    the processes: start, ask, pause, kill, cut
 //!   ---- protocol: lines on standard input and output ----
 //!   member, items, syncs       one process: the product, its writers, its slow disk
 //! ```
@@ -15,7 +15,6 @@
 mod cluster;
 mod event;
 mod items;
-mod link;
 mod member;
 mod protocol;
 mod schema;

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
-use nix::sys::prctl;
-use nix::sys::signal::Signal;
 use quorate::{
     ClusterMember, ClusterNodeParams, ClusterParams, Database, DatabaseParams, Durability,
     Freshness, GuestOptions, NodeId, Options, ProblemKind,
@@ -15,6 +13,7 @@ use quorate::{
 use quorate_faults::{Result, Trouble};
 use quorate_kills::node::{Writers, say};
 use quorate_kills::process::Word;
+use quorate_kit::process::end_with_parent;
 use quorate_sql::{Session, SqlValue};
 use serde_json::{Value, json};
 
@@ -36,7 +35,7 @@ struct Member {
 /// Runs until standard input ends.
 pub(crate) fn run() -> Result<()> {
     quorate_faults::sigpipe::restore_default();
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(Trouble::doing("binding its life"))?;
+    end_with_parent().map_err(Trouble::doing("binding its life"))?;
     let filter = std::env::var("QUORATE_LOG").unwrap_or_else(|_| "info".to_owned());
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).init();
     let mut lines = io::stdin().lock().lines().map_while(io::Result::ok);

@@ -18,7 +18,7 @@ pub(crate) struct Setup {
     pub(crate) number: usize,
     /// The addresses of all nodes.
     pub(crate) addresses: Vec<String>,
-    /// Where a node listens, if the others reach it through a [`Link`](crate::link::Link).
+    /// Where a node listens, if the others reach it through a relay.
     pub(crate) listen: Option<String>,
     /// The node that a guest visits first.
     pub(crate) host: usize,

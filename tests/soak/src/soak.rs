@@ -52,7 +52,7 @@ impl Plan {
         let events = if self.only.is_empty() { Event::value_variants() } else { &self.only };
         let room = records + 2 * TRIES * self.rounds * items::most_in(large_mib);
         self.place.with_cluster(None, room, |cluster| {
-            cluster.relay_link()?;
+            cluster.relay_link();
             cluster.start()?;
             cluster.load(records)?;
             println!("{records} records\n{:<18} {HEAD}", "event");

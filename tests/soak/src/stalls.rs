@@ -58,7 +58,7 @@ impl Plan {
         self.place.with_cluster(self.program.as_deref(), room, |cluster| {
             cluster.is_checked = false;
             if events.contains(&Event::BrokenLink) {
-                cluster.relay_link()?;
+                cluster.relay_link();
             }
             cluster.start()?;
             println!("\n{records} records of {ITEM_BYTES} bytes");

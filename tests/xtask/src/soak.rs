@@ -9,7 +9,8 @@ use crate::{forward, process, release};
 const PACKAGE: &str = "quorate-soak";
 
 /// The program and the test crates below it. An older commit gets today's.
-const SOURCES: [&str; 4] = ["tests/faults", "tests/histories", "tests/kills", "tests/soak"];
+const SOURCES: [&str; 5] =
+    ["tests/faults", "tests/histories", "tests/kills", "tests/kit", "tests/soak"];
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     match args {
@@ -52,17 +53,19 @@ fn build_at(commit: &str) -> Result<String, String> {
     release::build(&tree, PACKAGE)
 }
 
-/// A workspace's manifest with the soak as a member.
+/// A workspace's manifest with the soak as a member, and with the crates that the soak needs.
 fn with_soak(manifest: &str) -> String {
-    if manifest.contains("\"tests/soak\"") {
-        return manifest.to_string();
+    let mut manifest = manifest.to_string();
+    for (after, addition) in [
+        ("\nmembers = [", "\"tests/soak\","),
+        ("[workspace.dependencies]\n", "quorate-kills = { path = \"tests/kills\" }\n"),
+        ("[workspace.dependencies]\n", "quorate-kit = { path = \"tests/kit\" }\n"),
+    ] {
+        if !manifest.contains(addition) {
+            manifest = manifest.replacen(after, &format!("{after}{addition}"), 1);
+        }
     }
-    let kills = "[workspace.dependencies]\nquorate-kills = { path = \"tests/kills\" }\n";
-    manifest.replacen("\nmembers = [", "\nmembers = [\"tests/soak\",", 1).replacen(
-        "[workspace.dependencies]\n",
-        kills,
-        1,
-    )
+    manifest
 }
 
 #[cfg(test)]
@@ -74,6 +77,7 @@ mod tests {
         let older = "[workspace]\nmembers = [\".\"]\n[workspace.dependencies]\nnix = \"1\"\n";
         let once = with_soak(older);
         assert!(once.contains("[\"tests/soak\",\".\"]") && once.contains("\nquorate-kills = "));
+        assert!(once.contains("\nquorate-kit = "));
         assert_eq!(with_soak(&once), once);
     }
 }

@@ -1,15 +1,14 @@
 //! Faults of a cluster's processes and links, and their repair. Cuts and loss are set on the
 //! [`Lab`](crate::lab::Lab) directly.
 
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::sys::signal::Signal;
+use quorate_kit::process::Signal;
 
-use super::{Cluster, PATIENCE, STEP};
-use crate::processes::Process;
+use super::Cluster;
+use crate::processes::NodeProcess;
 use crate::protocol::{Command, Report};
-use crate::relay::Relay;
+use crate::relay;
 use crate::trouble::{Result, Trouble};
 
 impl Cluster {
@@ -21,7 +20,7 @@ impl Cluster {
     pub fn kill(&mut self, node: usize) -> Result<()> {
         let place = &mut self.nodes[node];
         (place.ready, place.stopped) = (false, false);
-        place.process.take().map_or(Ok(()), Process::kill)
+        place.process.take().map_or(Ok(()), NodeProcess::kill)
     }
 
     /// Stops the node's process, as SIGSTOP does.
@@ -83,13 +82,7 @@ impl Cluster {
     ///
     /// If the twin does not become a member in time.
     pub fn await_takeover(&mut self) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.is_twin_ready()? {
-            if Instant::now() > deadline {
-                return Err(Trouble::new("the twin did not become a member"));
-            }
-            thread::sleep(STEP);
-        }
+        self.until("the twin did not become a member", |it| Ok(it.is_twin_ready()?.then_some(())))?;
         let node = self.size() - 1;
         let place = &mut self.nodes[node];
         self.ousted = std::mem::replace(&mut place.process, self.twin.take());
@@ -108,8 +101,7 @@ impl Cluster {
     pub fn delay(&mut self, node: usize, delay: Duration) -> Result<()> {
         self.undelay(node)?;
         let (outer, inner) = self.lab.open_wire(node)?;
-        let relay = Relay::start(&self.lab, &outer, &inner, delay)?;
-        self.relays[node] = Some(relay);
+        self.relays[node] = Some(relay::start(&self.lab, &outer, &inner, delay)?);
         Ok(())
     }
 

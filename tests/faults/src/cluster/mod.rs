@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_kit::process::Process;
+use quorate_kit::{PATIENCE, poll};
 use tempfile::TempDir;
 
 use crate::history::{self, Operation};
 use crate::lab::{self, Lab};
-use crate::processes::Process;
+use crate::processes::NodeProcess;
 use crate::protocol::{Command, Flaw, Report, Setup, Work};
-use crate::relay::Relay;
 use crate::trouble::{Result, Trouble};
 
 /// The port that all nodes listen at.
@@ -22,9 +23,6 @@ const PORT: u16 = 7_400;
 
 /// The variable that names an earlier build of this program, to mix two releases in one cluster.
 const EARLIER_VARIABLE: &str = "QUORATE_EARLIER";
-
-/// The timeout for anything that should happen by itself.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 const STEP: Duration = Duration::from_millis(1);
 
@@ -48,10 +46,10 @@ pub struct Options {
 pub struct Cluster {
     nodes: Vec<Place>,
     /// A second process of the last node, elsewhere on the network.
-    twin: Option<Process>,
+    twin: Option<NodeProcess>,
     /// The last node's first process, after the twin replaced it.
-    ousted: Option<Process>,
-    relays: Vec<Option<Relay>>,
+    ousted: Option<NodeProcess>,
+    relays: Vec<Option<Process>>,
     lab: Lab,
     options: Options,
     work: Option<Work>,
@@ -60,7 +58,7 @@ pub struct Cluster {
 
 #[derive(Debug, Default)]
 struct Place {
-    process: Option<Process>,
+    process: Option<NodeProcess>,
     stopped: bool,
     /// Whether the node has reported that it is a member.
     ready: bool,
@@ -227,17 +225,10 @@ impl Cluster {
     ///
     /// If there is none in time.
     pub fn await_leader(&mut self) -> Result<usize> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            self.look_after()?;
-            if let Some(leader) = self.leader().filter(|leader| self.follow(*leader)) {
-                return Ok(leader);
-            }
-            if Instant::now() > deadline {
-                return Err(Trouble::new("no leader"));
-            }
-            thread::sleep(STEP);
-        }
+        self.until("no leader", |cluster| {
+            cluster.look_after()?;
+            Ok(cluster.leader().filter(|leader| cluster.follow(*leader)))
+        })
     }
 
     /// Whether the node's process is there.
@@ -275,15 +266,19 @@ impl Cluster {
     ///
     /// If it does not become one in time.
     pub fn await_ready(&mut self, node: usize) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        while !self.nodes[node].ready {
-            self.look_after()?;
-            if Instant::now() > deadline {
-                return Err(Trouble::new(format!("node {node} did not become a member")));
-            }
-            thread::sleep(STEP);
-        }
-        Ok(())
+        self.until(&format!("node {node} did not become a member"), |cluster| {
+            cluster.look_after()?;
+            Ok(cluster.nodes[node].ready.then_some(()))
+        })
+    }
+
+    /// Polls until `attempt` finds something. `lack` is the error if it never does.
+    fn until<T>(
+        &mut self,
+        lack: &str,
+        mut attempt: impl FnMut(&mut Self) -> Result<Option<T>>,
+    ) -> Result<T> {
+        poll(PATIENCE, || attempt(self).transpose()).unwrap_or_else(|| Err(Trouble::new(lack)))
     }
 
     /// Gives the work to nodes that have become members, and detects failed nodes.
@@ -316,7 +311,7 @@ impl Cluster {
     }
 
     /// Starts a process of a node at a place of the network.
-    fn spawn(&mut self, node: usize, at: usize) -> Result<Process> {
+    fn spawn(&mut self, node: usize, at: usize) -> Result<NodeProcess> {
         let life = self.nodes[node].lives;
         self.nodes[node].lives += 1;
         let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
@@ -348,7 +343,7 @@ impl Cluster {
         program.arg("node");
         let log = self.directory.path().join(format!("{node}-{life}.log"));
         let log = File::create(log).map_err(Trouble::doing("making a log"))?;
-        Process::start(program, &setup, log)
+        NodeProcess::start(program, &setup, log)
     }
 
     fn send(&mut self, node: usize, command: &Command) -> Result<()> {
@@ -358,18 +353,11 @@ impl Cluster {
     }
 
     fn await_answer(&mut self, node: usize) -> Result<Report> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let process = self.nodes[node].process.as_mut();
+        self.until(&format!("node {node} does not answer"), |cluster| {
+            let process = cluster.nodes[node].process.as_mut();
             let process = process.ok_or_else(|| Trouble::new(format!("node {node} is dead")))?;
-            if let Some(answer) = process.answer().map_err(|trouble| about(node, &trouble))? {
-                return Ok(answer);
-            }
-            if Instant::now() > deadline {
-                return Err(Trouble::new(format!("node {node} does not answer")));
-            }
-            thread::sleep(STEP);
-        }
+            process.answer().map_err(|trouble| about(node, &trouble))
+        })
     }
 
     /// Waits until the node has carried out its command, and returns its visible log index.
@@ -409,7 +397,7 @@ impl Cluster {
     /// Whether a majority follows this node.
     fn follow(&self, leader: usize) -> bool {
         let follows = |place: &&Place| {
-            let status = place.process.as_ref().and_then(Process::status);
+            let status = place.process.as_ref().and_then(NodeProcess::status);
             !place.stopped && place.ready && status.is_some_and(|(who, _)| who == Some(leader))
         };
         2 * self.nodes.iter().filter(follows).count() > self.size()

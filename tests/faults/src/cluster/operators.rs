@@ -2,7 +2,7 @@
 
 use super::{Cluster, PORT, Place};
 use crate::lab;
-use crate::processes::Process;
+use crate::processes::NodeProcess;
 use crate::protocol::{Command, Errand};
 use crate::trouble::{Result, Trouble};
 
@@ -42,7 +42,7 @@ impl Cluster {
         self.operate(asked, Errand::Remove(node as u32))?;
         self.relays.pop();
         let process = self.nodes.pop().and_then(|place| place.process);
-        process.map_or(Ok(()), Process::kill)
+        process.map_or(Ok(()), NodeProcess::kill)
     }
 
     /// Lets the clients rest, kills enough nodes to lose the quorum, and forms the cluster again
