@@ -3,85 +3,55 @@
 
 use std::process::ExitCode;
 
+use clap::{ArgGroup, Parser};
 use quorate_simulation::{Failure, Options, Planted, Report, run};
 
-const USAGE: &str = "usage: simulation --seeds N [--first S] [--disks] [--bug NAME]
-       simulation --replay S [--trace] [--disks] [--bug NAME]
-       simulation --planted        every planted bug within its budget (feature planted-bugs)";
-
-#[derive(Default)]
+/// The deterministic cluster simulator.
+#[derive(Parser)]
+#[command(name = "simulation", args_override_self = true)]
+#[command(group(ArgGroup::new("job").required(true).multiple(true)))]
 struct Arguments {
-    seeds: u64,
+    /// Run this many seeds.
+    #[arg(long, group = "job", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+    /// The first of these seeds.
+    #[arg(long, default_value_t = 1)]
     first: u64,
+    /// Run this seed alone.
+    #[arg(long, group = "job", value_name = "SEED")]
     replay: Option<u64>,
+    /// Find every planted bug within its budget (feature planted-bugs).
+    #[arg(long, group = "job")]
     planted: bool,
-    help: bool,
-    options: Options,
+    /// Print the events that led to the failure of a replayed seed.
+    #[arg(long)]
+    trace: bool,
+    /// Give the nodes disks.
+    #[arg(long)]
+    disks: bool,
+    /// Switch this planted bug on.
+    #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]
+    bug: Option<Planted>,
 }
 
 fn main() -> ExitCode {
-    let arguments = match parse(std::env::args().skip(1)) {
-        Ok(arguments) => arguments,
-        Err(problem) => {
-            println!("{problem}\n{USAGE}");
-            return ExitCode::from(2);
-        }
-    };
-    if arguments.help {
-        println!("{USAGE}");
-        return ExitCode::SUCCESS;
-    }
-    let good = if arguments.planted {
+    let Arguments { seeds, first, replay: seed, planted, trace, disks, bug } = Arguments::parse();
+    let options = Options { trace, disks, bug };
+    let good = if planted {
         find_planted()
-    } else if let Some(seed) = arguments.replay {
-        replay(seed, &arguments.options)
+    } else if let Some(seed) = seed {
+        replay(seed, &options)
     } else {
-        many(&arguments)
+        many(first..first.saturating_add(seeds.unwrap_or(0)), &options)
     };
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-const HELP: [&str; 2] = ["--help", "-h"];
-
-fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
-    let mut arguments = Arguments { first: 1, ..Arguments::default() };
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or(format!("{word} wants a value"));
-        match word.as_str() {
-            help if HELP.contains(&help) => arguments.help = true,
-            "--seeds" => arguments.seeds = number(&value()?)?,
-            "--first" => arguments.first = number(&value()?)?,
-            "--replay" => arguments.replay = Some(number(&value()?)?),
-            "--trace" => arguments.options.trace = true,
-            "--disks" => arguments.options.disks = true,
-            "--planted" => arguments.planted = true,
-            "--bug" => {
-                let name = value()?;
-                let bug = Planted::by_name(&name).ok_or(format!("no planted bug {name}"))?;
-                arguments.options.bug = Some(bug);
-            }
-            _ => return Err(format!("unknown option {word}")),
-        }
-    }
-    if arguments.help {
-        return Ok(arguments);
-    }
-    if arguments.seeds == 0 && arguments.replay.is_none() && !arguments.planted {
-        return Err("nothing to do".into());
-    }
-    Ok(arguments)
-}
-
-fn number(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("{text} is not a number"))
-}
-
-fn many(arguments: &Arguments) -> bool {
-    let seeds = arguments.first..arguments.first.saturating_add(arguments.seeds);
-    let outcome = search(seeds, &arguments.options);
+fn many(seeds: std::ops::Range<u64>, options: &Options) -> bool {
+    let outcome = search(seeds, options);
     println!("{}", outcome.report);
-    let disks = if arguments.options.disks { " --disks" } else { "" };
-    let bug = arguments.options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
+    let disks = if options.disks { " --disks" } else { "" };
+    let bug = options.bug.map(|bug| format!(" --bug {}", bug.name())).unwrap_or_default();
     for failure in outcome.failures.iter().take(SHOWN_MAX) {
         let again = format!("--replay {} --trace{disks}{bug}", failure.seed);
         println!("FAILED {failure}\n       again with its trace: {again}");
