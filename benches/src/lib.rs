@@ -1,157 +1,141 @@
-//! Measurement by repeated runs of several contestants side by side.
+//! The benchmark program `bench`: a subcommand and a module for each measurement.
 //!
-//! All contestants of one figure take turns within the same process, so that other load on the
-//! machine affects all of them; the median of the rounds counts. The contestants themselves belong
-//! to the programs in `src/bin`, not here.
+//! A measurement returns [`Row`]s, which are printed as one table. Contenders take turns within a
+//! run, so that other load on the machine affects all of them. The measurements share `rounds`
+//! (timing), `local` (three nodes in this process), `clusters` (nodes as processes, ours and
+//! others'), `machine` (the kernel's counters) and `zookeeper` (a client).
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
-pub mod clusters;
+mod calls;
+mod clusters;
+mod contention;
+mod contest;
+mod disk;
+mod figures;
+mod fresh;
+mod large;
+mod leader;
+mod local;
+mod machine;
+mod reading;
+mod rejoin;
+mod rounds;
+mod scrape;
+mod sql;
+mod zkload;
+mod zookeeper;
 
-use std::fmt::Write as _;
-use std::fs;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::process::ExitCode;
 
-use serde::Serialize;
+use clap::{Args, Parser};
+use quorate_bench_report::{Row, table};
 
-use clusters::AnyError;
+use clusters::{bare, node};
 
-/// One of the implementations in a comparison.
-pub struct Contestant<'a> {
-    /// An honest description.
-    pub name: &'static str,
-    /// Does the work the given number of times.
-    pub run: Box<dyn FnMut(u64) + 'a>,
+/// Any error: a bench ends with the first.
+type AnyError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The folder of the published results.
+const RESULTS: &str = "benches/results";
+
+/// Reproducible measurements of Quorate. `cargo xtask bench NAME` builds and starts them.
+#[derive(Parser)]
+#[command(name = "bench")]
+enum Command {
+    /// A point read, an update transaction and a commit on three nodes.
+    Figures(Length),
+    /// Each way to find a record and to read its fields.
+    Reading(reading::Arguments),
+    /// An update of a small field, by the size of the value beside it.
+    Large,
+    /// SQL beside SQLite on its own table.
+    Sql(sql::Arguments),
+    /// Local and linearizable reads at three nodes.
+    Fresh(Length),
+    /// Three clients that add to one record.
+    Contention(Length),
+    /// Calls of procedures at three nodes.
+    Calls(Length),
+    /// A node that comes back, and its cost to the others.
+    Rejoin(rejoin::Arguments),
+    /// The cost of scraping the leader's metrics.
+    Scrape(scrape::Arguments),
+    /// Three nodes in memory beside Redis, ZooKeeper, etcd and Galera.
+    Cluster(contest::Arguments),
+    /// Commits on disk beside etcd and ZooKeeper, checkpoints and recovery.
+    Disk(disk::Arguments),
+    /// The leader's instructions for a commit, counted by callgrind.
+    Leader(leader::Arguments),
+    /// A load for any server of ZooKeeper's protocol.
+    Zkload(zkload::Arguments),
+    /// A node of ours, driven over standard input.
+    #[command(hide = true)]
+    InternalNode(node::Arguments),
+    /// A process of the bare loop: a follower with one port, the leader with those of both.
+    #[command(hide = true)]
+    InternalBare { ports: Vec<u16> },
 }
 
-/// One contestant's time for one operation.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Figure {
-    /// The contestant's name.
-    pub name: &'static str,
-    /// Median of the rounds, in nanoseconds for one operation.
-    pub median_ns: f64,
-    /// The best round.
-    pub min_ns: f64,
-    /// The worst round.
-    pub max_ns: f64,
+#[derive(Args, Clone, Copy)]
+struct Length {
+    /// Fewer and shorter rounds, to see that it works.
+    #[arg(long, global = true)]
+    quick: bool,
 }
 
-/// How long and how often to measure.
-#[derive(Clone, Copy, Debug)]
-pub struct Effort {
-    /// Rounds for each contestant.
-    pub rounds: usize,
-    /// About how long one round takes.
-    pub round: Duration,
-}
-
-impl<'a> Contestant<'a> {
-    /// Creates a contestant from its name and one operation.
-    pub fn new(name: &'static str, mut once: impl FnMut() + 'a) -> Self {
-        let run = Box::new(move |times| (0..times).for_each(|_| once()));
-        Self { name, run }
-    }
-}
-
-/// Lets all contestants take turns, and gives their figures in the same order.
-pub fn compare(effort: Effort, contestants: &mut [Contestant<'_>]) -> Vec<Figure> {
-    let times: Vec<u64> = contestants.iter_mut().map(|c| calibrate(effort.round, c)).collect();
-    let mut rounds = vec![Vec::with_capacity(effort.rounds); contestants.len()];
-    for _ in 0..effort.rounds {
-        for ((contestant, times), results) in contestants.iter_mut().zip(&times).zip(&mut rounds) {
-            let start = Instant::now();
-            (contestant.run)(*times);
-            results.push(start.elapsed().as_nanos() as f64 / *times as f64);
+/// Runs the command line, with `subcommand` before its arguments if there is one.
+pub fn run(subcommand: Option<&str>) -> ExitCode {
+    let first = ["bench"].into_iter().chain(subcommand).map(Into::into);
+    match measure(Command::parse_from(first.chain(std::env::args_os().skip(1)))) {
+        Ok(rows) if rows.is_empty() => {}
+        Ok(rows) => print!("{}", table::markdown(&rows)),
+        Err(error) => {
+            eprintln!("bench: {error}");
+            return ExitCode::FAILURE;
         }
     }
-    contestants.iter().zip(rounds).map(|(c, results)| Figure::new(c.name, results)).collect()
+    ExitCode::SUCCESS
 }
 
-/// A block of text for one comparison. The first contestant is ours; the others are also shown as
-/// multiples of it.
-pub fn describe(title: &str, figures: &[Figure]) -> String {
-    let mut text = format!("{title}\n");
-    let ours = figures.first().map_or(f64::NAN, |figure| figure.median_ns);
-    for Figure { name, median_ns, min_ns, max_ns } in figures {
-        let (median, min, max) = (readable(*median_ns), readable(*min_ns), readable(*max_ns));
-        let share = median_ns / ours;
-        writeln!(text, "  {name:<44} {median:>9}  ({min} to {max})  x{share:.2}")
-            .expect("writes to a string");
-    }
-    text
-}
-
-impl Figure {
-    fn new(name: &'static str, mut rounds_ns: Vec<f64>) -> Self {
-        rounds_ns.sort_by(f64::total_cmp);
-        let middle = rounds_ns.len() / 2;
-        let median_ns = if rounds_ns.len() % 2 == 1 {
-            rounds_ns[middle]
-        } else {
-            f64::midpoint(rounds_ns[middle - 1], rounds_ns[middle])
-        };
-        Self { name, median_ns, min_ns: rounds_ns[0], max_ns: rounds_ns[rounds_ns.len() - 1] }
+/// Commands without rows have printed their own output.
+fn measure(command: Command) -> Result<Vec<Row>, AnyError> {
+    let no_rows = |()| Vec::new();
+    match command {
+        Command::Figures(length) => figures::run(length),
+        Command::Reading(arguments) => reading::run(arguments),
+        Command::Large => large::run(),
+        Command::Sql(arguments) => sql::run(&arguments),
+        Command::Fresh(length) => fresh::run(length),
+        Command::Contention(length) => contention::run(length),
+        Command::Calls(length) => calls::run(length),
+        Command::Rejoin(arguments) => rejoin::run(&arguments),
+        Command::Scrape(arguments) => scrape::run(&arguments),
+        Command::Cluster(arguments) => contest::run(arguments),
+        Command::Disk(arguments) => disk::run(arguments).map(no_rows),
+        Command::Leader(arguments) => leader::run(&arguments).map(no_rows),
+        Command::Zkload(arguments) => zkload::run(&arguments).map(no_rows),
+        Command::InternalNode(arguments) => node::run(&arguments).map(no_rows),
+        Command::InternalBare { ports } => bare::run(&ports).map(no_rows),
     }
 }
 
-/// The number of operations that fill a round. Also warms the contestant up.
-fn calibrate(round: Duration, contestant: &mut Contestant<'_>) -> u64 {
-    let mut times = 1;
-    loop {
-        let start = Instant::now();
-        (contestant.run)(times);
-        let elapsed = start.elapsed();
-        if elapsed * 10 >= round {
-            let wanted = times as f64 * round.as_secs_f64() / elapsed.as_secs_f64().max(1e-9);
-            return (wanted as u64).max(1);
-        }
-        times *= 2;
-    }
-}
-
-/// Writes rows to a file in `benches/results`, one a line, for later comparison.
-pub fn keep<Row: Serialize>(name: &str, rows: &[Row]) -> Result<(), AnyError> {
-    let lines = rows.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
-    let folder = Path::new("benches/results");
-    fs::create_dir_all(folder)?;
-    Ok(fs::write(folder.join(format!("{name}.json")), format!("[\n{}\n]\n", lines.join(",\n")))?)
-}
-
-fn readable(ns: f64) -> String {
-    match ns {
-        ns if ns < 1e3 => format!("{ns:.0} ns"),
-        ns if ns < 1e6 => format!("{:.2} us", ns / 1e3),
-        ns => format!("{:.2} ms", ns / 1e6),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_median_is_the_middle_round() {
-        assert_eq!(Figure::new("odd", vec![5.0, 1.0, 3.0]).median_ns, 3.0);
-        let figure = Figure::new("even", vec![4.0, 1.0, 2.0, 9.0]);
-        assert_eq!((figure.median_ns, figure.min_ns, figure.max_ns), (3.0, 1.0, 9.0));
-    }
-
-    #[test]
-    fn every_contestant_runs_in_every_round() {
-        let (mut first, mut second) = (0_u64, 0_u64);
-        let effort = Effort { rounds: 3, round: Duration::from_micros(10) };
-        let figures = compare(
-            effort,
-            &mut [Contestant::new("a", || first += 1), Contestant::new("b", || second += 1)],
-        );
-        assert_eq!(figures.iter().map(|f| f.name).collect::<Vec<_>>(), ["a", "b"]);
-        assert!(first >= 3 && second >= 3);
-    }
-
-    #[test]
-    fn ours_is_the_measure_of_the_others() {
-        let figures = [Figure::new("ours", vec![100.0]), Figure::new("theirs", vec![2_500.0])];
-        let text = describe("read", &figures);
-        assert!(text.contains("100 ns") && text.contains("2.50 us") && text.contains("x25.00"));
+#[test]
+fn the_documented_command_lines_are_understood() {
+    for line in [
+        "figures --quick",
+        "reading --records 1000000 look_up",
+        "sql 1000 3 point quorate",
+        "rejoin --beside --quick",
+        "scrape 12",
+        "cluster --only quorate,redis-wait1 --workload write,txn10,read-local --clients 1,64",
+        "cluster apart 10 --quick --clients 256",
+        "cluster scale",
+        "disk cluster recovery --quick",
+        "leader 500",
+        "zkload 127.0.0.1:2181,127.0.0.1:2182 mix 8 32 0.5",
+        "internal-node 0 127.0.0.1:1,127.0.0.1:2",
+    ] {
+        let parsed = Command::try_parse_from(["bench"].into_iter().chain(line.split(' ')));
+        assert_eq!(parsed.err().map(|error| error.to_string()), None, "{line}");
     }
 }

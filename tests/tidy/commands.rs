@@ -14,8 +14,8 @@ const XTASK: &str = "tests/xtask/src/main.rs";
 const DISPATCHED: &[(&[&str], &str)] = &[
     (&[], XTASK),
     (&["bench"], "tests/xtask/src/bench.rs"),
-    (&["bench", "engine"], "benches/engine/src/main.rs"),
-    (&["bench", "disk"], "benches/src/bin/disk/main.rs"),
+    (&["bench", "engine"], "benches/engine/src/arguments.rs"),
+    (&["bench", "disk"], "benches/src/disk/mod.rs"),
     (&["faults"], XTASK),
     (&["kills"], XTASK),
     (&["python", "bench"], "tests/xtask/src/python.rs"),

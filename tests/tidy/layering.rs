@@ -199,27 +199,27 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "benches/",
-        ours: &["quorate", "quorate-coordination"],
+        ours: &["quorate", "quorate-bench-report", "quorate-kit", "quorate-monitor", "quorate-sql"],
         foreign: None,
         words: &[],
     },
     // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
-        ours: &["quorate", "quorate-histories"],
+        ours: &["quorate", "quorate-histories", "quorate-kit"],
         foreign: None,
         words: &[],
     },
     Layer {
         folder: "tests/kills/",
         // The crates for disks are needed only for their planted bugs.
-        ours: &["quorate", "quorate-faults", "quorate-durable", "quorate-log"],
+        ours: &["quorate", "quorate-faults", "quorate-kit", "quorate-durable", "quorate-log"],
         foreign: None,
         words: &[],
     },
     Layer {
         folder: "tests/soak/",
-        ours: &["quorate", "quorate-faults", "quorate-kills", "quorate-sql"],
+        ours: &["quorate", "quorate-faults", "quorate-kills", "quorate-kit", "quorate-sql"],
         foreign: None,
         words: &[],
     },

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use quorate::{
     Database, DatabaseParams, Dictionary, Durability, Isolation, Options, Value as Field,
 };
+use quorate_bench_report::{Row, write};
 use rusqlite::{Connection, params};
-use serde::Serialize;
 
 use crate::Failure;
 use crate::data::{Chance, Value, key, value};
@@ -133,16 +133,6 @@ impl Contender for Rocks {
     }
 }
 
-/// One figure: the median of all rounds.
-#[derive(Debug, Serialize)]
-struct Row {
-    contender: &'static str,
-    threads: usize,
-    commits_per_s: u64,
-    min: u64,
-    max: u64,
-}
-
 /// Measures, prints, and writes `durable.json`.
 pub(crate) fn compare(results: &Path) -> Result<(), Failure> {
     let folder = tempfile::tempdir_in(std::env::current_dir()?.join("target"))?;
@@ -167,21 +157,17 @@ pub(crate) fn compare(results: &Path) -> Result<(), Failure> {
                 rates[at].push(rate(&*contenders[at], threads, round as u64));
             }
         }
-        for (contender, mut rates) in contenders.iter().zip(rates) {
-            rates.sort_unstable();
-            let (contender, commits_per_s) = (contender.name(), rates[ROUNDS / 2]);
-            let (min, max) = (rates[0], rates[ROUNDS - 1]);
-            let range = format!("({min} to {max})");
-            println!("{contender:<10} {threads:>3} threads {commits_per_s:>8} commits/s  {range}");
-            rows.push(Row { contender, threads, commits_per_s, min, max });
+        for (contender, rates) in contenders.iter().zip(rates) {
+            let row: Row = Row::new("commit", contender.name(), "ops/s", rates).threads(threads);
+            println!("{row}");
+            rows.push(row);
         }
     }
-    fs::create_dir_all(results)?;
-    Ok(fs::write(results.join("durable.json"), crate::json_lines(&rows)?)?)
+    Ok(write(results, "durable", &rows)?)
 }
 
 /// Commits a second by all threads together.
-fn rate(contender: &dyn Contender, threads: usize, seed: u64) -> u64 {
+fn rate(contender: &dyn Contender, threads: usize, seed: u64) -> f64 {
     let together = Barrier::new(threads);
     let run = |thread: usize| {
         let mut write = contender.writer();
@@ -199,6 +185,6 @@ fn rate(contender: &dyn Contender, threads: usize, seed: u64) -> u64 {
     thread::scope(|scope| {
         let threads: Vec<_> = (0..threads).map(|at| scope.spawn(move || run(at))).collect();
         let rates = threads.into_iter().map(|thread| thread.join().expect("it says why above"));
-        rates.sum::<f64>() as u64
+        rates.sum()
     })
 }

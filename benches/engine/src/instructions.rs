@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use serde::Serialize;
+use quorate_bench_report::{Row, table, write};
 
 use crate::Failure;
 use crate::contender::Session;
@@ -53,13 +53,6 @@ const OPERATIONS: &[(&str, Once)] = &[
     }),
 ];
 
-/// One operation, as it stands in `instructions.json`.
-#[derive(Debug, Serialize)]
-struct Counted {
-    operation: &'static str,
-    instructions: u64,
-}
-
 /// Runs this program under callgrind, and writes and prints the counts.
 pub(crate) fn count(results: &Path) -> Result<(), Failure> {
     let folder = tempfile::tempdir()?;
@@ -82,13 +75,10 @@ pub(crate) fn count(results: &Path) -> Result<(), Failure> {
         let text = fs::read_to_string(format!("{}.{}", output.display(), number + 1))?;
         let total = text.lines().find_map(|line| line.strip_prefix("totals: "));
         let total: u64 = total.ok_or("callgrind wrote no total")?.trim().parse()?;
-        counts.push(Counted { operation, instructions: total / TIMES });
+        counts.push(Row::new(*operation, "quorate", "instructions", [(total / TIMES) as f64]));
     }
-    for Counted { operation, instructions } in &counts {
-        println!("{operation:<28} {instructions:>9} instructions");
-    }
-    fs::create_dir_all(results)?;
-    Ok(fs::write(results.join("instructions.json"), crate::json_lines(&counts)?)?)
+    print!("{}", table::markdown(&counts));
+    Ok(write(results, "instructions", &counts)?)
 }
 
 /// The process that callgrind watches: loads the records, and does each operation [`TIMES`] times.

@@ -28,26 +28,16 @@ use std::fs;
 use std::process::ExitCode;
 use std::time::Instant;
 
-use arguments::{Arguments, HELP};
+use clap::Parser as _;
+
+use arguments::{Arguments, Command};
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let done = match words.split_first() {
-        Some((first, rest)) if first == child::SERVE => child::serve(rest),
-        Some((first, [])) if first == instructions::COUNTED => instructions::counted(),
-        Some((first, rest)) if first == "instructions" => Arguments::parse(rest)
-            .and_then(|arguments| instructions::count(arguments.folder_of_command())),
-        #[cfg(all(feature = "rocksdb", feature = "sqlite"))]
-        Some((first, rest)) if first == "durable" => Arguments::parse(rest)
-            .and_then(|arguments| durable::compare(arguments.folder_of_command())),
-        Some((first, _)) if ["help", "--help", "-h"].contains(&first.as_str()) => {
-            print!("{HELP}");
-            Ok(())
-        }
-        _ => Arguments::parse(&words).and_then(|arguments| compare(&arguments)),
-    };
+    // The counted process parses nothing: the parser's allocations could change malloc's counts.
+    let is_counted = std::env::args().nth(1).is_some_and(|first| first == instructions::COUNTED);
+    let done = if is_counted { instructions::counted() } else { run(&Arguments::parse()) };
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -57,8 +47,22 @@ fn main() -> ExitCode {
     }
 }
 
+fn run(arguments: &Arguments) -> Result<(), Failure> {
+    match &arguments.command {
+        None => compare(arguments),
+        Some(Command::Instructions) => instructions::count(arguments.folder()),
+        #[cfg(all(feature = "rocksdb", feature = "sqlite"))]
+        Some(Command::Durable) => durable::compare(arguments.folder()),
+        #[cfg(not(all(feature = "rocksdb", feature = "sqlite")))]
+        Some(Command::Durable) => Err("`durable` needs the features rocksdb and sqlite".into()),
+        Some(Command::Serve { entry, records, order, folder }) => {
+            child::serve(entry, *records, *order, folder)
+        }
+    }
+}
+
 fn compare(arguments: &Arguments) -> Result<(), Failure> {
-    let (plan, folder, stem) = (&arguments.plan, arguments.folder(), arguments.stem());
+    let (plan, folder, stem) = (&arguments.plan(), arguments.folder(), arguments.stem());
     let start = Instant::now();
     let say = |what: &str| println!("{:>5} s  {what}", start.elapsed().as_secs());
     let place = place::Place::take()?;
@@ -66,17 +70,10 @@ fn compare(arguments: &Arguments) -> Result<(), Failure> {
     say("done");
     let text = table::markdown(plan, &rows) + &targets::markdown(plan.records, &rows);
     println!("\n{text}");
-    fs::create_dir_all(folder)?;
+    quorate_bench_report::write(folder, stem, &rows)?;
     let file = |ending| folder.join(stem).with_extension(ending);
-    fs::write(file("json"), json_lines(&rows)?)?;
     fs::write(file("md"), format!("# Engines compared\n\n{text}"))?;
     fs::write(file("svg"), plot::svg(&rows))?;
     println!("written: {stem}.json, {stem}.md, {stem}.svg in {}", folder.display());
     Ok(())
-}
-
-/// An array with one row a line, so that a new run shows as changed lines.
-fn json_lines<T: serde::Serialize>(rows: &[T]) -> Result<String, Failure> {
-    let lines = rows.iter().map(serde_json::to_string).collect::<Result<Vec<_>, _>>()?;
-    Ok(format!("[\n{}\n]\n", lines.join(",\n")))
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
 use crate::contenders;
 use crate::workloads::{Measure, Workload};
 
@@ -24,17 +22,7 @@ struct Place {
 }
 
 /// The figures of one contender for one workload, as they stand in `engine.json`.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Row {
-    pub(crate) workload: Workload,
-    pub(crate) contender: &'static str,
-    pub(crate) threads: usize,
-    pub(crate) median: f64,
-    pub(crate) min: f64,
-    pub(crate) max: f64,
-    pub(crate) runs: usize,
-    pub(crate) unit: String,
-}
+pub(crate) type Row = quorate_bench_report::Row<Workload>;
 
 impl Samples {
     pub(crate) fn add(
@@ -58,29 +46,8 @@ impl Samples {
 }
 
 fn row(place: &Place, values: &[f64]) -> Row {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let middle = sorted.len() / 2;
-    let median = if sorted.len() % 2 == 1 {
-        sorted[middle]
-    } else {
-        f64::midpoint(sorted[middle - 1], sorted[middle])
-    };
-    Row {
-        workload: place.workload,
-        contender: contenders::ALL[place.contender].name,
-        threads: place.threads,
-        median: rounded(median),
-        min: rounded(sorted[0]),
-        max: rounded(sorted[sorted.len() - 1]),
-        runs: sorted.len(),
-        unit: place.unit.clone(),
-    }
-}
-
-/// Rounds to four digits; further digits are noise.
-fn rounded(value: f64) -> f64 {
-    format!("{value:.3e}").parse().expect("it was printed as a number")
+    let contender = contenders::ALL[place.contender].name;
+    Row::new(place.workload, contender, &place.unit, values.iter().copied()).threads(place.threads)
 }
 
 #[cfg(test)]
@@ -112,6 +79,6 @@ mod tests {
         let text = serde_json::to_string(&samples.rows()).expect("rows are plain");
         let expected = r#"[{"workload":"W1-hash","contender":"quorate","threads":2,"median":"#;
         assert!(text.starts_with(expected), "{text}");
-        assert!(text.contains("1235000.0") && text.contains(r#""unit":"ops/s""#), "{text}");
+        assert!(text.contains("1234567.0") && text.contains(r#""unit":"ops/s""#), "{text}");
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use quorate_bench_report::table::{aligned, readable};
+
 use crate::conduct::Plan;
 use crate::contenders::{self, Entry};
 use crate::results::Row;
@@ -108,65 +110,11 @@ fn table(contenders: &[&'static Entry], lines: &[Line]) -> String {
     aligned(&grid)
 }
 
-/// Pads each column to its widest cell, so that the table is readable as plain text too.
-pub(crate) fn aligned(grid: &[Vec<String>]) -> String {
-    let width = |column: usize| grid.iter().map(|texts| texts[column].len()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..grid[0].len()).map(width).collect();
-    let mut text = String::new();
-    for (number, texts) in grid.iter().enumerate() {
-        for (cell, width) in texts.iter().zip(&widths) {
-            write!(text, "| {cell:<width$} ").expect("writes to a string");
-        }
-        text.push_str("|\n");
-        if number == 0 {
-            widths.iter().for_each(|width| text.push_str(&format!("|-{}-", "-".repeat(*width))));
-            text.push_str("|\n");
-        }
-    }
-    text
-}
-
 fn describe(cell: &Cell, ours: Option<&Cell>) -> String {
     match ours {
         Some(ours) if ours.contender != cell.contender && ours.value != 0.0 => {
             format!("{} ({:.2})", readable(cell.value), cell.value / ours.value)
         }
         _ => readable(cell.value),
-    }
-}
-
-/// Three digits, with `k` and `M`.
-pub(crate) fn readable(value: f64) -> String {
-    let (value, suffix) = match value {
-        v if v >= 999_500.0 => (v / 1e6, "M"),
-        v if v >= 9_995.0 => (v / 1e3, "k"),
-        v => (v, ""),
-    };
-    let digits = match value {
-        v if v >= 99.95 => 0,
-        v if v >= 9.995 => 1,
-        _ => 2,
-    };
-    format!("{value:.digits$}{suffix}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_have_three_digits() {
-        let cases = [
-            (0.333, "0.33"),
-            (7.0, "7.00"),
-            (185.2, "185"),
-            (9_994.0, "9994"),
-            (37_400.0, "37.4k"),
-            (999_400.0, "999k"),
-            (1_500_000.0, "1.50M"),
-        ];
-        for (value, text) in cases {
-            assert_eq!(readable(value), text);
-        }
     }
 }

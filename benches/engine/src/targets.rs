@@ -1,10 +1,12 @@
 //! The verdict below the table: Quorate's ratios beside their targets, and the rows in which a peer
 //! is ahead.
 
+use quorate_bench_report::table::{aligned, readable};
+
 use crate::arguments::RECORDS_LARGE;
 use crate::contenders::{CLUSTERED, CONTROL, LMDB, MAP, ONE_INDEX, QUORATE, is_ours};
 use crate::results::Row;
-use crate::table::{aligned, readable, title_of};
+use crate::table::title_of;
 use crate::workloads::Workload::{self, W1, W1Hash, W1Many, W2, W3, W4, W5, W6};
 use crate::workloads::{FOOTPRINT, GROWTH, OPERATIONS, P99, RECORDS, REUSE, SORTED};
 
@@ -124,8 +126,7 @@ mod tests {
     use super::*;
 
     fn row(contender: &'static str, workload: Workload, unit: &str, median: f64) -> Row {
-        let unit = unit.to_owned();
-        Row { workload, contender, threads: 1, median, min: median, max: median, runs: 1, unit }
+        Row::new(workload, contender, unit, [median])
     }
 
     /// The lines of the text, with single spaces.

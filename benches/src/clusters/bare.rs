@@ -17,14 +17,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use super::load::{Client, Load, Meter, RECORDS, RECORDS_EACH, drive};
-use super::orders::{Told, drive_told, obey};
-use super::place::{free_ports, nodes_at};
-use super::records::VALUE_BYTES;
-use super::{AnyError, Cluster, Job, NODES, Workload};
+use quorate_kit::process::{Process, end_with_parent};
+use quorate_kit::{PATIENCE, free_ports, retry};
 
-/// The argument that makes a program a process of the control.
-pub const COMMAND: &str = "internal-bare";
+use super::load::{Client, Load, Meter, RECORDS, RECORDS_EACH, drive};
+use super::orders::{drive_processes, internal, obey};
+use super::place::nodes_at;
+use super::records::VALUE_BYTES;
+use super::{Cluster, Job, NODES, Workload};
+use crate::AnyError;
 
 /// One write on its way: a record's number and its value.
 const FRAME_BYTES: usize = 8 + VALUE_BYTES;
@@ -32,17 +33,14 @@ const FRAME_BYTES: usize = 8 + VALUE_BYTES;
 /// The most bytes that a follower reads at once.
 const READ_BYTES: usize = 1 << 16;
 
-/// How often the leader tries to connect to a follower that is not listening yet.
-const ATTEMPTS: u32 = 500;
-
 /// The three processes, as their conductor knows them: the leader first.
-pub struct Bare(Vec<Told>);
+pub(crate) struct Bare(Vec<Process>);
 
 impl Bare {
     /// Starts them.
-    pub fn start() -> Result<Bare, AnyError> {
-        let ports: Vec<String> = free_ports(NODES - 1)?.iter().map(u16::to_string).collect();
-        let start = |args: &[String]| Told::start(&[&[COMMAND.to_owned()], args].concat());
+    pub(crate) fn start() -> Result<Bare, AnyError> {
+        let ports: Vec<String> = free_ports(NODES - 1).iter().map(u16::to_string).collect();
+        let start = |args: &[String]| Process::start(internal("internal-bare")?.args(args));
         let mut processes = vec![start(&ports)?];
         for port in ports {
             processes.push(start(&[port])?);
@@ -61,7 +59,7 @@ impl Cluster for Bare {
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.0.iter().map(Told::id).collect()
+        self.0.iter().map(Process::id).collect()
     }
 
     fn can(&self, workload: Workload) -> bool {
@@ -71,25 +69,21 @@ impl Cluster for Bare {
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         // Only the leader has clients.
         let job = Job { clients: vec![job.clients.concat()], ..job.clone() };
-        drive_told(&mut self.0[..1], "bare", &job, meter)
+        drive_processes(&mut self.0[..1], "bare", &job, meter)
     }
 }
 
-/// Runs a follower that listens on `PORT`, or with `PORT PORT` the leader of two followers.
-pub fn run(args: &[String]) -> Result<(), AnyError> {
-    let ports = args.iter().map(|port| port.parse()).collect::<Result<Vec<u16>, _>>()?;
+/// Runs a follower that listens on one port, or the leader of the followers on two.
+pub(crate) fn run(ports: &[u16]) -> Result<(), AnyError> {
+    end_with_parent()?;
     if let [port] = ports[..] {
         return follow(port);
     }
     let connect = |port: &u16| -> Result<TcpStream, AnyError> {
-        for _ in 0..ATTEMPTS {
-            if let Ok(stream) = TcpStream::connect((nodes_at(), *port)) {
-                stream.set_nodelay(true)?;
-                return Ok(stream);
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-        Err("a follower is not there".into())
+        let pause = Duration::from_millis(20);
+        let stream = retry(PATIENCE, pause, || TcpStream::connect((nodes_at(), *port)))?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
     };
     let followers = ports.iter().map(connect).collect::<Result<Vec<_>, _>>()?;
     let leader = &Leader {

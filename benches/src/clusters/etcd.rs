@@ -2,14 +2,17 @@
 //! before each message.
 
 use std::io::{BufReader, Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 
+use quorate_kit::{PATIENCE, free_ports, retry};
+
 use super::load::{Client, Load, Meter, drive_nodes};
-use super::place::{connect, free_ports, is_there, nodes_at};
+use super::place::{connect, is_there, nodes_at};
 use super::records::{VALUE_BYTES, key, successor, value};
-use super::servers::{Forming, PAUSE, Servers, batches};
-use super::{AnyError, Cluster, Job, NODES, Workload};
+use super::servers::{PAUSE, Servers, batches};
+use super::{Cluster, Job, NODES, Workload};
+use crate::AnyError;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -20,19 +23,19 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const LOAD_BATCH: u64 = 100;
 
 /// See the module.
-pub struct Etcd {
+pub(crate) struct Etcd {
     servers: Servers,
 }
 
 impl Etcd {
     /// Starts them with their data in `folder`; none if there is no etcd. Blocks until they have
     /// the records of all clients.
-    pub fn start(folder: &Path) -> Result<Option<Etcd>, AnyError> {
+    pub(crate) fn start(folder: &Path) -> Result<Option<Etcd>, AnyError> {
         if !is_there("etcd", "--version") {
             return Ok(None);
         }
         std::fs::create_dir_all(folder)?;
-        let ports = free_ports(2 * NODES)?;
+        let ports = free_ports(2 * NODES);
         let url = |host, port: usize| format!("http://{host}:{}", ports[port]);
         let peers = (0..NODES).map(|node| format!("node{node}={}", url(nodes_at(), NODES + node)));
         let peers = peers.collect::<Vec<_>>().join(",");
@@ -59,8 +62,8 @@ impl Etcd {
     }
 
     fn load(&mut self) -> Result<(), AnyError> {
-        let leader = Forming::begin().retry(PAUSE, || self.leader())?;
-        let mut client = Connection::open(self.servers.port(leader))?;
+        let leader = retry(PATIENCE, PAUSE, || self.leader())?;
+        let mut client = Connection::open(self.servers.addresses[leader])?;
         for batch in batches(LOAD_BATCH) {
             client.write_all(&batch, &value(0), None)?;
         }
@@ -75,7 +78,7 @@ impl Cluster for Etcd {
 
     fn leader(&mut self) -> Result<usize, AnyError> {
         for node in 0..NODES {
-            let status = Connection::open(self.servers.port(node))?.call(STATUS, &[])?;
+            let status = Connection::open(self.servers.addresses[node])?.call(STATUS, &[])?;
             let (header, leader) = (field(&status, 1)?, field(&status, 4)?);
             let own = field(header.bytes, 2)?;
             if own.number == leader.number && own.number != 0 {
@@ -90,7 +93,9 @@ impl Cluster for Etcd {
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
-        drive_nodes(job, meter, |node| Ok(Box::new(Connection::open(self.servers.port(node))?)))
+        drive_nodes(job, meter, |node| {
+            Ok(Box::new(Connection::open(self.servers.addresses[node])?))
+        })
     }
 }
 
@@ -117,8 +122,8 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(port: u16) -> Result<Connection, AnyError> {
-        let mut output = connect(port)?;
+    fn open(server: SocketAddr) -> Result<Connection, AnyError> {
+        let mut output = connect(server)?;
         let mut hello = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         put_frame(&mut hello, SETTINGS, 0, 0, &[]);
         put_frame(&mut hello, WINDOW_UPDATE, 0, 0, &0x7FFF_0000_u32.to_be_bytes());

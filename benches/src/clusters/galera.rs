@@ -7,15 +7,18 @@
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{BufReader, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use quorate_kit::{PATIENCE, free_ports, retry};
+
 use super::load::{Client, Load, Meter, drive_nodes};
-use super::place::{connect, free_ports, nodes_at};
+use super::place::{connect, nodes_at};
 use super::records::{VALUE_BYTES, successor, value};
-use super::servers::{Forming, PAUSE, Servers, batches};
-use super::{AnyError, Cluster, Job, NODES, Workload};
+use super::servers::{PAUSE, Servers, batches};
+use super::{Cluster, Job, NODES, Workload};
+use crate::AnyError;
 
 const PROGRAM: &str = "/usr/sbin/mariadbd";
 const PROVIDER: &str = "/usr/lib/galera/libgalera_smm.so";
@@ -25,18 +28,18 @@ const SYSTEM_TABLES: &str = "/usr/share/mysql/mysql_system_tables.sql";
 const LOAD_BATCH: u64 = 1_000;
 
 /// See the module.
-pub struct Galera {
+pub(crate) struct Galera {
     servers: Servers,
 }
 
 impl Galera {
     /// Starts them with their data in `folder`; none if there is no Galera. Blocks until they have
     /// the records of all clients.
-    pub fn start(folder: &Path) -> Result<Option<Galera>, AnyError> {
+    pub(crate) fn start(folder: &Path) -> Result<Option<Galera>, AnyError> {
         if [PROGRAM, PROVIDER, SYSTEM_TABLES].iter().any(|file| !Path::new(file).exists()) {
             return Ok(None);
         }
-        let ports = free_ports(3 * NODES)?;
+        let ports = free_ports(3 * NODES);
         let peers: Vec<String> =
             ports[NODES..2 * NODES].iter().map(|port| format!("{}:{port}", nodes_at())).collect();
         let prepare = |node: usize| -> Result<Vec<String>, AnyError> {
@@ -66,12 +69,11 @@ impl Galera {
     }
 
     fn load(&self) -> Result<(), AnyError> {
-        let forming = Forming::begin();
         for node in 0..NODES {
-            let open = || Connection::open(self.servers.port(node));
-            forming.retry(PAUSE, || open()?.run("SELECT number FROM record LIMIT 1"))?;
+            let open = || Connection::open(self.servers.addresses[node]);
+            retry(PATIENCE, PAUSE, || open()?.run("SELECT number FROM record LIMIT 1"))?;
         }
-        let mut client = Connection::open(self.servers.port(0))?;
+        let mut client = Connection::open(self.servers.addresses[0])?;
         for batch in batches(LOAD_BATCH) {
             let rows: Vec<String> =
                 batch.iter().map(|record| format!("({record},{})", hex(&value(0)))).collect();
@@ -125,7 +127,7 @@ impl Cluster for Galera {
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         drive_nodes(job, meter, |node| {
-            let mut client = Connection::open(self.servers.port(node))?;
+            let mut client = Connection::open(self.servers.addresses[node])?;
             if job.workload == Workload::ReadLinearizable {
                 client.run("SET SESSION wsrep_sync_wait=1")?;
             }
@@ -146,8 +148,8 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(port: u16) -> Result<Connection, AnyError> {
-        let output = connect(port)?;
+    fn open(server: SocketAddr) -> Result<Connection, AnyError> {
+        let output = connect(server)?;
         let input = BufReader::new(output.try_clone()?);
         let mut connection = Connection { input, output };
         connection.receive()?; // the greeting, which a client without a password can ignore

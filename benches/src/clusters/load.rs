@@ -7,23 +7,24 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use hdrhistogram::Histogram;
 
 use super::records::{VALUE_BYTES, value};
-use super::{AnyError, Job, Workload};
+use super::{Job, Workload};
+use crate::AnyError;
 
 /// The most clients there are at a time.
-pub const CLIENTS_MAX: u64 = 256;
+pub(crate) const CLIENTS_MAX: u64 = 256;
 
 /// Each client has its own records, because the bench measures replication and storage, not
 /// conflicts.
-pub const RECORDS_EACH: u64 = 400;
+pub(crate) const RECORDS_EACH: u64 = 400;
 
 /// The step between the records that a client uses: a prime, so that it visits all of them.
 const STRIDE: u64 = 7919;
 
 /// How many records all clients have.
-pub const RECORDS: u64 = CLIENTS_MAX * RECORDS_EACH;
+pub(crate) const RECORDS: u64 = CLIENTS_MAX * RECORDS_EACH;
 
 /// One client of a database.
-pub trait Client: Send {
+pub(crate) trait Client: Send {
     /// Performs the workload's operation once on these existing records; a write gives them the
     /// value. Returns when the operation is done as the workload promises.
     fn perform(
@@ -41,7 +42,7 @@ pub trait Client: Send {
 }
 
 /// Counts the resources that are used while clients work.
-pub trait Meter {
+pub(crate) trait Meter {
     /// Called when all clients are connected and have done one operation; they wait until it
     /// returns.
     fn begin(&mut self) -> Result<(), AnyError>;
@@ -63,16 +64,16 @@ impl Meter for () {
 
 /// The work of the clients in one turn.
 #[derive(Clone, Debug)]
-pub struct Load {
+pub(crate) struct Load {
     /// Operations a second, of all clients.
-    pub per_s: f64,
+    pub(crate) per_s: f64,
     /// How long each took, ns.
-    pub latencies_ns: Histogram<u64>,
+    pub(crate) latencies_ns: Histogram<u64>,
 }
 
 impl Load {
     /// Merges the loads of clients that ran at the same time.
-    pub fn join(loads: impl IntoIterator<Item = Load>) -> Load {
+    pub(crate) fn join(loads: impl IntoIterator<Item = Load>) -> Load {
         loads.into_iter().fold(Load { per_s: 0.0, latencies_ns: latencies() }, |mut all, load| {
             all.per_s += load.per_s;
             all.latencies_ns += load.latencies_ns;
@@ -81,7 +82,7 @@ impl Load {
     }
 
     /// The latency at this percentile, us.
-    pub fn percentile_us(&self, percent: f64) -> f64 {
+    pub(crate) fn percentile_us(&self, percent: f64) -> f64 {
         self.latencies_ns.value_at_quantile(percent / 100.0) as f64 / 1e3
     }
 }
@@ -90,13 +91,13 @@ impl Load {
 const LATENCY_MAX_NS: u64 = 60_000_000_000;
 
 /// An empty histogram of latencies, accurate to one percent.
-pub fn latencies() -> Histogram<u64> {
+pub(crate) fn latencies() -> Histogram<u64> {
     Histogram::new_with_max(LATENCY_MAX_NS, 2).expect("two digits are allowed")
 }
 
 /// Lets clients work, each on `records_each` records of its own; `connect` returns the client with
 /// a given number. Each client does one operation before the clock starts.
-pub fn drive<'w>(
+pub(crate) fn drive<'w>(
     (workload, time): (Workload, Duration),
     clients: &[u64],
     records_each: u64,
@@ -160,7 +161,7 @@ pub fn drive<'w>(
 }
 
 /// [`drive`] with the clients of each node; `connect` returns a client of the given node.
-pub fn drive_nodes<'w>(
+pub(crate) fn drive_nodes<'w>(
     job: &Job,
     meter: &mut dyn Meter,
     connect: impl Fn(usize) -> Result<Box<dyn Client + 'w>, AnyError> + Sync,

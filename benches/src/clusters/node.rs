@@ -3,28 +3,27 @@
 
 use std::collections::VecDeque;
 use std::hint::black_box;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use hdrhistogram::Histogram;
 use quorate::{
     Access, ClusterNodeParams, ClusterParams, CommitHandle, CommitOptions, Connection, Database,
-    DatabaseParams, Durability, Freshness, Isolation, Lookup, Options, Transaction,
+    DatabaseParams, Durability, Freshness, Isolation, Lookup, Options, TlsParams, Transaction,
 };
+use quorate_kit::process::end_with_parent;
 
+use super::Workload;
 use super::load::{CLIENTS_MAX, Client, RECORDS_EACH, drive, latencies};
 use super::orders::obey;
 use super::records::{VALUE_BYTES, dictionary, load, read, successor, update};
-use super::{AnyError, Workload, certificates};
-
-/// The argument that makes a program such a node.
-pub const COMMAND: &str = "internal-node";
+use crate::AnyError;
 
 /// The kind of clients that wait for each commit.
-pub const BLOCKING: &str = "blocking";
+pub(crate) const BLOCKING: &str = "blocking";
 
 /// The kind of clients that have many commits under way.
-pub const PIPELINED: &str = "pipelined";
+pub(crate) const PIPELINED: &str = "pipelined";
 
 /// How long a cluster may take to form, ms.
 const FORM_MS: u64 = 60_000;
@@ -33,14 +32,14 @@ const FORM_MS: u64 = 60_000;
 const UNDER_WAY: usize = 64;
 
 /// A thread that waits for each commit.
-pub struct Blocking {
+pub(crate) struct Blocking {
     connection: Connection,
     by_key: Lookup,
 }
 
 impl Blocking {
     /// Connects to a database with the bench's records.
-    pub fn connect(database: &Database) -> Result<Blocking, AnyError> {
+    pub(crate) fn connect(database: &Database) -> Result<Blocking, AnyError> {
         let by_key = database.lookup("Record", "by_key")?;
         Ok(Blocking { connection: database.connect()?, by_key })
     }
@@ -134,18 +133,17 @@ impl Client for Pipelined {
 
 /// Opens a database, alone or as a node of a cluster. `disk` is its folder and the bytes of log
 /// between checkpoints, or `None` for a database in memory.
-pub fn open(
+pub(crate) fn open(
     disk: Option<(&Path, u64)>,
     cluster: Option<(u32, &[String])>,
 ) -> Result<Database, AnyError> {
     open_with(disk, cluster, None)
 }
 
-/// `sealed`: the folder with the nodes' certificates, if they speak TLS.
 fn open_with(
     disk: Option<(&Path, u64)>,
     cluster: Option<(u32, &[String])>,
-    sealed: Option<&Path>,
+    tls: Option<TlsParams>,
 ) -> Result<Database, AnyError> {
     // Each commit under way counts as a connection.
     let commits = CLIENTS_MAX as u32 * UNDER_WAY as u32;
@@ -160,26 +158,35 @@ fn open_with(
         let nodes = addresses.iter().map(ClusterNodeParams::new).collect();
         let cluster = ClusterParams::new(node, nodes).with_connect(FORM_MS, 20).with_insecure(true);
         let mut cluster = cluster.with_conn_pool_factor(100);
-        if let Some(folder) = sealed {
-            cluster = cluster.with_tls(certificates::of_node(folder, node));
+        if let Some(tls) = tls {
+            cluster = cluster.with_tls(tls);
         }
         options = options.cluster(cluster);
     }
     Ok(Database::open("bench", dictionary(), options)?)
 }
 
-/// `NODE ADDRESS,... [CERTIFICATES | FOLDER CHECKPOINT_BYTES]`
-pub fn run(args: &[String]) -> Result<(), AnyError> {
-    let [node, addresses, folders @ ..] = args else {
-        return Err("this is for the benches only".into());
-    };
-    let (disk, sealed) = match folders {
-        [folder, bytes] => (Some((Path::new(folder), bytes.parse()?)), None),
-        [certificates] => (None, Some(Path::new(certificates))),
-        _ => (None, None),
-    };
-    let addresses: Vec<String> = addresses.split(',').map(str::to_owned).collect();
-    let database = open_with(disk, Some((node.parse()?, &addresses)), sealed)?;
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    node: u32,
+    #[arg(value_delimiter = ',', required = true)]
+    addresses: Vec<String>,
+    /// The folder of a node on disk.
+    #[arg(long, requires = "checkpoint_bytes")]
+    folder: Option<PathBuf>,
+    #[arg(long)]
+    checkpoint_bytes: Option<u64>,
+    /// The node's certificate, its key and the CA's certificate.
+    #[arg(long, num_args = 3)]
+    tls: Option<Vec<PathBuf>>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), AnyError> {
+    end_with_parent()?;
+    let Arguments { node, addresses, folder, checkpoint_bytes, tls } = arguments;
+    let disk = folder.as_deref().zip(*checkpoint_bytes);
+    let tls = tls.as_ref().map(|files| TlsParams::new(&files[0], &files[1], &files[2]));
+    let database = open_with(disk, Some((*node, addresses)), tls)?;
     let listener = database.spawn_listener()?;
     obey(
         |order, meter| {

@@ -3,82 +3,80 @@
 use std::ops::Range;
 use std::path::Path;
 
-use super::load::{Load, Meter, RECORDS};
-use super::node::{BLOCKING, COMMAND, PIPELINED};
-use super::orders::{Told, drive_told};
-use super::place::{free_ports, nodes_at};
-use super::{AnyError, Cluster, Job, Workload, certificates};
+use quorate_kit::certificates::Ca;
+use quorate_kit::process::Process;
 
-/// Like [`BLOCKING`] clients, at nodes that speak TLS.
-const SEALED: &str = "sealed";
+use super::load::{Load, Meter, RECORDS};
+use super::node::{BLOCKING, PIPELINED};
+use super::orders::{PATIENCE, drive_processes, internal};
+use super::place::node_addresses;
+use super::{Cluster, Job, Workload};
+use crate::AnyError;
+
+/// The ways in which a cluster of ours is run.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Setup<'f> {
+    Memory,
+    /// In memory, with clients that have many commits under way.
+    Pipelined,
+    /// In memory, with TLS between the nodes.
+    Tls,
+    /// In this folder, with this many bytes of log between two checkpoints.
+    Disk(&'f Path, u64),
+}
 
 /// See the module.
-pub struct Nodes {
-    nodes: Vec<Told>,
+pub(crate) struct Nodes {
+    nodes: Vec<Process>,
+    name: &'static str,
+    /// The kind of its clients.
     kind: &'static str,
+    /// Its folder has the certificates of nodes that speak TLS.
+    _ca: Option<Ca>,
 }
 
 impl Nodes {
-    /// Starts a cluster of `count` nodes. `disk` is the folder and the bytes of log between
-    /// checkpoints, or `None` for memory only. Blocks until the records of all clients are loaded.
-    pub fn start(count: usize, disk: Option<(&Path, u64)>) -> Result<Nodes, AnyError> {
-        let (mut nodes, _) = Nodes::begin(count, disk, 0..count)?;
-        nodes.ask(0, &format!("load {RECORDS}"))?;
-        Ok(nodes)
+    /// Starts a cluster of `count` nodes. Blocks until the records of all clients are loaded.
+    pub(crate) fn start(count: usize, setup: Setup<'_>) -> Result<Nodes, AnyError> {
+        let (mut cluster, _) = Nodes::begin(count, setup, 0..count)?;
+        cluster.nodes[0].ask(format!("load {RECORDS}"), PATIENCE)?;
+        Ok(cluster)
     }
 
     /// Starts some of a cluster's nodes, and returns the addresses of all. The cluster forms when
     /// the others have started.
-    pub fn begin(
+    pub(crate) fn begin(
         all: usize,
-        disk: Option<(&Path, u64)>,
+        setup: Setup<'_>,
         nodes: Range<usize>,
     ) -> Result<(Nodes, Vec<String>), AnyError> {
-        let addresses = addresses(all)?;
+        let (name, kind) = match setup {
+            Setup::Memory | Setup::Disk(..) => ("quorate", BLOCKING),
+            Setup::Pipelined => ("quorate-async", PIPELINED),
+            Setup::Tls => ("quorate-tls", BLOCKING),
+        };
+        let ca = (setup == Setup::Tls).then(Ca::new);
+        let addresses = node_addresses(all);
         let start = |node: usize| {
-            let mut args = vec![COMMAND.to_owned(), node.to_string(), addresses.join(",")];
-            if let Some((folder, checkpoint_bytes)) = disk {
-                args.push(folder.join(node.to_string()).to_string_lossy().into_owned());
-                args.push(checkpoint_bytes.to_string());
+            let mut command = internal("internal-node")?;
+            command.args([node.to_string(), addresses.join(",")]);
+            if let Some(tls) = ca.as_ref().map(|ca| ca.node(node as u32)) {
+                command.arg("--tls").args([tls.cert_file_pem, tls.pkey_file_pem, tls.ca_file_pem]);
             }
-            Told::start(&args)
+            if let Setup::Disk(folder, bytes) = setup {
+                command.arg("--folder").arg(folder.join(node.to_string()));
+                command.args(["--checkpoint-bytes", &bytes.to_string()]);
+            }
+            Process::start(&mut command)
         };
-        let nodes = nodes.map(start).collect::<Result<_, AnyError>>()?;
-        Ok((Nodes { nodes, kind: BLOCKING }, addresses))
-    }
-
-    /// Sends a command to one node and waits for the answer.
-    pub fn ask(&mut self, node: usize, command: &str) -> Result<String, AnyError> {
-        self.nodes[node].ask(command)
-    }
-
-    /// As [`Nodes::start`] in memory, with nodes that speak TLS with certificates in this folder.
-    pub fn start_sealed(count: usize, folder: &Path) -> Result<Nodes, AnyError> {
-        certificates::make(folder, count)?;
-        let addresses = addresses(count)?;
-        let start = |node: usize| {
-            let folder = folder.to_string_lossy().into_owned();
-            Told::start(&[COMMAND.to_owned(), node.to_string(), addresses.join(","), folder])
-        };
-        let nodes = (0..count).map(start).collect::<Result<_, AnyError>>()?;
-        let mut nodes = Nodes { nodes, kind: SEALED };
-        nodes.ask(0, &format!("load {RECORDS}"))?;
-        Ok(nodes)
-    }
-
-    /// With clients that have many commits under way.
-    pub fn pipelined(self) -> Nodes {
-        Nodes { kind: PIPELINED, ..self }
+        let nodes = nodes.map(start).collect::<Result<_, _>>()?;
+        Ok((Nodes { nodes, name, kind, _ca: ca }, addresses))
     }
 }
 
 impl Cluster for Nodes {
     fn name(&self) -> &'static str {
-        match self.kind {
-            PIPELINED => "quorate-async",
-            SEALED => "quorate-tls",
-            _ => "quorate",
-        }
+        self.name
     }
 
     fn can(&self, workload: Workload) -> bool {
@@ -87,18 +85,14 @@ impl Cluster for Nodes {
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {
-        Ok(self.ask(0, "leader")?.parse()?)
+        Ok(self.nodes[0].ask("leader", PATIENCE)?.parse()?)
     }
 
     fn processes(&self) -> Vec<u32> {
-        self.nodes.iter().map(Told::id).collect()
+        self.nodes.iter().map(Process::id).collect()
     }
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
-        drive_told(&mut self.nodes, self.kind, job, meter)
+        drive_processes(&mut self.nodes, self.kind, job, meter)
     }
-}
-
-fn addresses(count: usize) -> Result<Vec<String>, AnyError> {
-    Ok(free_ports(count)?.iter().map(|port| format!("{}:{port}", nodes_at())).collect())
 }

@@ -1,71 +1,33 @@
 //! The commands to child processes and their answers: lines on standard input and output. A process
 //! ends when its standard input does.
 
-use std::io::{self, BufRead, BufReader, Write as _};
-use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::io::{self, BufRead, Write as _};
+use std::process::Command;
 use std::time::Duration;
 
+use clap::ValueEnum as _;
+use quorate_kit::process::Process;
+
 use super::load::{Load, Meter, latencies};
-use super::place::bound;
-use super::{AnyError, Job, Workload};
+use super::{Job, Workload};
+use crate::AnyError;
 
 /// The answer of a process once its clients wait for the start signal.
 const READY: &str = "ready";
 
-/// A child process that takes commands.
-pub struct Told {
-    child: Child,
-    input: ChildStdin,
-    output: BufReader<ChildStdout>,
-}
+/// The time limit for an answer. The slowest is that to loading the records over distant nodes.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(600);
 
-impl Told {
-    /// Starts this same program with other arguments.
-    pub fn start(args: &[String]) -> Result<Told, AnyError> {
-        let program = std::env::current_exe()?;
-        let mut command = bound(&program.to_string_lossy());
-        let mut child = command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let input = child.stdin.take().expect("piped above");
-        let output = BufReader::new(child.stdout.take().expect("piped above"));
-        Ok(Told { child, input, output })
-    }
-
-    /// Its process id.
-    pub fn id(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// Sends a command and waits for the answer.
-    pub fn ask(&mut self, command: &str) -> Result<String, AnyError> {
-        self.tell(command)?;
-        self.answer()
-    }
-
-    fn tell(&mut self, command: &str) -> Result<(), AnyError> {
-        writeln!(self.input, "{command}")?;
-        Ok(self.input.flush()?)
-    }
-
-    fn answer(&mut self) -> Result<String, AnyError> {
-        let mut line = String::new();
-        if self.output.read_line(&mut line)? == 0 {
-            return Err("a node ended; its error is printed above".into());
-        }
-        Ok(line.trim_end().to_owned())
-    }
-}
-
-impl Drop for Told {
-    fn drop(&mut self) {
-        // Neither its data nor its complaints about the other nodes' end are wanted.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// A command that starts this same program with one of its internal subcommands.
+pub(crate) fn internal(subcommand: &str) -> io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.arg(subcommand);
+    Ok(command)
 }
 
 /// Lets the clients in some processes work at the same time.
-pub fn drive_told(
-    nodes: &mut [Told],
+pub(crate) fn drive_processes(
+    nodes: &mut [Process],
     kind: &str,
     job: &Job,
     meter: &mut dyn Meter,
@@ -77,37 +39,37 @@ pub fn drive_told(
         }
         let clients: Vec<String> = clients.iter().map(u64::to_string).collect();
         let (workload, ms) = (job.workload.name(), job.time.as_millis());
-        node.tell(&format!("drive {kind} {workload} {ms} {}", clients.join(" ")))?;
+        node.send(format!("drive {kind} {workload} {ms} {}", clients.join(" ")))?;
         busy.push(node);
     }
     for node in &mut busy {
-        if node.answer()? != READY {
+        if node.answer(PATIENCE)? != READY {
             return Err("a node could not begin".into());
         }
     }
     meter.begin()?;
-    busy.iter_mut().try_for_each(|node| node.tell("go"))?;
-    let loads = busy.into_iter().map(|node| load_of(&node.answer()?));
+    busy.iter_mut().try_for_each(|node| node.send("go"))?;
+    let loads = busy.into_iter().map(|node| load_of(&node.answer(PATIENCE)?));
     let loads = loads.collect::<Result<Vec<_>, _>>()?;
     meter.end()?;
     Ok(Load::join(loads))
 }
 
 /// The command to let clients work, as parsed by their process.
-pub struct Order {
+pub(crate) struct Order {
     /// The kind of clients.
-    pub kind: String,
+    pub(crate) kind: String,
     /// Their workload.
-    pub workload: Workload,
+    pub(crate) workload: Workload,
     /// For how long.
-    pub time: Duration,
+    pub(crate) time: Duration,
     /// Their numbers.
-    pub clients: Vec<u64>,
+    pub(crate) clients: Vec<u64>,
 }
 
 /// Runs the commands from standard input until it ends. `drive` lets clients work; `answer` handles
 /// every other command.
-pub fn obey(
+pub(crate) fn obey(
     drive: impl Fn(&Order, &mut dyn Meter) -> Result<Load, AnyError>,
     answer: impl Fn(&[&str]) -> Result<String, AnyError>,
 ) -> Result<(), AnyError> {
@@ -119,7 +81,7 @@ pub fn obey(
                 let clients = clients.iter().map(|client| client.parse());
                 let order = Order {
                     kind: (*kind).to_owned(),
-                    workload: workload.parse()?,
+                    workload: Workload::from_str(workload, false)?,
                     time: Duration::from_millis(ms.parse()?),
                     clients: clients.collect::<Result<Vec<u64>, _>>()?,
                 };

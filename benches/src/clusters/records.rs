@@ -7,31 +7,29 @@ use quorate::{Database, Dictionary, Error, Isolation, Lookup, Transaction, Value
 const LOAD_BATCH: u64 = 1_000;
 
 /// The length of a value.
-pub const VALUE_BYTES: usize = 100;
+pub(crate) const VALUE_BYTES: usize = 100;
 
 /// The schema of such a database; its records are found by an ordered index.
-pub fn dictionary() -> Dictionary {
+pub(crate) fn dictionary() -> Dictionary {
     let schema = "declare database bench;
         class Record { unsigned<8> key; binary<100> value; unique tree<key> by_key; };";
     Dictionary::parse(schema).expect("a constant")
 }
 
 /// The key of a record. Keys are distinct, and their order is unrelated to that of the numbers.
-pub fn key(record: u64) -> u64 {
-    let mixed = (record ^ (record >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-    mixed ^ (mixed >> 31)
+pub(crate) fn key(record: u64) -> u64 {
+    quorate_kit::random::mix(record)
 }
 
 /// A value that differs from the one before it.
-pub fn value(stamp: u64) -> [u8; VALUE_BYTES] {
+pub(crate) fn value(stamp: u64) -> [u8; VALUE_BYTES] {
     let mut value = [stamp as u8; VALUE_BYTES];
     value[..8].copy_from_slice(&stamp.to_le_bytes());
     value
 }
 
 /// Inserts the first `records` records, many in a transaction.
-pub fn load(database: &Database, records: u64) -> Result<(), Error> {
+pub(crate) fn load(database: &Database, records: u64) -> Result<(), Error> {
     for first in (0..records).step_by(LOAD_BATCH as usize) {
         let rows = (first..records.min(first + LOAD_BATCH))
             .map(|record| [Value::Unsigned(key(record)), Value::Bytes(value(record).to_vec())]);
@@ -43,7 +41,7 @@ pub fn load(database: &Database, records: u64) -> Result<(), Error> {
 }
 
 /// Gives a record another value.
-pub fn update(
+pub(crate) fn update(
     transaction: &Transaction<'_>,
     by_key: &Lookup,
     record: u64,
@@ -55,7 +53,7 @@ pub fn update(
 }
 
 /// Reads a record's value.
-pub fn read(
+pub(crate) fn read(
     transaction: &Transaction<'_>,
     by_key: &Lookup,
     record: u64,
@@ -67,7 +65,7 @@ pub fn read(
 }
 
 /// The value that a read-modify-write writes after reading `found`.
-pub fn successor(found: &[u8; VALUE_BYTES]) -> [u8; VALUE_BYTES] {
+pub(crate) fn successor(found: &[u8; VALUE_BYTES]) -> [u8; VALUE_BYTES] {
     let stamp = found.first_chunk().expect("it is longer");
     value(u64::from_le_bytes(*stamp).wrapping_add(1))
 }

@@ -6,15 +6,17 @@
 //! weakest setup that can be compared at all.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+
+use quorate_kit::{PATIENCE, free_ports, retry};
 
 use super::load::{Client, Load, Meter, drive_nodes};
-use super::place::{connect, free_ports, is_there, nodes_at};
+use super::place::{connect, is_there, nodes_at};
 use super::records::{VALUE_BYTES, successor, value};
-use super::servers::{Forming, Servers, batches};
-use super::{AnyError, Cluster, Job, NODES, Workload};
+use super::servers::{PAUSE, Servers, batches};
+use super::{Cluster, Job, NODES, Workload};
+use crate::AnyError;
 
 /// Debian has one program for several jobs, which picks the job by the name it is called with.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
@@ -23,16 +25,16 @@ const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 const LOAD_BATCH: u64 = 1_000;
 
 /// See the module.
-pub struct Redis {
+pub(crate) struct Redis {
     servers: Servers,
 }
 
 impl Redis {
     /// Starts them; none if there is no Redis. Blocks until they have the records of all clients.
-    pub fn start(folder: &Path) -> Result<Option<Redis>, AnyError> {
+    pub(crate) fn start(folder: &Path) -> Result<Option<Redis>, AnyError> {
         std::fs::create_dir_all(folder)?;
         let Some(program) = program(folder)? else { return Ok(None) };
-        let ports = free_ports(NODES)?;
+        let ports = free_ports(NODES);
         // Redis refuses to bind an address twice.
         let elsewhere = Some(nodes_at()).filter(|address| *address != Ipv4Addr::LOCALHOST);
         let elsewhere = elsewhere.map(|address| format!(" {address}")).unwrap_or_default();
@@ -64,24 +66,21 @@ impl Redis {
 
     /// Loads the records and waits for the replicas; their initial copy has all earlier writes.
     fn load(&self) -> Result<(), AnyError> {
-        let forming = Forming::begin();
-        let open = || Connection::open(self.servers.port(0));
-        let mut client = forming.retry(Duration::from_millis(50), open)?;
+        let open = || Connection::open(self.servers.addresses[0]);
+        let mut client = retry(PATIENCE, PAUSE, open)?;
         for batch in batches(LOAD_BATCH) {
             batch.iter().for_each(|record| client.put_set(*record, &value(0)));
             client.send()?;
             batch.iter().try_for_each(|_| client.expect("+OK"))?;
         }
         // A replica counts for a `WAIT` when its copy is whole.
-        while client.acknowledgements(NODES - 1)? < NODES - 1 {
-            if forming.is_overdue() {
-                return Err("Redis has no replicas".into());
-            }
+        retry(PATIENCE, PAUSE, || {
             client.put_set(0, &value(0));
             client.send()?;
             client.expect("+OK")?;
-        }
-        Ok(())
+            let is_whole = client.acknowledgements(NODES - 1)? == NODES - 1;
+            if is_whole { Ok(()) } else { Err("Redis has no replicas".into()) }
+        })
     }
 }
 
@@ -113,9 +112,9 @@ impl Cluster for Redis {
 
     fn drive(&mut self, job: &Job, meter: &mut dyn Meter) -> Result<Load, AnyError> {
         // Only the primary takes writes, and only it has the newest.
-        let port = |node| if job.workload == Workload::ReadLocal { node } else { 0 };
+        let server = |node| if job.workload == Workload::ReadLocal { node } else { 0 };
         drive_nodes(job, meter, |node| {
-            Ok(Box::new(Connection::open(self.servers.port(port(node)))?))
+            Ok(Box::new(Connection::open(self.servers.addresses[server(node)])?))
         })
     }
 }
@@ -127,8 +126,8 @@ struct Connection {
 }
 
 impl Connection {
-    fn open(port: u16) -> Result<Connection, AnyError> {
-        let output = connect(port)?;
+    fn open(server: SocketAddr) -> Result<Connection, AnyError> {
+        let output = connect(server)?;
         let input = BufReader::new(output.try_clone()?);
         let mut connection = Connection { input, output, request: Vec::new() };
         connection.put(&[b"PING"]);
@@ -258,12 +257,13 @@ impl Client for Connection {
 mod tests {
     use super::*;
 
-    /// Proves nothing where Redis is missing; `cargo xtask bench cluster` installs it.
     #[test]
     fn a_primary_finds_its_replicas_on_loopback() {
         let folder = tempfile::tempdir().unwrap();
-        let Some(redis) = Redis::start(folder.path()).unwrap() else { return };
-        let mut client = Connection::open(redis.servers.port(0)).unwrap();
+        let Some(redis) = Redis::start(folder.path()).unwrap() else {
+            return quorate_kit::skip("Redis is missing; `cargo xtask bench cluster` installs it");
+        };
+        let mut client = Connection::open(redis.servers.addresses[0]).unwrap();
         client.write(&[1], &value(1)).unwrap();
         assert_eq!(client.read(1, false).unwrap(), value(1));
     }

@@ -1,24 +1,25 @@
-//! The steps that etcd, ZooKeeper, Redis and Galera have in common: start one server per node, wait
-//! until the cluster has formed, and load the records in batches.
+//! The steps that etcd, ZooKeeper, Redis and Galera have in common: start one server per node, and
+//! load the records in batches.
 
+use std::fs::File;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use quorate_kit::process::{Process, bound};
+
+use super::NODES;
 use super::load::RECORDS;
-use super::place::Server;
-use super::{AnyError, NODES};
-
-/// How long a cluster may take to form.
-const FORM: Duration = Duration::from_secs(60);
+use crate::AnyError;
 
 /// The usual pause between two attempts to reach a cluster that is forming.
 pub(super) const PAUSE: Duration = Duration::from_millis(100);
 
 /// The server processes of a cluster, which are killed on drop.
 pub(super) struct Servers {
-    client_ports: Vec<u16>,
-    processes: Vec<Server>,
+    /// Where each node accepts clients.
+    pub(super) addresses: Vec<SocketAddr>,
+    processes: Vec<Process>,
 }
 
 impl Servers {
@@ -30,49 +31,19 @@ impl Servers {
         ports: &[u16],
         prepare: impl Fn(usize) -> Result<Vec<String>, AnyError>,
     ) -> Result<Servers, AnyError> {
-        let start = |node: usize| -> Result<Server, AnyError> {
-            Ok(Server::start(program, &prepare(node)?, &folder.join(format!("{node}.log")))?)
+        let start = |node: usize| -> Result<Process, AnyError> {
+            let args = prepare(node)?;
+            let log = File::create(folder.join(format!("{node}.log")))?;
+            Ok(Process::start_logged(bound(program).args(args), log)?)
         };
         let processes = (0..NODES).map(start).collect::<Result<_, _>>()?;
-        Ok(Servers { client_ports: ports[..NODES].to_vec(), processes })
-    }
-
-    /// The port on which a node accepts clients.
-    pub(super) fn port(&self, node: usize) -> u16 {
-        self.client_ports[node]
+        let addresses = ports[..NODES].iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into());
+        Ok(Servers { addresses: addresses.collect(), processes })
     }
 
     /// The process id of each node.
     pub(super) fn ids(&self) -> Vec<u32> {
-        self.processes.iter().map(Server::id).collect()
-    }
-}
-
-/// The time limit for a cluster to form.
-pub(super) struct Forming(Instant);
-
-impl Forming {
-    /// Starts the clock.
-    pub(super) fn begin() -> Forming {
-        Forming(Instant::now())
-    }
-
-    pub(super) fn is_overdue(&self) -> bool {
-        self.0.elapsed() > FORM
-    }
-
-    /// Repeats `attempt` until it succeeds. Returns its last error once the time limit has passed.
-    pub(super) fn retry<T>(
-        &self,
-        pause: Duration,
-        mut attempt: impl FnMut() -> Result<T, AnyError>,
-    ) -> Result<T, AnyError> {
-        loop {
-            match attempt() {
-                Err(_) if !self.is_overdue() => thread::sleep(pause),
-                result => return result,
-            }
-        }
+        self.processes.iter().map(Process::id).collect()
     }
 }
 

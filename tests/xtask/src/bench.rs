@@ -1,60 +1,63 @@
 //! `cargo xtask bench`: installs the peers that a measurement needs, and starts it.
 
-use crate::{engine, forward, process, soak, tools, zookeeper};
+use std::process::Command;
+
+use crate::{engine, process, soak, tools, zookeeper};
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    match args.split_first() {
-        Some((first, rest)) if first == "failover" => {
+    let name = args.first().map_or("", String::as_str);
+    let rest = args.get(1..).unwrap_or_default();
+    let mut command = match name {
+        "engine" => return engine::run(rest),
+        "stalls" => return soak::bench(rest),
+        "zookeeper" => return zookeeper::bench(rest),
+        "failover" => {
             tools::IPROUTE2.want();
-            forward(&["run", "--release", "--package", "quorate-faults", "--", "gaps"], rest)
+            let gaps = ["run", "--release", "--package", "quorate-faults", "--", "gaps"];
+            return process::run(process::cargo(&gaps).args(rest));
         }
-        Some((first, rest)) if first == "engine" => engine::run(rest),
-        Some((first, rest)) if first == "leader" => leader(rest),
-        Some((first, rest)) if first == "stalls" => soak::bench(rest),
-        Some((first, rest)) if first == "disk" => disk(rest),
-        Some((first, rest)) if first == "cluster" => cluster(rest),
-        Some((first, rest)) if first == "zookeeper" => zookeeper::bench(rest),
-        _ => {
-            let figures = ["--package", "quorate-benches", "--bin", "figures", "--"];
-            forward(&[&["run", "--release"][..], &figures].concat(), args)
-        }
-    }
+        "cluster" => cluster(rest)?,
+        "disk" => disk(rest)?,
+        "leader" => tools::VALGRIND.require().map(|()| bench("shipped"))?,
+        "large" | "reading" => bench("shipped"),
+        "calls" | "contention" | "figures" | "fresh" | "rejoin" | "scrape" | "sql" | "zkload"
+        | "help" | "--help" => bench("release"),
+        _ => return process::run(bench("release").arg("figures").args(args)),
+    };
+    process::run(command.args(args))
 }
 
-fn leader(args: &[String]) -> Result<(), String> {
-    tools::VALGRIND.require()?;
-    let package = ["--package", "quorate-benches", "--bin", "leader", "--"];
-    forward(&[&["run", "--profile", "shipped"][..], &package].concat(), args)
+/// The program of `benches`, before its arguments.
+fn bench(profile: &str) -> Command {
+    let package = ["--package", "quorate-benches", "--bin", "bench", "--"];
+    process::cargo(&[&["run", "--profile", profile][..], &package].concat())
 }
 
 /// The bench leaves out a contender that is not installed, and says so.
-fn cluster(args: &[String]) -> Result<(), String> {
-    let package = ["--package", "quorate-benches", "--bin", "cluster", "--"];
-    let run = ["run", "--profile", "shipped"];
-    let mut command = process::cargo(&[&run[..], &package].concat());
-    if args.first().is_none_or(|first| first != "scale") {
+fn cluster(args: &[String]) -> Result<Command, String> {
+    let mut command = bench("shipped");
+    if args.iter().all(|arg| arg != "scale") {
         tools::REDIS.want();
         tools::GALERA.want();
         tools::ZOOKEEPER.want();
         command.env("PATH", tools::etcd()?);
     }
-    if args.first().is_some_and(|first| first == "apart") {
+    if args.iter().any(|arg| arg == "apart") {
         tools::IPROUTE2.want();
         // The relay of the fault tests adds the delay between the nodes.
         let build = ["build", "--profile", "shipped", "--package", "quorate-faults"];
         process::run(&mut process::cargo(&build))?;
     }
-    process::run(command.args(args))
+    Ok(command)
 }
 
 /// As for [`cluster`].
-fn disk(args: &[String]) -> Result<(), String> {
-    let package = ["--package", "quorate-benches", "--bin", "disk", "--"];
-    let mut command = process::cargo(&[&["run", "--release"][..], &package].concat());
+fn disk(args: &[String]) -> Result<Command, String> {
+    let mut command = bench("release");
     let parts: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
     if parts.is_empty() || parts.iter().any(|part| *part == "cluster") {
         tools::ZOOKEEPER.want();
         command.env("PATH", tools::etcd()?);
     }
-    process::run(command.args(args))
+    Ok(command)
 }

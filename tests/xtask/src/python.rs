@@ -47,10 +47,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         tools.run("pip", &["install", "--quiet", "lmdb", "redis"])?;
         let rest: Vec<&str> = rest.iter().map(String::as_str).collect();
         tools.run("python", &[&["benches/compare.py"], &rest[..]].concat())?;
-        let package = ["--package", "quorate-benches", "--bin", "cluster"];
+        let package = ["--package", "quorate-benches", "--bin", "bench"];
         let build = ["build", "--profile", "shipped"];
         process::run(&mut process::cargo(&[&build, &package[..]].concat()))?;
-        let program = process::root().join("target/shipped/cluster");
+        let program = process::root().join("target/shipped/bench");
         let program = program.to_str().ok_or("the path of this folder is no text")?;
         return tools.run("python", &[&["benches/commits.py", program], &rest[..]].concat());
     }

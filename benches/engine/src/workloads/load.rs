@@ -12,7 +12,7 @@ use crate::data::{BALANCE, Data, Value, key, value};
 const TRANSACTION: usize = 1_000;
 
 /// The key order in which the records are loaded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Order {
     Random,
     Sorted,
