@@ -35,6 +35,8 @@ mod health;
 mod limits;
 mod params;
 mod phase;
+#[cfg(feature = "planted-bugs")]
+mod planted;
 mod problems;
 mod procedure;
 mod reason;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use quorate_store::Versions;
 
@@ -375,8 +376,7 @@ impl Shared {
         let is_unneeded = is_published
             && self.open_writers.as_ref().is_some_and(|open| open.are_none())
             && is_idle();
-        #[cfg(feature = "planted-bugs")]
-        let is_unneeded = is_unneeded || self.params.has_bug(crate::Bug::HistoryDroppedEarly);
+        plant!(self.params, HistoryDroppedEarly, is_unneeded = true);
         if is_unneeded {
             writer.drop_history();
         }

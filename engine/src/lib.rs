@@ -42,6 +42,8 @@ mod open_writers;
 mod outcome;
 mod params;
 mod pending;
+#[cfg(feature = "planted-bugs")]
+mod planted;
 mod renewal;
 mod ring;
 mod room;
@@ -74,9 +76,9 @@ pub use ids::{Access, Handle, Index, Isolation, TransactionId};
 pub use image::{Image, ImageBuilder, ImageStream};
 pub use lookup::Lookup;
 pub use outcome::{Outcome, Settled};
-#[cfg(feature = "planted-bugs")]
-pub use params::Bug;
 pub use params::DatabaseParams;
+#[cfg(feature = "planted-bugs")]
+pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
 pub use ring::Ring;
 pub use statistics::{ClassStatistics, IndexStatistics, Statistics};

@@ -45,7 +45,7 @@ pub struct DatabaseParams {
     pub transact_attempts: u32,
     /// A mistake to make on purpose, to prove that tests find it.
     #[cfg(feature = "planted-bugs")]
-    pub bug: Option<Bug>,
+    pub bug: Option<crate::Bug>,
 }
 
 impl Default for DatabaseParams {
@@ -153,40 +153,4 @@ impl DatabaseParams {
         }
         Ok(())
     }
-
-    #[cfg(feature = "planted-bugs")]
-    pub(crate) fn has_bug(&self, bug: Bug) -> bool {
-        self.bug == Some(bug)
-    }
-}
-
-/// Mistakes that the tests must find, each a single wrong decision.
-#[cfg(feature = "planted-bugs")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Bug {
-    /// The leader certifies against the applied state only, not against its uncommitted tail.
-    CertifyIgnoresTail,
-    /// Reads of serializable transactions are not certified.
-    CertifyIgnoresReads,
-    /// Point reads are certified, ranges are not.
-    ReadSetRangeMissed,
-    /// No outcome is ever remembered.
-    ExactlyOnceForgotten,
-    /// Free places are taken oldest first on this node: ids differ from other nodes.
-    FreeListOrder,
-    /// Writes are not certified: updates are lost.
-    WritesUnchecked,
-    /// An addition to a record is not checked against the record's writers.
-    AddersUnchecked,
-    /// Writes and reads of a record are not checked against additions to it: additions are lost.
-    AddersForgotten,
-    /// A subscriber with a full queue is not notified of the gap.
-    LagsUntold,
-    /// A load does not check its unique keys.
-    LoadUnchecked,
-    /// A standalone database forgets its history although a writer is open.
-    HistoryDroppedEarly,
-    /// A large record keeps a long value although the update gives another one.
-    WrittenValueKept,
 }

@@ -53,7 +53,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "engine/store/",
-        ours: &[],
+        ours: &["quorate-planted"],
         foreign: Some(&["loom", "nix", "xxhash-rust", "zerocopy"]),
         words: &[
             ("Dictionary", NO_MEANING),
@@ -69,7 +69,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "engine/log/",
-        ours: &["quorate-forks"],
+        ours: &["quorate-forks", "quorate-planted"],
         foreign: Some(&["crc32c", "getrandom", "nix", "thiserror"]),
         words: &[
             ("Transaction", NO_MEANING),
@@ -94,9 +94,10 @@ const LAYERS: &[Layer] = &[
             ("SystemTime", NO_CLOCK),
         ],
     },
+    Layer { folder: "engine/planted/", ours: &[], foreign: Some(&[]), words: &[] },
     Layer {
         folder: "engine/durable/",
-        ours: &["quorate-engine", "quorate-log", "quorate-schema"],
+        ours: &["quorate-engine", "quorate-log", "quorate-planted", "quorate-schema"],
         foreign: None,
         words: &[
             ("NodeId", NO_CLUSTER),
@@ -107,7 +108,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "engine/",
-        ours: &["quorate-schema", "quorate-store"],
+        ours: &["quorate-planted", "quorate-schema", "quorate-store"],
         foreign: None,
         words: &[
             ("quorate_cluster", NO_CLUSTER),
@@ -121,7 +122,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "cluster/consensus/",
-        ours: &[],
+        ours: &["quorate-planted"],
         foreign: Some(&["thiserror"]),
         words: &[
             ("std::time", NO_CLOCK),
@@ -159,6 +160,7 @@ const LAYERS: &[Layer] = &[
             "quorate-log",
             "quorate-durable",
             "quorate-consensus",
+            "quorate-planted",
             "quorate-schema",
         ],
         foreign: None,

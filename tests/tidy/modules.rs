@@ -14,7 +14,7 @@ const FOLDER: &str = "cluster/src/";
 /// The layers, the lowest first.
 const LAYERS: &[&[&str]] = &[
     // The types that all layers share.
-    &["cancel", "counters", "epoch", "limits", "phase", "reason", "text", "wall_clock"],
+    &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
     &["address", "event", "fresh", "health"],
     &["procedure"],
     &["error"],
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_module_without_a_layer_is_refused() {
-        assert_eq!(lines("planted.rs", "fn f() {}"), [0]);
-        assert_eq!(lines("planted/inner.rs", "fn f() {}"), [0]);
+        assert_eq!(lines("newcomer.rs", "fn f() {}"), [0]);
+        assert_eq!(lines("newcomer/inner.rs", "fn f() {}"), [0]);
     }
 }

@@ -24,6 +24,7 @@
 mod core;
 mod log;
 mod output;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod plausible;
 mod progress;

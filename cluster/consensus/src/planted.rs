@@ -1,12 +1,13 @@
-//! Mutations of the rules, to prove that the simulators would notice a mistake. Compiled to
-//! nothing unless the feature `planted-bugs` is on; must never hold anything else.
+//! The planted bugs of this crate, for [`quorate_planted::plant`]. Must hold no production code.
+
+use std::collections::BTreeSet;
+
+use crate::types::{Config, Identity};
+
+pub(crate) use Bug::*;
 
 /// A mistake that a run can be told to make, through `Settings::bug`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(
-    not(feature = "planted-bugs"),
-    expect(unreachable_pub, reason = "public with the feature")
-)]
 pub enum Bug {
     /// A follower commits early an entry of an earlier term.
     EarlyCommitWithoutTerm,
@@ -32,4 +33,22 @@ pub enum Bug {
     ChangeInOneStep,
     /// In a joint configuration only the old half needs a quorum.
     JointAsksOneHalf,
+}
+
+impl Config {
+    pub(crate) fn old_half(&self) -> Config {
+        Config { current: self.current.clone(), next: None }
+    }
+
+    /// The member on the sender's node, whatever its incarnation.
+    pub(crate) fn mistaken_for(&self, sender: Identity) -> Identity {
+        self.identities().into_iter().find(|member| member.node == sender.node).unwrap_or(sender)
+    }
+
+    /// Counts a repeated vote as that of a member that has not voted.
+    pub(crate) fn count_again(&self, voter: Identity, granted: &mut BTreeSet<Identity>) {
+        if granted.contains(&voter) {
+            granted.extend(self.identities().into_iter().find(|member| !granted.contains(member)));
+        }
+    }
 }

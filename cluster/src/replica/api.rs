@@ -10,7 +10,6 @@ use quorate_engine::{
 
 use super::job::{Job, Worked};
 use super::message::PeerMessage;
-use super::planted::ReplicaBug;
 use super::preparation::{Preparation, Prepared};
 use super::stored::{Checkpoint, Persist};
 use super::witness::{Memory, Provenance};
@@ -65,25 +64,13 @@ pub struct ReplicaSettings {
     pub log_keep_bytes: usize,
     /// A fault to plant, for tests that prove the simulator finds it.
     #[cfg(feature = "planted-bugs")]
-    pub bug: Option<ReplicaBug>,
+    pub bug: Option<super::ReplicaBug>,
 }
 
 impl ReplicaSettings {
     /// The origin of this node's transactions. No other process has the same origin.
     pub fn origin(&self) -> u128 {
         origin_of(self.identity, self.run)
-    }
-
-    /// Whether this replica makes the given mistake on purpose.
-    #[cfg(feature = "planted-bugs")]
-    pub(super) fn planted(&self, bug: ReplicaBug) -> bool {
-        self.bug == Some(bug)
-    }
-
-    #[cfg(not(feature = "planted-bugs"))]
-    #[expect(clippy::unused_self, reason = "the same shape with and without planted bugs")]
-    pub(super) const fn planted(&self, _bug: ReplicaBug) -> bool {
-        false
     }
 }
 

@@ -32,7 +32,6 @@ mod node;
 mod offline;
 mod operator_request;
 mod pending;
-mod planted;
 mod preparation;
 mod roster;
 mod sample;
@@ -46,6 +45,7 @@ use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
 use quorate_engine::{Applier, CommitError, Index};
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 
 use crate::admin::AdminError;
@@ -65,6 +65,8 @@ pub use crate::counters::Counters;
 pub use crate::event::ClusterEvent;
 pub use crate::limits::NODE_IDS_MAX;
 pub use crate::phase::Phase;
+#[cfg(feature = "planted-bugs")]
+pub use crate::planted::ReplicaBug;
 pub use api::{
     Headway, Input, MemberStatus, Output, ReplicaSettings, Status, Submitted, origin_of,
 };
@@ -76,8 +78,6 @@ pub use message::{
     Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage, RefusalReason,
     Request, Standing,
 };
-#[cfg(feature = "planted-bugs")]
-pub use planted::ReplicaBug;
 pub use preparation::{Preparation, Prepared};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
@@ -462,10 +462,12 @@ impl Replica {
         }
         if let PeerMessage::Standing(Standing::Member(genesis, epoch)) = &message
             && self.belongs_to(genesis)
-            && self.node.epoch.compare(*epoch) == Some(std::cmp::Ordering::Less)
-            && !self.node.settings.planted(planted::ReplicaBug::OldEpochAccepted)
         {
-            return self.newer_epoch(*epoch);
+            let is_outdated = self.node.epoch.compare(*epoch) == Some(std::cmp::Ordering::Less);
+            plant!(self.node.settings, OldEpochAccepted, is_outdated = false);
+            if is_outdated {
+                return self.newer_epoch(*epoch);
+            }
         }
         match &mut self.stage {
             Stage::Blank(blank) => {

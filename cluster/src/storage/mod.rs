@@ -36,12 +36,15 @@ use std::sync::Arc;
 use quorate_consensus::{EntryIndex, HardState, Incarnation};
 use quorate_durable::Schedule;
 use quorate_log::{Disk, Entry, Log, LogError, Params};
+use quorate_planted::plant;
 use tracing::warn;
 
 use crate::replica::{Checkpoint, Memory, Persist};
 use format::{Label, Life, encode_entry};
 use slot::{Left, Slot};
 
+#[cfg(feature = "planted-bugs")]
+pub use crate::planted::StorageBug;
 pub(crate) use checkpoints::CheckpointSigns;
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
@@ -65,18 +68,6 @@ pub struct StorageParams {
     /// The planted bug, if any.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<StorageBug>,
-}
-
-/// A mistake made on purpose, to prove that tests find it.
-#[cfg(feature = "planted-bugs")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StorageBug {
-    /// Written entries are taken for synced ones.
-    SyncForgotten,
-    /// A node that did not wait for its disk is the same after a power cut.
-    PowerCutIgnored,
-    /// The broken end of a log is taken for a write that never finished.
-    CutIgnored,
 }
 
 /// The state in which earlier processes left a node.
@@ -203,8 +194,7 @@ impl Storage {
             self.written = Some(sequence);
         }
         let waits = self.params.is_sync;
-        #[cfg(feature = "planted-bugs")]
-        let waits = waits && self.params.bug != Some(StorageBug::SyncForgotten);
+        plant!(self.params, SyncForgotten, waits = false);
         if waits || self.is_unsure {
             self.sync()?;
         }

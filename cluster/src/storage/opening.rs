@@ -18,11 +18,10 @@ use quorate_consensus::{EntryIndex, HardState};
 use quorate_durable::{Disks, DurableError, Schedule, is_of_database};
 use quorate_engine::Applier;
 use quorate_log::{Disk, Log, LogError, Params};
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use tracing::warn;
 
-#[cfg(feature = "planted-bugs")]
-use super::StorageBug;
 use super::format::{Ending, Label, Life};
 use super::replay::KEEP_BYTES;
 use super::slot::{Slot, open_slots};
@@ -105,8 +104,7 @@ impl Storage {
                 let has_all = *is_sync
                     || is_same_boot
                     || matches!(ending, Ending::Closed | Ending::Contradicted);
-                #[cfg(feature = "planted-bugs")]
-                let has_all = has_all || params.bug == Some(StorageBug::PowerCutIgnored);
+                plant!(params, PowerCutIgnored, has_all = true);
                 if has_all && *ending != Ending::Doubtful {
                     Past::Same { incarnation: *incarnation, run: run + 1 }
                 } else {
@@ -242,10 +240,7 @@ impl Storage {
 
     /// Puts the node in question if its log, which ends at `end`, may have been longer.
     fn doubt_the_end(&mut self, end: EntryIndex) {
-        #[cfg(feature = "planted-bugs")]
-        if self.params.bug == Some(StorageBug::CutIgnored) {
-            return;
-        }
+        plant!(self.params, CutIgnored, return);
         if self.is_cut {
             warn!(
                 last_entry = end.0,

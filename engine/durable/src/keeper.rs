@@ -16,6 +16,7 @@ use quorate_engine::{
     Tail, TransactionId, Unwritten,
 };
 use quorate_log::{Entry, Log, LogError};
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use tracing::{error, info, warn};
 
@@ -80,16 +81,15 @@ impl Keeper {
         checkpoints.schema_changed(schema.schema.since);
         let log = Arc::new(Mutex::new(log));
         let (now, renewing) = (Instant::now(), Mutex::new(applier.clone()));
+        let mode = durability.mode;
+        plant!(durability, AnsweredEarly, mode = Mode::Async { every: MARK_EVERY });
         let storing = Storing {
             path: Arc::clone(&path),
             applier,
             schema,
             log: Arc::clone(&log),
             checkpoints,
-            #[cfg(not(feature = "planted-bugs"))]
-            mode: durability.mode,
-            #[cfg(feature = "planted-bugs")]
-            mode: planted_mode(durability),
+            mode,
             unsynced_since: None,
             undecided: None,
             trouble: Trouble::default(),
@@ -626,14 +626,6 @@ impl Storing {
 fn leave_in_doubt(path: &Path, waiting: &Waiting) {
     let id = waiting.submission.id;
     path.answer(id.sequence, Err(CommitError::InDoubt(id)));
-}
-
-#[cfg(feature = "planted-bugs")]
-fn planted_mode(durability: &Durability) -> Mode {
-    match durability.bug {
-        Some(crate::Bug::AnsweredEarly) => Mode::Async { every: MARK_EVERY },
-        _ => durability.mode,
-    }
 }
 
 impl Drop for Storing {

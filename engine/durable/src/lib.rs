@@ -25,6 +25,8 @@ mod keeper;
 mod losers;
 mod pace;
 mod path;
+#[cfg(feature = "planted-bugs")]
+mod planted;
 mod recovery;
 mod refused;
 mod renewal;
@@ -38,6 +40,7 @@ use std::time::Duration;
 
 use quorate_engine::{EvolveError, ImageError, OpenError};
 use quorate_log::{LogError, Params};
+use quorate_planted::plant;
 use thiserror::Error;
 
 pub use backup::{Backup, BackupError, BackupInfo, RestoreError, backup, backup_since};
@@ -45,6 +48,8 @@ pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
 pub use pace::Pace;
 pub use path::Fate;
+#[cfg(feature = "planted-bugs")]
+pub use planted::Bug;
 pub use recovery::{Disks, LOG, is_of_database, open, open_on, open_read_only};
 pub use restore::{restore, restore_on};
 pub use schedule::Schedule;
@@ -73,19 +78,6 @@ pub struct Durability {
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
     pub bug: Option<Bug>,
-}
-
-/// A mistake made on purpose, to prove that tests find it.
-#[cfg(feature = "planted-bugs")]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Bug {
-    /// A schema change takes effect before there is a checkpoint under the new schema.
-    SchemaEarly,
-    /// A commit is acknowledged when it is written, also if it should be synced.
-    AnsweredEarly,
-    /// A planted bug of the log.
-    Log(quorate_log::Bug),
 }
 
 /// When a commit counts as done.
@@ -131,17 +123,9 @@ impl Durability {
     #[doc(hidden)]
     pub fn log_params(&self) -> Params {
         let file_bytes = (self.checkpoint_bytes / 4).clamp(1 << 16, 64 << 20);
-        Params {
-            file_bytes: file_bytes.next_multiple_of(4096),
-            #[cfg(feature = "planted-bugs")]
-            bug: self.log_bug(),
-            ..Params::default()
-        }
-    }
-
-    #[cfg(feature = "planted-bugs")]
-    fn log_bug(&self) -> Option<quorate_log::Bug> {
-        if let Some(Bug::Log(bug)) = self.bug { Some(bug) } else { None }
+        let params = Params { file_bytes: file_bytes.next_multiple_of(4096), ..Params::default() };
+        plant!(self, Log(bug), params = Params { bug: Some(bug), ..params });
+        params
     }
 
     /// True unless the program set `checkpoint_bytes`. A checkpoint is then due when the log has

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_engine::{Applier, Database, DatabaseParams, EvolveError, Index, dictionary_digest};
 use quorate_log::{Disk, Folder, Home, Log, LogError, ReadFolder, Recovered};
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
@@ -116,8 +117,7 @@ impl Disks {
     pub fn open(durability: &Durability) -> Result<Disks, DurableError> {
         let folder = |part: &str| -> Result<Arc<dyn Disk>, DurableError> {
             let opened = Folder::open(durability.folder.join(part));
-            #[cfg(feature = "planted-bugs")]
-            let opened = opened.map(|disk| disk.planted(durability.log_bug()));
+            plant!(durability, Log(bug), opened = opened.map(|disk| disk.planted(Some(bug))));
             Ok(Arc::new(opened.map_err(DurableError::of_folder(&durability.folder, part))?))
         };
         let [log, a, b] = PARTS;
@@ -142,8 +142,7 @@ pub fn open_on(
         load(name, dictionary, params, durability, disks)?;
     let (applier, since) = (database.applier(), now.since);
     let is_newer = schema.as_ref().is_some_and(|schema| schema.since < since);
-    #[cfg(feature = "planted-bugs")]
-    let is_newer = is_newer && durability.bug != Some(crate::Bug::SchemaEarly);
+    plant!(durability, SchemaEarly, is_newer = false);
     if is_newer {
         write_checkpoint(&applier, &mut files)?;
     }

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use nix::fcntl::{Flock, FlockArg};
 use quorate_forks::{Unshared, unshared};
+use quorate_planted::plant;
 
 use crate::disk::{Disk, File};
 use crate::handle::{Handle, sync};
@@ -57,10 +58,7 @@ impl Folder {
 
     /// Waits until the name of a new file is on stable storage.
     fn sync_name(&self, file: Opened) -> io::Result<Box<dyn File>> {
-        #[cfg(feature = "planted-bugs")]
-        if self.bug == Some(crate::Bug::NameUnsynced) {
-            return Ok(Box::new(file));
-        }
+        plant!(self, NameUnsynced, return Ok(Box::new(file)));
         self.handle.sync()?;
         Ok(Box::new(file))
     }
@@ -143,15 +141,10 @@ fn fill(file: &fs::File, start: &[u8], bytes: u64) -> io::Result<()> {
 
 impl Disk for Folder {
     fn names(&self) -> io::Result<Vec<String>> {
+        plant!(self, NamesTrusted, return self.handle.files());
         // A killed process may have left a file with a name that is only in the system's cache.
         // Later syncs of the file do not store its name, so sync the folder now.
-        #[cfg(feature = "planted-bugs")]
-        let trusts = self.bug == Some(crate::Bug::NamesTrusted);
-        #[cfg(not(feature = "planted-bugs"))]
-        let trusts = false;
-        if !trusts {
-            self.handle.sync()?;
-        }
+        self.handle.sync()?;
         self.handle.files()
     }
 

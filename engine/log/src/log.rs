@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
+use quorate_planted::plant;
+
 use crate::LogError;
 use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, put_entry, seal};
 use crate::disk::{self, Disk, File};
@@ -213,10 +215,7 @@ impl Log {
         let (unsure, synced) = (std::mem::take(&mut chain.unsure), chain.synced);
         let mut log = Log::of(disk, params, state, files, chain)?;
         log.is_cut = was_cut;
-        #[cfg(feature = "planted-bugs")]
-        if params.bug == Some(crate::Bug::FoundUnstored) {
-            return Ok((log, recovered));
-        }
+        plant!(params, FoundUnstored, return Ok((log, recovered)));
         log.store_found(&unsure, synced)?;
         Ok((log, recovered))
     }
@@ -276,8 +275,7 @@ impl Log {
         chain: Chain,
     ) -> Result<Log, LogError> {
         let Chain { spans, files: newest_in, end, newest, highest, .. } = chain;
-        #[cfg(feature = "planted-bugs")]
-        let highest = if params.bug == Some(crate::Bug::NumberedAgain) { newest } else { highest };
+        plant!(params, NumberedAgain, highest = newest);
         let needed = state.marks.needed;
         let mut used = BTreeMap::new();
         for (number, file) in files {
@@ -573,7 +571,8 @@ impl Log {
         }
         // Before a file is reused, the state file must record that its batches are not needed.
         self.save_marks()?;
-        let needed = if self.reuses_early() { self.first_needed() } else { self.needed };
+        let needed = self.needed;
+        plant!(self.params, ReusedEarly, needed = self.first_needed());
         let current = self.end.map(|end| end.file);
         let is_free = |(number, used): &(&u32, &Used)| {
             Some(**number) != current && used.newest < needed.max(1) && used.bytes >= bytes
@@ -595,16 +594,6 @@ impl Log {
         (self.state.marks.file, self.state.marks.file_bytes) = (file, self.files[&file].bytes);
         self.save_marks()?;
         Ok(Place { file, offset: 0 })
-    }
-
-    #[cfg(not(feature = "planted-bugs"))]
-    fn reuses_early(&self) -> bool {
-        false
-    }
-
-    #[cfg(feature = "planted-bugs")]
-    fn reuses_early(&self) -> bool {
-        self.params.bug == Some(crate::Bug::ReusedEarly)
     }
 
     /// Adds a file of at least `least` bytes. If the disk has no room for the usual length, a
@@ -662,17 +651,12 @@ impl Log {
     fn sync_files(&mut self) -> Result<(), LogError> {
         self.write_again()?;
         for used in self.files.values_mut().filter(|used| used.is_dirty) {
-            #[cfg(feature = "planted-bugs")]
-            if self.params.bug == Some(crate::Bug::SyncSkipped) {
-                continue;
-            }
+            plant!(self.params, SyncSkipped, continue);
             if let Err(error) = used.file.sync() {
-                #[cfg(feature = "planted-bugs")]
-                if self.params.bug == Some(crate::Bug::SyncTrusted) {
-                    return Err(LogError::disk("syncing a file")(error));
-                }
+                let error = LogError::disk("syncing a file")(error);
+                plant!(self.params, SyncTrusted, return Err(error));
                 self.unsynced.tear();
-                return Err(LogError::disk("syncing a file")(error));
+                return Err(error);
             }
             used.is_dirty = false;
         }

@@ -15,6 +15,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
+use quorate_planted::plant;
+
 use crate::LogError;
 use crate::batch::{BLOCK_BYTES, ENTRY_HEADER_BYTES, HEADER_BYTES, Header, Place, entry_at};
 use crate::disk::File;
@@ -212,14 +214,16 @@ pub(crate) fn recover(
     key: u64,
     files: &BTreeMap<u32, Box<dyn File>>,
     marks: Marks,
-    params: &Params,
+    _params: &Params,
 ) -> Result<(Chain, bool), LogError> {
     let batches = Batches::find(key, files, marks.needed.max(1))?;
     let (head, missing) = batches.head();
     let newest = head.map_or(0, |head| head.header.sequence);
     let synced = batches.synced().max(marks.synced);
     let chain = batches.chain(head, synced)?;
-    if newest < synced && !is_damage_cut(params) {
+    let is_damaged = newest < synced;
+    plant!(_params, DamageCut, is_damaged = false);
+    if is_damaged {
         return Err(batches.damaged(missing, newest, &chain));
     }
     let was_cut = batches.was_cut(&chain, marks)
@@ -292,16 +296,6 @@ pub(crate) fn parts(
         found.push(batches.chain(Some(head), u64::MAX)?);
     }
     Ok(found)
-}
-
-#[cfg(not(feature = "planted-bugs"))]
-fn is_damage_cut(_: &Params) -> bool {
-    false
-}
-
-#[cfg(feature = "planted-bugs")]
-fn is_damage_cut(params: &Params) -> bool {
-    params.bug == Some(crate::Bug::DamageCut)
 }
 
 impl Batches {

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use quorate_store::{Reader, Region};
 
@@ -29,6 +30,8 @@ pub(crate) struct Feed {
     delivery: Arc<Delivery>,
     /// How often a subscriber was notified of a lag.
     lags: u64,
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) bug: Option<crate::Bug>,
 }
 
 /// One subscriber.
@@ -64,7 +67,16 @@ pub(crate) struct Noted {
 impl Feed {
     pub(crate) fn new(dictionary: Arc<Dictionary>) -> Feed {
         let (sinks, wanted, delivery) = Default::default();
-        Feed { dictionary, sinks, wanted, most_bytes: 0, delivery, lags: 0 }
+        Feed {
+            dictionary,
+            sinks,
+            wanted,
+            most_bytes: 0,
+            delivery,
+            lags: 0,
+            #[cfg(feature = "planted-bugs")]
+            bug: None,
+        }
     }
 
     /// Switches to the dictionary of a schema change.
@@ -269,13 +281,13 @@ impl Feed {
 
     /// Moves the staged events to the queues. Everything up to `published` is visible by now.
     #[inline]
-    pub(crate) fn release(&mut self, published: Index, is_lag_told: bool) {
+    pub(crate) fn release(&mut self, published: Index) {
         if !self.sinks.is_empty() {
-            self.release_staged(published, is_lag_told);
+            self.release_staged(published);
         }
     }
 
-    fn release_staged(&mut self, published: Index, is_lag_told: bool) {
+    fn release_staged(&mut self, published: Index) {
         let (mut is_observed, mut to_wake) = (false, Vec::new());
         for sink in &mut self.sinks {
             let Some(first) = sink.lost.or(sink.staged.first().map(|first| first.change.index))
@@ -285,7 +297,8 @@ impl Feed {
             debug_assert!(sink.lost.is_some() || first <= published, "{first} is not published");
             is_observed |= sink.queue.is_observed;
             let fits = sink.lost.is_none() && sink.queue.push(&mut sink.staged, sink.staged_bytes);
-            if !fits && is_lag_told {
+            plant!(self, LagsUntold, fits = true);
+            if !fits {
                 self.lags += u64::from(sink.queue.lose(first, published));
             }
             to_wake.extend(sink.queue.to_wake());

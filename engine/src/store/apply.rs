@@ -12,6 +12,7 @@
 
 use std::borrow::Cow;
 
+use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{
     ClassDef, ClassId, Dictionary, FieldId, IndexKind, Key, Patch, PatchWhat, RecordRef,
@@ -35,14 +36,6 @@ pub(crate) struct Given {
     pub(crate) autoid: Option<u64>,
 }
 
-/// Mistakes to make on purpose; none without the feature `planted-bugs`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Mistakes {
-    pub(crate) newest_free_passed_over: bool,
-    pub(crate) outcomes_forgotten: bool,
-    pub(crate) lags_untold: bool,
-}
-
 /// How many lookups are prefetched together.
 const SIDE_BY_SIDE: usize = 16;
 
@@ -61,7 +54,8 @@ pub(crate) struct Step<'r, 'd> {
     pub(crate) dictionary: &'d Dictionary,
     /// The log index of the transaction; for a transaction on local classes, the local index.
     pub(crate) creation: u64,
-    pub(crate) mistakes: Mistakes,
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) bug: Option<crate::Bug>,
     /// The amount that it adds to the digest of the state.
     pub(crate) digest: u128,
     pub(crate) byte_delta: i64,
@@ -107,19 +101,15 @@ fn prefetch_keys(view: ClassView<'_>, class: &ClassDef, inserts: &[&Insert<'_>])
 }
 
 impl<'r, 'd> Step<'r, 'd> {
-    pub(crate) fn new(
-        region: &'r mut Region,
-        dictionary: &'d Dictionary,
-        creation: u64,
-        mistakes: Mistakes,
-    ) -> Self {
+    pub(crate) fn new(region: &'r mut Region, dictionary: &'d Dictionary, creation: u64) -> Self {
         assert!(creation > 0, "0 is the empty database, no transaction");
         let (large, touched) = (None, Touched::default());
         Step {
             region,
             dictionary,
             creation,
-            mistakes,
+            #[cfg(feature = "planted-bugs")]
+            bug: None,
             digest: 0,
             byte_delta: 0,
             large,
@@ -277,14 +267,16 @@ impl<'r, 'd> Step<'r, 'd> {
     }
 
     fn reuse_place(&mut self, class: ClassId) -> u64 {
-        let mut id = self.take_place(class);
-        if self.mistakes.newest_free_passed_over && self.view(class).free_places() > 0 {
-            let other = self.take_place(class);
-            let position = self.view(class).free_places();
-            self.digest = self.digest.wrapping_add(free_digest(class, position, id));
-            self.region.push_free(class.0 as usize, id);
-            id = other;
-        }
+        let id = self.take_place(class);
+        plant!(self, FreeListOrder, {
+            if self.view(class).free_places() > 0 {
+                let other = self.take_place(class);
+                let position = self.view(class).free_places();
+                self.digest = self.digest.wrapping_add(free_digest(class, position, id));
+                self.region.push_free(class.0 as usize, id);
+                return other;
+            }
+        });
         id
     }
 

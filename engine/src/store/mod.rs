@@ -40,7 +40,7 @@ use quorate_store::{IndexShape, Region, Version};
 use crate::Index;
 use crate::dictionaries::DictionaryId;
 
-pub(crate) use apply::{Given, Mistakes, Step, look_ahead};
+pub(crate) use apply::{Given, Step, look_ahead};
 pub(crate) use check::check;
 pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;

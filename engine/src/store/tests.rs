@@ -11,9 +11,7 @@ use proptest::test_runner::TestRunner;
 use quorate_schema::{ClassId, Dictionary, FieldId, IndexKind, Reference, Value};
 
 use super::simple::Simple;
-use super::{
-    ClassView, HeldSnapshot, Mistakes, REPLICATED, Root, Step, check, class_in, empty_region,
-};
+use super::{ClassView, HeldSnapshot, REPLICATED, Root, Step, check, class_in, empty_region};
 use crate::keys::{key_of, total_bytes};
 use crate::write_set::{
     Addition, Draft, DraftChange, Insert, Kind, Operation, Operator, RemovedKey, WriteSet,
@@ -163,7 +161,7 @@ impl<'d> World<'d> {
         let region = self.store.region_mut(REPLICATED);
         let count = write_set.operation_count() as u64;
         assert!(region.ensure(&[(0, count), (1, count)], 20 * write_set.encoded_bytes));
-        let mut step = Step::new(region, self.dictionary, index.0, Mistakes::default());
+        let mut step = Step::new(region, self.dictionary, index.0);
         let found = step.run(&write_set);
         let digest = step.digest;
         match (found, self.simple.after(index.0, &write_set)) {

@@ -8,6 +8,7 @@ use std::borrow::{Borrow, Cow};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use quorate_planted::plant;
 use quorate_schema::{
     ClassDef, FieldDef, IndexDef, IndexKind, Key, PatchWhat, RecordRef, Reference, Value,
     ValueError,
@@ -245,15 +246,12 @@ impl<'c> Transaction<'c> {
             overlay.unpack_load();
         }
         let (table, indexes) = (self.table(class), class.indexes.len());
-        #[cfg(feature = "planted-bugs")]
-        let needs_check = |class: &ClassDef, index: &IndexDef| {
-            needs_check(class, index) && !self.shared.params.has_bug(crate::Bug::LoadUnchecked)
-        };
         let is_short = |row| new.image(row).len() <= LOADED_MAX_BYTES;
         let may = overlay.undo.marks.is_empty()
             && (new.images.len() <= LOADED_MAX_BYTES || (0..new.len()).all(is_short))
             && class.indexes.iter().all(|index| overlay.has_only_loaded(index.id))
             && class.indexes.iter().enumerate().all(|(position, index)| {
+                plant!(self.shared.params, LoadUnchecked, return true);
                 !needs_check(class, index)
                     || overlay.load.admits(new, position, indexes)
                         && self.are_free(table, (index, position), new, indexes)

@@ -4,6 +4,7 @@
 use std::borrow::Borrow;
 use std::sync::{Arc, OnceLock};
 
+use quorate_planted::plant;
 use quorate_schema::{ClassDef, FieldId, MAX_VARIABLE_BYTES, Value};
 
 use super::Transaction;
@@ -75,9 +76,7 @@ impl Transaction<'_> {
         debug_assert!(!handle.is_provisional(), "{handle} has no committed values to keep");
         let (dictionary, old) = (self.dictionary(), self.committed_image(class, handle.id));
         let written = changes;
-        #[cfg(feature = "planted-bugs")]
-        let written =
-            &written[usize::from(self.shared.params.has_bug(crate::Bug::WrittenValueKept))..];
+        plant!(self.shared.params, WrittenValueKept, written = &written[1..]);
         fields.retain(|field| kept::stays((dictionary, class), *field, old, written));
         let given = changes.iter().map(|(field, value)| (*field, value.borrow()));
         let empty = fields.iter().map(|field| (*field, kept::empty(class, *field)));

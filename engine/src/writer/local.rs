@@ -8,7 +8,7 @@ use super::{LOCAL, Writer, used};
 use crate::certify::{self, Budget, Request};
 use crate::digest::KeyPoints;
 use crate::events::At;
-use crate::store::{Given, Mistakes, Root, Step};
+use crate::store::{Given, Root, Step};
 use crate::write_set::WriteSet;
 use crate::{Footprint, Index, Isolation, ReadSet, Refusal};
 
@@ -84,7 +84,7 @@ impl Writer {
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
         let outdated = self.outdated(LOCAL, write_set);
         let region = self.store.region_mut(LOCAL);
-        let mut step = Step::new(region, dictionary, local_index.0, Mistakes::default());
+        let mut step = Step::new(region, dictionary, local_index.0);
         let given = step.run(write_set).expect(fits);
         step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);

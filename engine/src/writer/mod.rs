@@ -15,6 +15,7 @@ mod renewal;
 use std::io;
 use std::sync::Arc;
 
+use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
 use quorate_schema::{ClassId, Dictionary, Key};
 use quorate_store::{Memory, REGIONS, Versions};
@@ -26,7 +27,7 @@ use crate::guest::{self, Taps};
 use crate::outcome::ExactlyOnce;
 use crate::renewal::Preparation;
 use crate::room::Room;
-use crate::store::{self, Given, LargeDigests, Mistakes, REPLICATED, Root, Step, Tallies};
+use crate::store::{self, Given, LargeDigests, REPLICATED, Root, Step, Tallies};
 use crate::write_set::WriteSet;
 use crate::{
     DatabaseParams, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Settled, Submission,
@@ -180,8 +181,8 @@ impl Writer {
     #[inline]
     pub(crate) fn tell(&mut self, published: Index) {
         debug_assert_eq!(published, self.root.index, "events would go out before their state");
-        let is_lag_told = !self.mistakes().lags_untold;
-        self.feed.release(published, is_lag_told);
+        plant!(self.params, LagsUntold, self.feed.bug = self.params.bug);
+        self.feed.release(published);
     }
 
     /// The memory that records and indexes take, old versions included. Frees unread versions.
@@ -268,11 +269,15 @@ impl Writer {
     }
 
     fn certify_against(&self, tail: &Tail, request: Request<'_>) -> Result<(), Refusal> {
-        let budget = self.budget();
-        #[cfg(feature = "planted-bugs")]
-        return self.certify_wrongly(tail, request, budget);
-        #[cfg(not(feature = "planted-bugs"))]
-        certify::certify(&self.base, tail, request, budget)
+        let (base, Request { footprint, reads, .. }) = (&self.base, request);
+        plant!(self.params, CertifyIgnoresTail, tail = &Tail::new(tail.next()));
+        plant!(self.params, CertifyIgnoresReads, reads = &ReadSet::default());
+        plant!(self.params, ReadSetRangeMissed, reads = &reads.without_ranges());
+        plant!(self.params, WritesUnchecked, footprint = &footprint.without_points());
+        plant!(self.params, AddersUnchecked, footprint = &footprint.without_adders());
+        plant!(self.params, AddersForgotten, base = &base.without_adders());
+        plant!(self.params, AddersForgotten, tail = &tail.without_adders());
+        certify::certify(base, tail, Request { footprint, reads, ..request }, self.budget())
     }
 
     /// How much replicated classes may use now.
@@ -416,12 +421,12 @@ impl Writer {
             return Err(refused("a transaction that was applied before"));
         }
         let used_bytes = used(self.root.used_bytes, write_set.byte_delta)?;
-        let mistakes = self.mistakes();
         let at = At { index, local_index: None };
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
         let outdated = self.outdated(REPLICATED, write_set);
         let region = self.store.region_mut(REPLICATED);
-        let mut step = Step::new(region, dictionary, index.0, mistakes);
+        let mut step = Step::new(region, dictionary, index.0);
+        plant!(self.params, FreeListOrder, step.bug = self.params.bug);
         step.large = Some(&self.large);
         assert!(!std::mem::replace(&mut self.is_applying, true), "a write set was applied in part");
         let given = step.run(write_set);
@@ -436,7 +441,9 @@ impl Writer {
         self.feed.stage(at, write_set, noted, &given, region);
         self.root.index = index;
         self.root.used_bytes = used_bytes;
-        if !is_alone && !mistakes.outcomes_forgotten {
+        let keeps_outcome = !is_alone;
+        plant!(self.params, ExactlyOnceForgotten, keeps_outcome = false);
+        if keeps_outcome {
             self.exactly_once.observe(write_set.id, write_set.low_water, index);
         }
         if let Some(outdated) = outdated {
@@ -453,7 +460,7 @@ impl Writer {
     ) -> Result<(), Malformed> {
         debug_assert!(!write_set.is_own, "own write set {} needs no trial", write_set.id);
         let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next());
-        let mut step = Step::new(region, dictionary, index.0, Mistakes::default());
+        let mut step = Step::new(region, dictionary, index.0);
         step.large = Some(&self.large);
         step.try_out(write_set)
     }
@@ -542,71 +549,21 @@ impl Writer {
 
     pub(crate) fn note(&mut self, index: Index, id: TransactionId, low_water: u64) {
         self.skip(index);
-        if !self.mistakes().outcomes_forgotten {
-            self.exactly_once.observe(id, low_water, index);
-        }
+        plant!(self.params, ExactlyOnceForgotten, return);
+        self.exactly_once.observe(id, low_water, index);
     }
 
     /// Records the outcomes that the applied item at `index` settles.
     pub(crate) fn settle(&mut self, index: Index, settled: &[Settled]) {
         debug_assert_eq!(index, self.root.index, "outcomes of an item that is not the newest");
-        if !self.mistakes().outcomes_forgotten {
-            settled.iter().for_each(|settled| self.exactly_once.settle_at(*settled, index));
-        }
+        plant!(self.params, ExactlyOnceForgotten, return);
+        settled.iter().for_each(|settled| self.exactly_once.settle_at(*settled, index));
     }
 
     pub(crate) fn fence(&mut self, index: Index, id: TransactionId) {
         self.skip(index);
-        if !self.mistakes().outcomes_forgotten {
-            self.exactly_once.fence(id, index);
-        }
-    }
-
-    #[cfg(not(feature = "planted-bugs"))]
-    fn mistakes(&self) -> Mistakes {
-        Mistakes::default()
-    }
-
-    #[cfg(feature = "planted-bugs")]
-    fn mistakes(&self) -> Mistakes {
-        Mistakes {
-            newest_free_passed_over: self.params.has_bug(crate::Bug::FreeListOrder),
-            outcomes_forgotten: self.params.has_bug(crate::Bug::ExactlyOnceForgotten),
-            lags_untold: self.params.has_bug(crate::Bug::LagsUntold),
-        }
-    }
-
-    /// Certification with the mistake the parameters ask for, if any.
-    #[cfg(feature = "planted-bugs")]
-    fn certify_wrongly(
-        &self,
-        tail: &Tail,
-        request: Request<'_>,
-        budget: Budget,
-    ) -> Result<(), Refusal> {
-        use crate::Bug;
-        let empty = Tail::new(tail.next());
-        let mut reads = request.reads.clone();
-        let mut footprint = request.footprint.clone();
-        let mut tail = tail;
-        match self.params.bug {
-            Some(Bug::CertifyIgnoresTail) => tail = &empty,
-            Some(Bug::CertifyIgnoresReads) => reads = ReadSet::default(),
-            Some(Bug::ReadSetRangeMissed) => reads.ranges.clear(),
-            Some(Bug::WritesUnchecked) => footprint.points.clear(),
-            Some(Bug::AddersUnchecked) => footprint.adders.clear(),
-            Some(Bug::AddersForgotten) => {
-                return certify::certify(
-                    &self.base.without_adders(),
-                    &tail.without_adders(),
-                    request,
-                    budget,
-                );
-            }
-            _ => {}
-        }
-        let request = Request { footprint: &footprint, reads: &reads, ..request };
-        certify::certify(&self.base, tail, request, budget)
+        plant!(self.params, ExactlyOnceForgotten, return);
+        self.exactly_once.fence(id, index);
     }
 }
 

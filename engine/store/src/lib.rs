@@ -18,6 +18,7 @@ mod entries;
 mod machine;
 mod pages;
 mod pins;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod radix;
 mod reader;

@@ -369,6 +369,7 @@ impl<V> Head<V> {
     /// As [`Head::reclaim`], but appends those versions to `over`. All are off the list before the
     /// first one ends: that runs the user's code, which may panic.
     pub(crate) fn reclaim_into(&mut self, live: &mut Vec<u64>, over: &mut Vec<Box<V>>) {
+        // The planted bug that loom must find. Pins have no settings, so the build chooses it.
         #[cfg(not(all(loom, feature = "planted-bugs")))]
         fence(Ordering::SeqCst);
         let mut needed = vec![self.publisher.newest.load(Ordering::Relaxed)];

@@ -1,9 +1,9 @@
-//! Mistakes made on purpose, to prove that tests find them. Without the feature `planted-bugs` no
-//! bug can be chosen, and the compiler removes the checks for them.
+//! The planted bugs of this crate, for [`quorate_planted::plant`]. Must hold no production code.
+
+pub(crate) use Bug::*;
 
 /// A mistake in a region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "planted-bugs"), allow(unreachable_pub, dead_code))]
 pub enum Bug {
     /// An object is freed with the newest snapshot that needs it, although an older one does too.
     FreedEarly,
@@ -16,24 +16,4 @@ pub enum Bug {
     RowNotMoved,
     /// A row keeps its home when it goes to the second half of a bundle.
     HomeKept,
-}
-
-/// The mistake chosen, if any.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Planted {
-    #[cfg(feature = "planted-bugs")]
-    pub(crate) bug: Option<Bug>,
-}
-
-impl Planted {
-    #[inline]
-    pub(crate) fn is(self, bug: Bug) -> bool {
-        #[cfg(feature = "planted-bugs")]
-        return self.bug == Some(bug);
-        #[cfg(not(feature = "planted-bugs"))]
-        {
-            let _ = bug;
-            false
-        }
-    }
 }

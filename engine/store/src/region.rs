@@ -230,7 +230,7 @@ impl Region {
     /// Makes a mistake from now on, on purpose.
     #[cfg(feature = "planted-bugs")]
     pub fn plant(&mut self, bug: crate::Bug) {
-        self.space.planted.bug = Some(bug);
+        self.space.bug = Some(bug);
     }
 
     /// A reader of the current state, unpublished changes included.

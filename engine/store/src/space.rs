@@ -28,7 +28,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use crate::planted::{Bug, Planted};
+use quorate_planted::plant;
+
 use crate::segment::{Address, Object, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
 use crate::slab::{Slab, taken_by};
 
@@ -72,7 +73,8 @@ pub(crate) struct Space {
     /// The lists of ended snapshots, whose objects are still to be moved or freed.
     unsettled: Vec<(u64, Vec<Dead>)>,
     retired_units: u64,
-    pub(crate) planted: Planted,
+    #[cfg(feature = "planted-bugs")]
+    pub(crate) bug: Option<crate::Bug>,
 }
 
 impl Space {
@@ -97,7 +99,8 @@ impl Space {
             waiting: BTreeMap::new(),
             unsettled: Vec::new(),
             retired_units: 0,
-            planted: Planted::default(),
+            #[cfg(feature = "planted-bugs")]
+            bug: None,
         })
     }
 
@@ -250,10 +253,12 @@ impl Space {
         if self.birth(at) == self.version {
             return at;
         }
-        if self.planted.is(Bug::NewestEdited) && self.birth(at) + 1 == self.version {
-            self.set_birth(at);
-            return at;
-        }
+        plant!(self, NewestEdited, {
+            if self.birth(at) + 1 == self.version {
+                self.set_birth(at);
+                return at;
+            }
+        });
         let copy = self.take(units);
         // SAFETY: the source is a live object that does not change; the target was taken just now.
         unsafe { self.segment.copy(at, copy, units) };
@@ -353,7 +358,7 @@ impl Space {
             let dead = self.waiting.remove(&snapshot).expect("its key was just read");
             self.unsettled.push((snapshot, dead));
         }
-        let live = if self.planted.is(Bug::FreedEarly) { &[] } else { live };
+        plant!(self, FreedEarly, live = &[]);
         while let Some((snapshot, mut dead)) = self.unsettled.pop() {
             let now = dead.len().saturating_sub(left);
             for dead in dead.drain(now..) {

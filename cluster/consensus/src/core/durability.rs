@@ -15,10 +15,11 @@
 //! with *receipts*, which promise only the stored entries (see `following`). The entries wait in
 //! memory meanwhile, so this ends at `Settings::max_unstored_bytes`.
 
+use quorate_planted::plant;
+
 use super::replication::entry_bytes;
 use super::{Core, State};
 use crate::output::Output;
-use crate::planted::Bug;
 use crate::types::{Body, Entry, EntryIndex, Identity, Message, MessageBody, Term, Ticks};
 
 /// About the memory that a driver needs for a waiting write, besides its entries.
@@ -189,7 +190,7 @@ impl Core {
         after: u64,
         out: &mut Vec<Output>,
     ) {
-        let after = if self.planted(Bug::AnswerBeforeDurable) { 0 } else { after };
+        plant!(self.settings, AnswerBeforeDurable, after = 0);
         out.push(Output::Send { to, message: Message { term, body }, after });
     }
 }

@@ -12,9 +12,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_planted::plant;
+
 use super::{Campaign, Core, Following, State, mix};
 use crate::output::{Output, Refusal, StepDown};
-use crate::planted::Bug;
 use crate::plausible::NUMBER_MAX;
 use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
 
@@ -131,8 +132,8 @@ impl Core {
             return; // Not adopted: a live leader must not be disturbed.
         }
         let repeated = self.hard.vote == Some(from);
-        let free = self.hard.vote.is_none() && self.following.source.is_none()
-            || self.planted(Bug::VoteTwiceInTerm) && !matches!(self.state, State::Leader(_));
+        let free = self.hard.vote.is_none() && self.following.source.is_none();
+        plant!(self.settings, VoteTwiceInTerm, free = !matches!(self.state, State::Leader(_)));
         let complete = self.is_up_to_date(last);
         let granted = term == self.term() && (repeated || free && complete);
         if granted && !repeated {
@@ -153,15 +154,12 @@ impl Core {
         if term != self.term() {
             return;
         }
-        let again = self.planted(Bug::VoteCountedTwice);
-        let members = self.config().identities();
         let State::Candidate(campaign) = &mut self.state else { return };
         if granted {
-            let repeated = !campaign.granted.insert(from);
-            if repeated && again {
-                let other = members.into_iter().find(|m| !campaign.granted.contains(m));
-                campaign.granted.extend(other);
-            }
+            plant!(self.settings, VoteCountedTwice, {
+                self.log.config().1.count_again(from, &mut campaign.granted);
+            });
+            campaign.granted.insert(from);
             self.count_votes(out);
         } else {
             campaign.refused.insert(from);
@@ -371,8 +369,9 @@ impl Core {
     /// Whether a log with this end is at least as new as this node's log, and as any log that this
     /// node may have forgotten.
     fn is_up_to_date(&self, (last, last_term): (EntryIndex, Term)) -> bool {
+        plant!(self.settings, VoteForAnyLog, return true);
         let (own, own_term) = self.log.last();
-        (last_term, last) >= self.had.max((own_term, own)) || self.planted(Bug::VoteForAnyLog)
+        (last_term, last) >= self.had.max((own_term, own))
     }
 
     fn pre_campaign(&mut self, out: &mut Vec<Output>) {

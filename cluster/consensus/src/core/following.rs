@@ -26,9 +26,10 @@
 //!
 //! Must never send anything but answers.
 
+use quorate_planted::plant;
+
 use super::{Core, State};
 use crate::output::Output;
-use crate::planted::Bug;
 use crate::types::{Entry, EntryIndex, Identity, MessageBody, Term};
 
 /// How an append relates to this node's log.
@@ -122,13 +123,9 @@ impl Core {
 
     fn send_receipt(&self, to: Identity, round: u64, out: &mut Vec<Output>) {
         let verified = self.following.verified;
-        let stored = if self.planted(Bug::ReceiptCountsAsStored) {
-            verified
-        } else if self.is_term_durable() {
-            verified.min(self.durable)
-        } else {
-            EntryIndex(0)
-        };
+        let stored =
+            if self.is_term_durable() { verified.min(self.durable) } else { EntryIndex(0) };
+        plant!(self.settings, ReceiptCountsAsStored, stored = verified);
         let in_memory = verified.0 - stored.0;
         let matched_term = if in_memory == 0 || self.is_far_ahead_of_disk() {
             self.log.term_at(stored).unwrap_or_default()
@@ -168,20 +165,19 @@ impl Core {
     fn proven_commit(&self) -> Option<EntryIndex> {
         let verified = self.following.verified;
         let leader = self.following.source?;
-        let mut proven = self.following.leader_durable.min(verified).min(self.durable);
-        if self.planted(Bug::EarlyCommitBeyondDurable) {
-            proven = verified;
-        }
+        let proven = self.following.leader_durable.min(verified).min(self.durable);
+        plant!(self.settings, EarlyCommitBeyondDurable, proven = verified);
         // This node's copy counts as an acknowledgement in this term, so the term must be durable
         // too.
         let term_is_durable = self.is_term_durable();
+        plant!(self.settings, EarlyCommitBeyondDurable, term_is_durable = true);
         let term_is_current = self.log.term_at(proven) == Some(self.term());
+        plant!(self.settings, EarlyCommitWithoutTerm, term_is_current = true);
         let (_, config) = self.log.config_as_of(verified);
-        let is_held = self.is_quorum_by(config, |who| who == leader || who == self.identity);
-        let is_proven = proven > self.commit
-            && (term_is_durable || self.planted(Bug::EarlyCommitBeyondDurable))
-            && (term_is_current || self.planted(Bug::EarlyCommitWithoutTerm))
-            && (is_held || self.planted(Bug::EarlyCommitWithoutQuorum));
+        plant!(self.settings, JointAsksOneHalf, config = &config.old_half());
+        let is_held = config.is_quorum(|who| who == leader || who == self.identity);
+        plant!(self.settings, EarlyCommitWithoutQuorum, is_held = true);
+        let is_proven = proven > self.commit && term_is_durable && term_is_current && is_held;
         is_proven.then_some(proven)
     }
 

@@ -12,10 +12,11 @@
 //! - a leader proposes only after committing an entry of its own term, so that no configuration of
 //!   an earlier leader can still come back (Ongaro's correction of 2015).
 
+use quorate_planted::plant;
+
 use super::{Core, State, Transfer};
 use crate::log::Log;
 use crate::output::{Output, Refusal, StepDown};
-use crate::planted::Bug;
 use crate::plausible::{self, NUMBER_MAX};
 use crate::quorum::{ConfigError, rank_difference};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, Member, MessageBody, Term};
@@ -192,7 +193,8 @@ impl Core {
             return Err(Refusal::InvalidConfig(ConfigError::OutOfReach));
         }
         let in_one_step = rank_difference(old, &config.current) <= 1;
-        if in_one_step || self.planted(Bug::ChangeInOneStep) {
+        plant!(self.settings, ChangeInOneStep, in_one_step = true);
+        if in_one_step {
             return Ok(config);
         }
         Ok(Config { current: old.clone(), next: Some(config.current) })

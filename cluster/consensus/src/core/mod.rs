@@ -16,11 +16,12 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use quorate_planted::plant;
+
 use self::durability::{Staged, Write};
 pub use self::settings::{Settings, SettingsError, Start, StartError};
 use crate::log::Log;
 use crate::output::{Input, Output, PeerProgress, Role};
-use crate::planted::Bug;
 use crate::plausible;
 use crate::progress::{Pace, Progress};
 use crate::types::{
@@ -359,13 +360,8 @@ impl Core {
 
     /// The quorum test by the configuration in force.
     fn is_quorum(&self, holds: impl Fn(Identity) -> bool) -> bool {
-        self.is_quorum_by(self.config(), holds)
-    }
-
-    fn is_quorum_by(&self, config: &Config, holds: impl Fn(Identity) -> bool) -> bool {
-        if self.planted(Bug::JointAsksOneHalf) {
-            return Config { current: config.current.clone(), next: None }.is_quorum(holds);
-        }
+        let config = self.config();
+        plant!(self.settings, JointAsksOneHalf, config = &config.old_half());
         config.is_quorum(holds)
     }
 
@@ -384,7 +380,11 @@ impl Core {
                 | MessageBody::VoteAnswer { .. }
                 | MessageBody::AppendAnswer { .. }
         );
-        let from = if is_answer { self.counted_as(from) } else { from };
+        plant!(
+            self.settings,
+            StaleIncarnationCounts,
+            from = if is_answer { self.config().mistaken_for(from) } else { from }
+        );
         if is_answer && !self.config().contains(from) {
             return;
         }
@@ -452,27 +452,6 @@ impl Core {
         assert!(upto <= self.log.last().0, "commit to {upto:?} behind the log");
         self.commit = upto;
         out.push(Output::Commit { upto, early });
-    }
-
-    /// The identity under which a sender counts: its own, unless a planted bug is on.
-    fn counted_as(&self, from: Identity) -> Identity {
-        if self.planted(Bug::StaleIncarnationCounts) {
-            let members = self.config().identities();
-            return members.into_iter().find(|m| m.node == from.node).unwrap_or(from);
-        }
-        from
-    }
-
-    /// Whether this run makes the given mistake on purpose.
-    #[cfg(feature = "planted-bugs")]
-    fn planted(&self, bug: Bug) -> bool {
-        self.settings.bug == Some(bug)
-    }
-
-    #[cfg(not(feature = "planted-bugs"))]
-    #[expect(clippy::unused_self, reason = "the same shape with and without planted bugs")]
-    const fn planted(&self, _bug: Bug) -> bool {
-        false
     }
 
     fn assert_invariants(&self) {

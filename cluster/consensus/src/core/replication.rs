@@ -9,9 +9,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use quorate_planted::plant;
+
 use super::{Core, Leading, Read, State};
 use crate::output::{Output, Refusal, StepDown};
-use crate::planted::Bug;
 use crate::progress::{Pace, Progress};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, MessageBody, Term};
 
@@ -247,7 +248,8 @@ impl Core {
             candidates.into_iter().rev().find(|index| self.is_quorum(|who| held(who) >= *index));
         let Some(index) = on_quorum else { return };
         let own_term = self.log.term_at(index) == Some(self.term());
-        if own_term || self.planted(Bug::CommitOldTermByCounting) {
+        plant!(self.settings, CommitOldTermByCounting, own_term = true);
+        if own_term {
             self.commit_to(index, false, out);
             self.config_committed(out);
             self.tell_commit(out);

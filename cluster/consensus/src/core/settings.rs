@@ -3,8 +3,6 @@
 
 use std::fmt;
 
-#[cfg(feature = "planted-bugs")]
-use crate::planted::Bug;
 use crate::plausible::{self, NUMBER_MAX};
 use crate::types::{Config, Entry, EntryIndex, HardState, Term, Ticks};
 
@@ -42,7 +40,7 @@ pub struct Settings {
     pub excuses_stalls: bool,
     /// The planted bug to switch on.
     #[cfg(feature = "planted-bugs")]
-    pub bug: Option<Bug>,
+    pub bug: Option<crate::Bug>,
 }
 
 /// Why settings were refused.

@@ -25,6 +25,7 @@ use quorate_consensus::{Identity, Payload, Term, Ticks};
 use quorate_engine::{
     CommitError, DecodedWriteSet, Index, Outcome, Refusal, Reservations, TransactionId,
 };
+use quorate_planted::plant;
 
 use super::super::api::{Output, is_of};
 use super::super::calls::Line;
@@ -32,7 +33,6 @@ use super::super::job::Asked;
 use super::super::message::{RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{CommitWait, RequestKind};
-use super::super::planted::ReplicaBug;
 use super::super::sample::sample;
 use super::super::verdict::reason;
 use super::super::window::{Item, is_transaction};
@@ -341,9 +341,8 @@ impl Member {
             // The batch only read, or it wrote under an older dictionary.
             None => applier.certify_batch(tail, &submission, reservations, now).map(drop),
         };
-        if let Err(refusal) = certified
-            && !node.settings.planted(ReplicaBug::LostBatchLogged)
-        {
+        plant!(node.settings, LostBatchLogged, certified = Ok(()));
+        if let Err(refusal) = certified {
             return self.batch_lost(node, queue, calls, refusal);
         }
         let write_set = Some(&*submission.write_set).filter(|bytes| !bytes.is_empty());

@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::{Identity, Ticks};
 use quorate_engine::{Acknowledged, CommitError, Index};
+use quorate_planted::plant;
 
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::sample::sample;
 use super::Member;
 
@@ -120,10 +120,10 @@ impl Member {
         let Some((&(newest, _), _)) = self.everywhere.waiting.last_key_value() else { return };
         let others = self.others(node);
         let live = self.live(node, &others);
-        let ignored = usize::from(node.settings.planted(ReplicaBug::AllLiveIgnoresOne));
+        let awaited = live.as_slice();
+        plant!(node.settings, AllLiveIgnoresOne, awaited = live.get(1..).unwrap_or_default());
         while let Some((&(index, sequence), _)) = self.everywhere.waiting.first_key_value() {
-            if !live.iter().skip(ignored).all(|member| self.everywhere.has_applied(*member, index))
-            {
+            if !awaited.iter().all(|member| self.everywhere.has_applied(*member, index)) {
                 break;
             }
             self.everywhere.waiting.pop_first();

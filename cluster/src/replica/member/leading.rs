@@ -16,13 +16,13 @@ use quorate_engine::{
     Certified, DecodedWriteSet, Index, Outcome, Reservations, Submission, Tail, TransactionId,
     WriteSet, effort_us,
 };
+use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
 
 use super::super::api::{NEVER, is_of};
 use super::super::job::Asked;
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::roster::{Roster, RosterChange};
 use super::super::sample::sample;
 use super::super::verdict::{self, Loss};
@@ -198,13 +198,10 @@ impl Leading {
     }
 
     /// Nothing with this id may be logged from here on.
-    pub(super) fn fence(&mut self, node: &Node, fenced: TransactionId) {
+    pub(super) fn fence(&mut self, _node: &Node, fenced: TransactionId) {
         let next = self.tail.next();
-        if node.settings.planted(ReplicaBug::FenceNotRemembered) {
-            self.tail.skip(next);
-        } else {
-            self.tail.fence(next, fenced);
-        }
+        plant!(_node.settings, FenceNotRemembered, return self.tail.skip(next));
+        self.tail.fence(next, fenced);
     }
 
     pub(super) fn knows(&self, node: &Node, id: TransactionId) -> Outcome {
@@ -266,8 +263,9 @@ impl Member {
         // This node's log may hold a copy from when it led that term. Only the log can decide the
         // outcome then, and a refusal would promise too much.
         let leads_it = self.leading.as_ref().is_some_and(|leading| leading.term == term);
-        if !leads_it && term <= self.last_led && !node.settings.planted(ReplicaBug::AnyTermAccepted)
-        {
+        let may_have_led = term <= self.last_led;
+        plant!(node.settings, AnyTermAccepted, may_have_led = false);
+        if !leads_it && may_have_led {
             return;
         }
         if leads_it {
@@ -427,10 +425,11 @@ impl Member {
         Ok(())
     }
 
-    pub(super) fn check_term(&self, node: &Node, term: Term) -> Result<(), RefusalReason> {
+    pub(super) fn check_term(&self, _node: &Node, term: Term) -> Result<(), RefusalReason> {
         let leading = self.leading.as_ref().ok_or(RefusalReason::WrongTerm)?;
         assert_eq!(leading.term, self.core.term(), "the tail belongs to another term");
-        if term == leading.term || node.settings.planted(ReplicaBug::AnyTermAccepted) {
+        plant!(_node.settings, AnyTermAccepted, return Ok(()));
+        if term == leading.term {
             return Ok(());
         }
         Err(RefusalReason::WrongTerm)

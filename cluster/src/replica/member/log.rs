@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use quorate_consensus::{
     Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Payload, Role,
 };
-use quorate_engine::{Certified, Index, WriteSet};
+use quorate_engine::{Certified, Index, TransactionId, WriteSet};
+use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
 
 use super::super::calls::Line;
 use super::super::job::{Finished, Job, Task};
 use super::super::message::PeerMessage;
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::window::{Item, items};
 use super::Member;
 use super::leading::Leading;
@@ -219,16 +219,18 @@ impl Member {
                 Ok(())
             }
             Body::Window { first_index, count, payload } => {
-                let mut items = items(payload)?;
+                let items = items(payload)?;
                 let by_job = applying.finished.as_ref().is_some_and(Finished::is_of_item);
                 let next = first_index.saturating_add(self.work.items_applied as u64);
                 if items.len() != *count as usize || !by_job && next != node.applier.applied().0 + 1
                 {
                     return Err(Malformed { what: "indexes of a window", offset: 0 });
                 }
-                if applying.early && node.settings.planted(ReplicaBug::ApplyOutOfOrder) {
-                    items.reverse();
-                }
+                plant!(
+                    node.settings,
+                    ApplyOutOfOrder,
+                    items = if applying.early { items.into_iter().rev().collect() } else { items }
+                );
                 let rest = items.into_iter().enumerate().skip(self.work.items_applied);
                 for (index, (position, item)) in (next..).map(Index).zip(rest) {
                     let finished = applying.finished.take().filter(Finished::is_of_item);
@@ -288,13 +290,12 @@ impl Member {
         finished: Option<Finished>,
         done: &mut Vec<Done>,
     ) -> Result<(), Malformed> {
-        if node.settings.planted(ReplicaBug::LosesTheTenth)
-            && index == Index(10)
-            && finished.is_none()
-        {
-            node.applier.skip(index);
-            return Ok(());
-        }
+        plant!(node.settings, LosesTheTenth, {
+            if index == Index(10) && finished.is_none() {
+                node.applier.skip(index);
+                return Ok(());
+            }
+        });
         let (applied, renewed) = finished.map_or((None, None), Finished::into_results);
         let mut nothing = Certified::default();
         let certified = self.leading.as_mut().map_or(&mut nothing, |own| &mut own.certified);
@@ -335,11 +336,7 @@ impl Member {
             }
             Item::Dictionary(_) => self.apply_dictionary(node, index, renewed)?,
             Item::Fence { id, fenced } => {
-                if node.settings.planted(ReplicaBug::FenceNotRemembered) {
-                    node.applier.skip(index);
-                } else {
-                    node.applier.fence(index, fenced);
-                }
+                remember_fence(node, index, fenced);
                 let refused = self.fence_applied(node, fenced);
                 done.extend(refused.map(|error| (fenced.sequence, Err(error))));
                 if id.origin == node.origin() {
@@ -416,6 +413,11 @@ impl Kept {
         debug_assert!(*oldest >= first, "{oldest:?} is counted, but the log begins at {first:?}");
         debug_assert_eq!(*newest, applied, "the newest applied entry is not counted");
     }
+}
+
+fn remember_fence(node: &Node, index: Index, fenced: TransactionId) {
+    plant!(node.settings, FenceNotRemembered, return node.applier.skip(index));
+    node.applier.fence(index, fenced);
 }
 
 #[cfg(test)]

@@ -17,12 +17,12 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::{Term, Ticks};
 use quorate_engine::{CommitError, Index};
+use quorate_planted::plant;
 
 use super::super::api::NEVER;
 use super::super::message::RefusalReason;
 use super::super::node::Node;
 use super::super::pending::{Ended, RequestKind};
-use super::super::planted::ReplicaBug;
 use super::super::sample::sample;
 use super::Member;
 
@@ -155,9 +155,7 @@ impl Member {
 
 /// The log index that should be visible before a refusal is reported, and a deadline for that wait.
 fn awaited(node: &Node, reason: RefusalReason) -> Option<(Index, Ticks)> {
-    if node.settings.planted(ReplicaBug::ConflictToldAtOnce) {
-        return None;
-    }
+    plant!(node.settings, ConflictToldAtOnce, return None);
     match reason {
         RefusalReason::Lost { to } => Some((to, NEVER)),
         RefusalReason::SnapshotTooOld { floor } => Some((Index(floor), NEVER)),

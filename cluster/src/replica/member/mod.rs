@@ -52,11 +52,11 @@ use quorate_consensus::{
     Start, Term, Ticks,
 };
 use quorate_engine::{DecodedWriteSet, Submission, TransactionId};
+use quorate_planted::plant;
 
 use super::api::NEVER;
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::Node;
-use super::planted::ReplicaBug;
 use super::roster::Roster;
 use super::sample::sample;
 use super::stored::StoredLog;
@@ -168,7 +168,8 @@ impl Member {
         let last_led = if is_new { Term(0) } else { hard.term };
         // The others may have gone on since an earlier process promised to form the cluster.
         let is_late = last == EntryIndex(0) && node.witness.has_run_before();
-        let has_arrived = is_origin && !is_late || node.settings.planted(ReplicaBug::ReadyTooEarly);
+        let has_arrived = is_origin && !is_late;
+        plant!(node.settings, ReadyTooEarly, has_arrived = true);
         let start = Start { hard, last, last_term, config: config.clone(), entries, commit };
         let core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
         let mut member = Self {

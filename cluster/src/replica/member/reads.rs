@@ -38,10 +38,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Term, Ticks};
 use quorate_engine::Index;
+use quorate_planted::plant;
 
 use super::super::message::PeerMessage;
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::sample::sample;
 use super::Member;
 use super::arrival::OWN_READER;
@@ -412,9 +412,9 @@ impl Member {
         }
         let Some(number) = self.reads.form_round(self.core.commit()) else { return };
         node.counters.read_rounds += 1;
-        if node.settings.planted(ReplicaBug::ReadWithoutQuorum) {
+        plant!(node.settings, ReadWithoutQuorum, {
             return self.read_ready(node, number, self.core.last().0);
-        }
+        });
         self.drive(node, CoreInput::ReadIndex { token: number });
     }
 
@@ -425,8 +425,7 @@ impl Member {
         }
         let Some(round) = self.reads.round.take_if(|round| round.number == number) else { return };
         assert!(index >= round.commit, "read index {index:?} is behind {:?}", round.commit);
-        let index =
-            if node.settings.planted(ReplicaBug::ReadIndexIsCommit) { round.commit } else { index };
+        plant!(node.settings, ReadIndexIsCommit, index = round.commit);
         let term = self.core.term();
         for (asker, token) in round.askers {
             if asker == node.identity() {

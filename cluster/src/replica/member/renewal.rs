@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 use quorate_consensus::{EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
 use quorate_engine::{EvolveError, Index, dictionary_digest};
+use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 use tracing::warn;
@@ -36,7 +37,6 @@ use super::super::job::{Job, Task};
 use super::super::lineage::{Lineage, Verdict, parse};
 use super::super::message::{RefusalReason, Request};
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::window::Item;
 use super::Member;
 use super::changes::CHANGE;
@@ -123,8 +123,9 @@ impl Renewal {
 
 impl Barrier {
     /// True while nothing may be logged.
-    pub(super) fn is_closed(&self, node: &Node) -> bool {
-        self.index.is_some() && !node.settings.planted(ReplicaBug::DictionaryOvertaken)
+    pub(super) fn is_closed(&self, _node: &Node) -> bool {
+        plant!(_node.settings, DictionaryOvertaken, return false);
+        self.index.is_some()
     }
 
     /// Forgets the peer's report. Its node may restart with another program, or with the first

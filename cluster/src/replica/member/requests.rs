@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use quorate_consensus::{Identity, Term, Ticks};
 use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
+use quorate_planted::plant;
 
 use super::super::api::{Submitted, is_of};
 use super::super::message::{PeerMessage, RefusalReason, Request};
 use super::super::node::{Ending, Node};
 use super::super::pending::{Asked, CommitWait, Ended, Freed, RequestKind};
-use super::super::planted::ReplicaBug;
 use super::Member;
 
 /// A local request that an applied item settled, by its sequence.
@@ -211,8 +211,8 @@ impl Member {
 
     /// Frees the requests that an applied entry of a later term left out, for the next leader.
     pub(super) fn resolve(&mut self, node: &mut Node) {
-        let is_hasty = node.settings.planted(ReplicaBug::LostByTermAlone);
-        let term = if is_hasty { self.core.term() } else { self.applied_term };
+        let term = self.applied_term;
+        plant!(node.settings, LostByTermAlone, term = self.core.term());
         let lost = node.pending.resolve(term);
         node.counters.resubmissions += lost.again as u64;
         self.retry_waiting |= lost.again > 0;

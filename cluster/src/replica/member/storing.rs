@@ -5,11 +5,11 @@ use std::mem::{Discriminant, discriminant};
 use quorate_consensus::{
     Entry, EntryIndex, HardState, Identity, Input as CoreInput, Message, MessageBody,
 };
+use quorate_planted::plant;
 
 use super::super::api::Output;
 use super::super::message::{ImageHead, PeerMessage};
 use super::super::node::Node;
-use super::super::planted::ReplicaBug;
 use super::super::stored::{Checkpoint, Persist};
 use super::Member;
 
@@ -87,9 +87,7 @@ impl Member {
             node.persisted = node.persisting;
             return;
         }
-        if node.settings.planted(ReplicaBug::SpeaksBeforeStored) {
-            node.persisted = node.persisting;
-        }
+        plant!(node.settings, SpeaksBeforeStored, node.persisted = node.persisting);
         let entries: Vec<Entry> = append.map_or_else(Vec::new, |(first, last)| {
             let appended = self.core.entries_from(first);
             appended.take_while(|entry| entry.index <= last).cloned().collect()

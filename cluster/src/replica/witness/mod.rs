@@ -52,10 +52,10 @@ mod protocol;
 use std::collections::BTreeMap;
 
 use quorate_consensus::{Config, Core, EntryIndex, Identity, Incarnation, NodeId, Term, Ticks};
+use quorate_planted::plant;
 
 use super::api::ReplicaSettings;
 use super::node::Node;
-use super::planted::ReplicaBug;
 use super::sample::sample;
 
 /// A node's account, in each handshake, of the state that it started with.
@@ -193,8 +193,8 @@ impl Witness {
         end: EntryIndex,
         memory: Memory,
     ) -> Self {
-        let is_in_question =
-            memory.is_in_question && !settings.planted(ReplicaBug::OlderDiskAccepted);
+        let is_in_question = memory.is_in_question;
+        plant!(settings, OlderDiskAccepted, is_in_question = false);
         let trust = if is_in_question { Trust::InQuestion } else { Trust::Plain };
         let run = run.saturating_add(skipped_runs(&memory.seen, settings.identity));
         let says = Provenance { run, tag: settings.run, end, trust };

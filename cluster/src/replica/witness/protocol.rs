@@ -2,11 +2,11 @@
 //! testimonies about a disk, and the changes of trust that follow. The parent module has the rules.
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, NodeId, Role, Term, Ticks};
+use quorate_planted::plant;
 use tracing::{info, warn};
 
 use super::super::api::Output;
 use super::super::message::{PeerMessage, Standing};
-use super::super::planted::ReplicaBug;
 use super::super::{Replica, Stage};
 use super::{Aside, Memory, Provenance, Seen, Testimony, Trust};
 
@@ -33,8 +33,8 @@ impl Replica {
         let witness = &mut self.node.witness;
         witness.aside.remove(&peer.node);
         let uncleared = says.filter(|says| says.trust != Trust::Cleared);
-        let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says))
-            && !self.node.settings.planted(ReplicaBug::OlderDiskAccepted);
+        let had_more = uncleared.is_some_and(|says| witness.had_more(peer, &says));
+        plant!(self.node.settings, OlderDiskAccepted, had_more = false);
         let is_in_question = says.is_some_and(|says| says.trust == Trust::InQuestion);
         let witness = &mut self.node.witness;
         if !had_more && !is_in_question && !witness.is_in_question() {

@@ -17,11 +17,12 @@ mod cursor;
 mod node;
 mod share;
 
+use quorate_planted::plant;
+
 pub(crate) use cursor::{Ahead, Cursor};
 pub(crate) use node::{ENTRIES_MAX, Scratch};
 use node::{INLINE_MAX, NewKey, Node};
 
-use crate::planted::Bug;
 use crate::rubble::Piece;
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
@@ -386,7 +387,9 @@ impl Tree {
         key: NewKey<'_>,
         value: u32,
     ) -> Option<(Address, Address)> {
-        if node(space.segment(), at).is_plain_with(key) && !space.planted.is(Bug::EntryLost) {
+        let is_plain = node(space.segment(), at).is_plain_with(key);
+        plant!(space, EntryLost, is_plain = false);
+        if is_plain {
             let right = self.split_plain(space, workshop, at, (place, is_last), key, value);
             return Some((right, Address::NONE));
         }
@@ -404,8 +407,9 @@ impl Tree {
         let half = dividing_point(scratch, (place, is_last), level, *entries_max);
         edit(space, at).pack(scratch, 0..half);
         let mut right = Node::new(level);
-        let is_lost = space.planted.is(Bug::EntryLost) && count - half > 1;
-        right.pack(scratch, half + usize::from(is_lost)..count);
+        let moved = half..count;
+        plant!(space, EntryLost, moved = half + usize::from(count - half > 1)..count);
+        right.pack(scratch, moved);
         self.nodes += 1;
         divider.clear();
         let outer = if level > 0 {

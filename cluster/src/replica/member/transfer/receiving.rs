@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use quorate_consensus::{Identity, Ticks};
 use quorate_engine::{ImageBuilder, ImageError};
+use quorate_planted::plant;
 
 use super::super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
 use super::super::super::node::Node;
-use super::super::super::planted::ReplicaBug;
 use super::sending::KEEP_MS;
 use crate::event::ClusterEvent;
 
@@ -90,9 +90,7 @@ pub(in super::super::super) fn receive_piece(
     if !current.builder.is_complete() {
         return Ok(None);
     }
-    if node.settings.planted(ReplicaBug::RosterLostInImage) {
-        current.head.roster = node.roster.clone();
-    }
+    plant!(node.settings, RosterLostInImage, current.head.roster = node.roster.clone());
     let whole = receiving.take();
     Ok(whole.map(|Receiving { from, id, head, builder, .. }| ReceivedImage {
         from,

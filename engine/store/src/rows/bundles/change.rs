@@ -10,9 +10,10 @@
 
 use std::ops::Range;
 
+use quorate_planted::plant;
+
 use super::layout::{BYTES_MAX, Draft, LABEL_BYTES, ROW_MAX, ROWS_MAX};
 use super::{Bundle, Bundles, FIRST, Found, Hint, Home};
-use crate::planted::Bug;
 use crate::rows::{ROW_MIN, edit_bytes, own_object};
 use crate::segment::{Address, UNIT_BYTES};
 use crate::space::Space;
@@ -112,7 +113,9 @@ impl Bundles {
             return self.insert(space, behind(self, space), id, true, &[]);
         };
         self.is_confused |= home.is_listed;
-        if behind(self, space) == (home.number, row) || space.planted.is(Bug::RowNotMoved) {
+        let is_in_place = behind(self, space) == (home.number, row);
+        plant!(space, RowNotMoved, is_in_place = true);
+        if is_in_place {
             return self.set_home(space, id, Home { is_listed: true, ..home });
         }
         let mut kept = [0; ROW_MAX];
@@ -209,8 +212,8 @@ impl Bundles {
         let second = self.take_number(space);
         self.store(space, number, draft, 0..half, second);
         self.store(space, second, draft, half..count, next);
-        let is_forgotten = space.planted.is(Bug::HomeKept);
-        self.rehome(space, &draft.ids()[half + usize::from(is_forgotten)..], second);
+        plant!(space, HomeKept, half = half + 1);
+        self.rehome(space, &draft.ids()[half..], second);
     }
 
     /// Appends the rows of the bundle `next` to a sparse draft, if they leave room. Gives the

@@ -1,8 +1,8 @@
-//! Deliberate faults, which prove that the tests and the simulator find such faults. Without the
-//! feature `planted-bugs` none can be switched on, and the checks compile to nothing.
+//! The planted bugs of this crate, for [`quorate_planted::plant`]. Must hold no production code.
+
+pub(crate) use {ReplicaBug::*, StorageBug::*};
 
 /// Faults that a test can plant in a replica.
-#[cfg_attr(not(feature = "planted-bugs"), allow(unreachable_pub))] // exported with the feature
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaBug {
     /// A window proved by early commit is applied back to front.
@@ -37,4 +37,15 @@ pub enum ReplicaBug {
     ConflictToldAtOnce,
     /// No node notices that a disk was rolled back to an earlier state.
     OlderDiskAccepted,
+}
+
+/// Faults that a test can plant in a node's storage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StorageBug {
+    /// Written entries are taken for synced ones.
+    SyncForgotten,
+    /// A node that did not wait for its disk is the same after a power cut.
+    PowerCutIgnored,
+    /// The broken end of a log is taken for a write that never finished.
+    CutIgnored,
 }
