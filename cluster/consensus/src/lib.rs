@@ -16,6 +16,28 @@
 //! Everything that a decision depends on is in the inputs, so a run can be replayed from them, and
 //! the simulators run the very code that runs in production.
 //!
+//! # How it differs from Raft
+//!
+//! Terms, log matching and the commit rule are Raft's. Pre-vote, check-quorum, joint consensus,
+//! leader transfer and read index are those of Ongaro's thesis. There are no leases: clocks decide
+//! when something is tried, never whether it is safe. Each file named here gives the reasons.
+//!
+//! - **Early commit.** A follower that makes a quorum with the leader commits an entry without
+//!   being told. It applies Raft's own commit rule to the two stored copies that it knows of, so
+//!   every later leader has the entry (`core/following.rs`). A follower's commit index can thus be
+//!   ahead of the leader's, and a read waits for all that the leader has stored (`read_index` in
+//!   `core/replication.rs`).
+//! - **Weighted quorums.** A member's vote weighs its *rank*; a learner has rank 0 (`quorum.rs`).
+//! - **Changes of members** take one step if the ranks differ by at most 1 in total, and are joint
+//!   otherwise (`core/membership.rs`). A node without rank may have to lead until a change is
+//!   settled ([`Core::may_campaign`]).
+//! - **Nodes may forget.** A node that lost its state returns as another member ([`Incarnation`]).
+//!   One whose disk was rolled back votes with restrictions ([`Input::Forgot`]).
+//! - **Nodes work ahead of a slow disk**, but only stored entries count (`core/durability.rs`).
+//! - **Election timeouts** are ordered by rank, are short after a broken connection
+//!   (`core/election.rs`), and grow with slow disks (`core/patience.rs`).
+//! - **A veto** of the user keeps a node from leading ([`Input::Veto`]).
+//!
 //! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), for the log, elections,
 //! pre-vote, check-quorum, leader transfer and joint membership; Michael et al., "Recovering
 //! Shared Objects Without Stable Storage" (DISC 2017), for why a node that forgot its state must

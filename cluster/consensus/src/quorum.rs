@@ -1,6 +1,11 @@
 //! The one quorum function, and the validation of configurations. Elections, commitment,
 //! check-quorum, early commit and read confirmation all use this function; no other place may
 //! compare ranks with a total.
+//!
+//! Raft needs only one thing of majorities: any two share a member, who carries a vote or an entry
+//! from one decision to the next. Two sets with more than half of the total rank do so too. The
+//! total is that of the configured members, reachable or not, or else each side of a partition
+//! would be a quorum. A learner adds nothing to it, so commits do not wait while it catches up.
 
 use std::fmt;
 

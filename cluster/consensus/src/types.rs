@@ -11,7 +11,8 @@ pub type Ticks = u64;
 pub struct NodeId(pub u32);
 
 /// 128 random bits drawn when a node starts without state. A node that lost its state returns as
-/// another member.
+/// another member. As the same member it could vote twice in a term, or help to elect a leader that
+/// lacks an entry which was committed with its acknowledgement.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u128);
 

@@ -6,7 +6,8 @@
 //! the next sequence, before the other outputs. A message that makes a promise carries the sequence
 //! after which it may be sent. So no other node ever sees a promise that this node could forget,
 //! and the rules can treat "stored" and "promised" as one moment. A node counts its own vote and
-//! its own copy of an entry only from `Persisted` on.
+//! its own copy of an entry only from `Persisted` on. A forgotten vote could give a term two
+//! leaders, and a forgotten entry could leave a commit on less than a quorum.
 //!
 //! # Late disks
 //!
@@ -152,6 +153,7 @@ impl Core {
         let config_changed = self.log.truncate(from);
         let kept = self.log.last().0;
         self.durable = self.durable.min(kept);
+        // A write of the dropped entries must not make their replacements count as durable.
         for write in &mut self.pending {
             write.last = write.last.min(kept);
         }

@@ -1,12 +1,15 @@
 //! Elections: terms, votes and deadlines.
 //!
 //! A follower that loses its leader first runs a *pre-vote*, which changes no term or vote, and
-//! campaigns only when a quorum would vote for it. The completeness of the logs decides which
-//! members can win. Deadlines decide the order in which they try: each member waits one *slot* per
-//! connected member that is preferred to it (higher rank, else lower identity), and jitter spreads
-//! the rest. After a broken connection to the leader a slot is a fiftieth of the election timeout,
-//! so that losing a leader costs milliseconds. If the leader is merely silent, the follower first
-//! waits the whole timeout. Slow disks and failed elections lengthen the waits: see `patience`.
+//! campaigns only when a quorum would vote for it. Otherwise a node that cannot win would raise its
+//! term with each attempt, and that term would depose a working leader.
+//!
+//! The completeness of the logs decides which members can win. Deadlines decide the order in which
+//! they try, so that votes are seldom split: each member waits one *slot* per connected member that
+//! is preferred to it (higher rank, else lower identity), and jitter spreads the rest. After a
+//! broken connection to the leader a slot is a fiftieth of the election timeout, so that losing a
+//! leader costs milliseconds. If the leader is merely silent, the follower first waits the whole
+//! timeout. Slow disks and failed elections lengthen the waits: see `patience`.
 //!
 //! Must never touch the log beyond reading its end.
 
@@ -70,6 +73,7 @@ impl Core {
         self.connected.remove(&peer);
         if matches!(self.state, State::Leader(_)) {
             self.follower_disconnected(peer);
+            // Check-quorum (see `tick_leader`), without waiting for the timeout.
             if !self.connected_quorum() {
                 self.step_down(StepDown::LostQuorum, out);
             }
@@ -91,6 +95,7 @@ impl Core {
         out: &mut Vec<Output>,
     ) {
         let leads = matches!(self.state, State::Leader(_));
+        // Stickiness: one candidate's bad link is no reason to replace a leader that works.
         let willing = !leads && (transfer || !self.leader_is_alive());
         let granted = term > self.term() && willing && self.is_up_to_date(last);
         if willing && !self.is_up_to_date(last) && !self.is_entitled() {
@@ -102,6 +107,8 @@ impl Core {
             // campaign of this node until then would split the votes.
             self.election_at = self.election_at.max(self.now.saturating_add(self.yield_time()));
         }
+        // A grant names the campaign that it is for. A refusal carries this node's term, or else a
+        // candidate with an older term would be refused for ever.
         let term = if granted { term } else { self.term() };
         self.send(from, term, MessageBody::PreVoteAnswer { granted }, self.hard_sequence, out);
     }
@@ -131,7 +138,10 @@ impl Core {
         if term > self.term() {
             return; // Not adopted: a live leader must not be disturbed.
         }
+        // The first answer may have been lost, so the same candidate gets the vote again.
         let repeated = self.hard.vote == Some(from);
+        // One vote a term, so two candidates cannot both reach a quorum. No vote once the term has
+        // a leader, as no other candidate can win it.
         let free = self.hard.vote.is_none() && self.following.source.is_none();
         plant!(self.settings, VoteTwiceInTerm, free = !matches!(self.state, State::Leader(_)));
         let complete = self.is_up_to_date(last);
@@ -139,6 +149,7 @@ impl Core {
         if granted && !repeated {
             self.hard.vote = Some(from);
             self.stage_hard();
+            // A campaign of this node would now spoil the election that it voted in.
             self.wait_as_follower(self.patient_at());
         }
         self.send(from, self.term(), MessageBody::VoteAnswer { granted }, self.hard_sequence, out);
@@ -159,6 +170,7 @@ impl Core {
             plant!(self.settings, VoteCountedTwice, {
                 self.log.config().1.count_again(from, &mut campaign.granted);
             });
+            // A set, because answers can be duplicated and each voter must count once.
             campaign.granted.insert(from);
             self.count_votes(out);
         } else {
@@ -167,6 +179,7 @@ impl Core {
             let granted = campaign.granted.clone();
             let is_there = |who| who == self.identity || self.connected.contains(&who);
             let may_grant = |who| is_there(who) && !refused.contains(&who);
+            // A campaign that cannot be won any more ends now, so a split vote costs no timeout.
             if !self.is_quorum(|who| granted.contains(&who) || may_grant(who)) {
                 self.wait_as_follower(self.retry_at());
             }
@@ -174,6 +187,8 @@ impl Core {
     }
 
     pub(super) fn on_timeout_now(&mut self, from: Identity, term: Term, out: &mut Vec<Output>) {
+        // A transfer skips the pre-vote, which the followers of a live leader would refuse. So only
+        // this term's leader may ask for one: a delayed request must not depose a later leader.
         let from_leader = term == self.term() && self.following.source == Some(from);
         if from_leader && matches!(self.state, State::Follower) && self.may_campaign() {
             self.campaign(true, out);
@@ -204,7 +219,8 @@ impl Core {
         let won = self.is_quorum(|identity| {
             campaign.granted.contains(&identity) || identity == self.identity && own_counts
         });
-        // A leader's first entries rely on its own vote, so that vote must be durable anyway.
+        // Even if the other votes suffice: a leader that forgot its term in a crash could win it
+        // again, and write different entries under the same index and term.
         if won && own_counts {
             self.become_leader(out);
         }
@@ -222,8 +238,10 @@ impl Core {
         if last.0 > NUMBER_MAX || last_term > next || next.0 > NUMBER_MAX {
             return;
         }
+        // Entries up to there may have been committed with this node's acknowledgement.
         self.had = self.had.max((last_term, last));
         self.become_follower(next, out);
+        // Uses up the vote, which this node may have given to another node already.
         self.hard.vote = Some(self.identity);
     }
 
@@ -344,6 +362,10 @@ impl Core {
     /// its log is newer than the candidate's. The candidate has a configuration in which this
     /// node's vote may be needed, and no node can win until a newer log replaces that
     /// configuration.
+    ///
+    /// A node with an overdue disk would hold up the election, and one whose vote is still being
+    /// stored would compete with its own candidate. One that lacks entries which it may have
+    /// acknowledged could win by its own vote, and replace them although they are committed.
     pub fn may_campaign(&self) -> bool {
         !self.vetoed
             && (self.is_entitled() || self.following.is_asked_in_vain)
@@ -367,7 +389,9 @@ impl Core {
     }
 
     /// Whether a log with this end is at least as new as this node's log, and as any log that this
-    /// node may have forgotten.
+    /// node may have forgotten. Some voter of each quorum holds each committed entry, so no
+    /// candidate wins without it. The term counts first: a longer log may end in entries that a
+    /// later leader has replaced.
     fn is_up_to_date(&self, (last, last_term): (EntryIndex, Term)) -> bool {
         plant!(self.settings, VoteForAnyLog, return true);
         let (own, own_term) = self.log.last();

@@ -5,7 +5,12 @@
 //! An append carries the entry index up to which the leader's own log is durable. A follower that
 //! durably holds such an entry of the leader's *current* term knows of two copies: the leader's and
 //! its own. If their ranks are a quorum, the entry is committed, and the follower need not wait for
-//! the leader to say so. Each condition is needed:
+//! the leader to say so.
+//!
+//! This is safe because it is Raft's commit rule, checked by another node. An entry is committed by
+//! the fact that a quorum has stored it in the term that made it, whoever learns of that first.
+//! Each later leader needs the vote of one of these two nodes, and neither votes for a log without
+//! the entry. Each condition is needed:
 //! - *current term*: an entry of an earlier term can be replaced although a quorum holds it (the
 //!   figure 8 case of the Raft paper).
 //! - *verified*: only the prefix known to equal the leader's log counts; a longer log on the
@@ -14,7 +19,8 @@
 //! - *quorum by the configuration of the verified prefix*: a stale suffix may hold a configuration
 //!   that was never committed. If the leader's log continues with a newer configuration, each
 //!   quorum of that one shares a member with these two nodes, as for any two consecutive
-//!   configurations.
+//!   configurations. A second change is logged only once the first, and so this entry, is
+//!   committed.
 //!
 //! # Receipts
 //!
@@ -56,7 +62,8 @@ impl Core {
             return;
         };
         if term < self.term() {
-            // Its sender may lead this term too, where the round would confirm other reads.
+            // The answer's term makes a deposed leader step down. It carries no round: the sender
+            // may lead this term too, where the round would confirm other reads.
             self.answer(from, (self.commit, Term(0)), false, 0, out);
             return;
         }
@@ -152,6 +159,7 @@ impl Core {
 
     /// Commits up to the leader's commit, and further if this node can prove it.
     pub(super) fn commit_as_follower(&mut self, out: &mut Vec<Output>) {
+        // Entries beyond `verified` may be a stale suffix, not the ones that the leader committed.
         let told = self.following.leader_commit.min(self.following.verified);
         if told > self.commit {
             self.commit_to(told, false, out);
@@ -161,7 +169,8 @@ impl Core {
         }
     }
 
-    /// The newest entry that this node knows a quorum to hold, if it is not committed yet.
+    /// Early commit: the newest entry that this node knows a quorum to hold, if it is not committed
+    /// yet. The head of this module gives the reason for each condition.
     fn proven_commit(&self) -> Option<EntryIndex> {
         let verified = self.following.verified;
         let leader = self.following.source?;
@@ -225,6 +234,8 @@ impl Core {
     /// the same in every leader's log.
     fn fit(&self, previous: EntryIndex, previous_term: Term, entries: &[Entry]) -> Fit {
         let base = self.log.base();
+        // Log matching: logs with the same term at an index are equal up to there, so one
+        // comparison verifies the whole prefix.
         if previous >= base && self.log.term_at(previous) != Some(previous_term) {
             let is_committed = previous <= self.commit;
             return if is_committed { Fit::Impossible } else { Fit::Mismatch };
@@ -246,7 +257,8 @@ impl Core {
         Fit::Behind(same)
     }
 
-    /// Appends the entries after `same`, first dropping any conflicting entries.
+    /// Appends the entries after `same`, first dropping any conflicting entries. Only a conflict
+    /// truncates: a delayed, shorter append must not remove entries that were acknowledged since.
     fn store(&mut self, same: EntryIndex, entries: Vec<Entry>, out: &mut Vec<Output>) {
         let mut missing = entries.into_iter().skip_while(|entry| entry.index <= same).peekable();
         let Some(first) = missing.peek().map(|entry| entry.index) else { return };

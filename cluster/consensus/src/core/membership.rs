@@ -3,8 +3,10 @@
 //!
 //! # Changing members safely
 //!
-//! A configuration is in force on a node from the moment it is in its log. Safety needs that any
-//! quorum of one configuration and any of the next share a ranked member:
+//! A configuration is in force on a node from the moment it is in its log, so its commit proves
+//! that a quorum has left the old one. Nodes switch at different times. Any quorum of one
+//! configuration and any of the next must therefore share a ranked member, or each could elect its
+//! own leader:
 //! - a change with a total rank difference of at most 1 ensures that by itself (see `quorum.rs`);
 //! - any other change goes through a joint configuration, which needs a quorum in both halves;
 //! - the next change waits until the previous one is committed, so only consecutive configurations
@@ -37,7 +39,8 @@ impl Core {
     }
 
     /// Runs on the leader after commit has advanced: leaves a committed joint configuration, or
-    /// steps down if the committed configuration gives it no rank.
+    /// steps down if the committed configuration gives it no rank. Before that commit the old half
+    /// could still decide alone, and this leader may be the only node that can finish the change.
     pub(super) fn config_committed(&mut self, out: &mut Vec<Output>) {
         let (index, config) = self.log.config();
         if index > self.commit || !self.has_committed_in_term() {
@@ -67,6 +70,7 @@ impl Core {
 
     pub(super) fn transfer_leadership(&mut self, to: Identity, out: &mut Vec<Output>) {
         let able = self.connected.contains(&to) && self.config().rank_of(to) > 0;
+        // Proposals are refused meanwhile, so the wait for a silent target has to end.
         let give_up_at = self.now.saturating_add(self.election_time());
         let State::Leader(leading) = &mut self.state else { return };
         if able && to != self.identity {
@@ -76,7 +80,9 @@ impl Core {
         }
     }
 
-    /// Asks the target of a transfer to campaign, once, when the target holds the whole log.
+    /// Asks the target of a transfer to campaign, once, when the target holds the whole log. With
+    /// less, the voters that hold more would refuse it, and its new term would only depose this
+    /// leader.
     pub(super) fn hand_over_if_ready(&mut self, out: &mut Vec<Output>) {
         let (last, _) = self.log.last();
         let State::Leader(leading) = &mut self.state else { return };
@@ -142,6 +148,7 @@ impl Core {
         let State::Leader(leading) = &self.state else {
             return Some(Refusal::NotLeader { leader: self.leader() });
         };
+        // The target of a transfer could not catch up with a log that keeps growing.
         if leading.transfer.is_some() {
             return Some(Refusal::Transferring);
         }
@@ -177,6 +184,7 @@ impl Core {
                 Refusal::NotLeader { leader: self.leader() }
             });
         }
+        // The head of this module says why these two waits are needed.
         if !self.has_committed_in_term() {
             return Err(Refusal::NotReady);
         }

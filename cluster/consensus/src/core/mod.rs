@@ -388,6 +388,7 @@ impl Core {
         if is_answer && !self.config().contains(from) {
             return;
         }
+        // A higher term may have a leader already, so this node must stop acting in its own.
         if term > self.term() && self.adopts_term(&body) {
             self.become_follower(term, out);
         }
@@ -413,7 +414,8 @@ impl Core {
         match body {
             // A pre-vote changes no term, and a grant only repeats the proposed term.
             MessageBody::PreVote { .. } | MessageBody::PreVoteAnswer { granted: true } => false,
-            // No candidate may disturb a live leader, except in a transfer that the leader began.
+            // Followers stick to a live leader, or else one node with a broken link, or a removed
+            // one, could depose it again and again. In a transfer the leader itself asked for it.
             MessageBody::Vote { transfer, .. } => *transfer || !self.leader_is_alive(),
             MessageBody::PreVoteAnswer { granted: false }
             | MessageBody::VoteAnswer { .. }
@@ -433,6 +435,7 @@ impl Core {
     }
 
     fn compact(&mut self, upto: EntryIndex) {
+        // Forgotten entries cannot be compared or replaced, so they must be final.
         let upto = upto.min(self.commit).min(self.durable);
         if upto > self.log.base() {
             self.log.compact(upto);

@@ -110,6 +110,8 @@ impl Core {
             self.send_appended(out); // the disk may have become late
             self.heartbeat_all(out);
         } else {
+            // Check-quorum: this leader cannot commit, and its heartbeats would keep the followers
+            // that still hear them from electing another.
             self.step_down(StepDown::LostQuorum, out);
         }
     }
@@ -126,6 +128,7 @@ impl Core {
         };
         let (last, _) = self.log.last();
         let received = EntryIndex(matched.0 + matched_term.0.saturating_sub(term.0));
+        // An answer from an earlier term may be about entries that were replaced since.
         if term != self.term() || accepted && matched > last {
             return;
         }
@@ -190,10 +193,11 @@ impl Core {
     }
 
     pub(super) fn read_index(&mut self, token: u64, out: &mut Vec<Output>) {
+        // Before its first commit a leader does not know how far earlier leaders have committed.
         let ready = self.has_committed_in_term();
         let leader = self.leader();
-        // A follower can commit an entry early that this leader has made durable but not yet
-        // committed.
+        // A follower can commit early, and answer its client, before this leader commits. It never
+        // passes the leader's durable entries, so a read that waits for these misses nothing.
         let index = self.commit.max(self.durable);
         let State::Leader(leading) = &mut self.state else {
             out.push(Output::ReadRefused { token, reason: Refusal::NotLeader { leader } });
@@ -203,7 +207,9 @@ impl Core {
             out.push(Output::ReadRefused { token, reason: Refusal::NotReady });
             return;
         }
-        // All reads that arrive during one round share the next round.
+        // Another leader may have been elected and have committed more. Only a quorum's answers to
+        // heartbeats sent after the read arrived rule that out, so a round under way does not
+        // count. All reads that arrive during one round share the next round.
         let idle = leading.reads.is_empty();
         leading.reads.push_back(Read { token, index, round: leading.round + 1 });
         if idle {
@@ -237,6 +243,7 @@ impl Core {
         let State::Leader(leading) = &self.state else { return };
         let held = |who: Identity| {
             if who == self.identity {
+                // Followers can be ahead of this disk, and a copy in memory is lost in a crash.
                 return self.durable;
             }
             leading.progress.get(&who).map_or(EntryIndex(0), |progress| progress.matched)
