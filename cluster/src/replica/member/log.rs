@@ -34,7 +34,8 @@ const DONE_MAX: usize = 64;
 
 /// The state of one pass over committed entries.
 struct Applying {
-    /// This node proved the commit itself.
+    /// This node proved the commit itself. Only a planted bug reads it.
+    #[cfg_attr(not(feature = "planted-bugs"), expect(dead_code))]
     early: bool,
     /// The result of the job that came back, until its item has taken it.
     finished: Option<Finished>,
