@@ -19,9 +19,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         "cluster" => cluster(rest)?,
         "disk" => disk(rest)?,
         "leader" => tools::VALGRIND.require().map(|()| bench("shipped"))?,
-        "large" | "reading" => bench("shipped"),
-        "calls" | "contention" | "figures" | "fresh" | "rejoin" | "scrape" | "sql" | "zkload"
-        | "help" | "--help" => bench("release"),
+        "large" | "reading" | "sql" => bench("shipped"),
+        "calls" | "contention" | "figures" | "fresh" | "rejoin" | "scrape" | "zkload" | "help"
+        | "--help" => bench("release"),
         _ => return process::run(bench("release").arg("figures").args(args)),
     };
     process::run(command.args(args))

@@ -101,7 +101,7 @@ const PARTS: &[Part] = &[
         name: "tests",
         what: "unit, property, golden and process tests",
         budget_minutes: 10,
-        system: &[tools::MKFS, tools::CHROMIUM],
+        system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS],
         install: tools::nextest,
         // With planted bugs, so that nothing is compiled twice. The simulator's, fault, Python and
         // demo parts run the product without them.

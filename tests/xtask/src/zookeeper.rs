@@ -41,8 +41,8 @@ pub(crate) fn bench(args: &[String]) -> Result<(), String> {
     tools::ZOOKEEPER.want();
     let mut measure = Command::new("python3");
     measure.arg(process::root().join("benches/zookeeper/measure.py"));
-    measure.arg("--load").arg(built("quorate-benches", "zkload")?);
-    process::run(measure.args(args).env("QUORATE_BIN", command()?))
+    measure.arg("--load").arg(built("shipped", "quorate-benches", "zkload")?);
+    process::run(measure.args(args).env("QUORATE_BIN", command("shipped")?))
 }
 
 struct Suites {
@@ -56,7 +56,8 @@ impl Suites {
         tools::ZOOKEEPER.want();
         tools::IPROUTE2.want();
         tools::FAKETIME.want();
-        let suites = Self { folder: process::root().join("target/zookeeper"), quorate: command()? };
+        let suites =
+            Self { folder: process::root().join("target/zookeeper"), quorate: command("release")? };
         python::make_environment("python3", &suites.folder)?;
         let lists = ["-r", "requirements.txt", "-r", "kazoo_suite/requirements.txt"];
         let install = || process::run(suites.tool("pip").args(["install", "--quiet"]).args(lists));
@@ -141,16 +142,16 @@ impl Suites {
     }
 }
 
-/// `QUORATE_BIN`, or the optimised build that the demo uses too.
-fn command() -> Result<PathBuf, String> {
+/// `QUORATE_BIN`, or the command as built with this profile.
+fn command(profile: &str) -> Result<PathBuf, String> {
     if let Some(given) = env::var_os("QUORATE_BIN") {
         return path::absolute(given).map_err(|e| format!("QUORATE_BIN: {e}"));
     }
-    built("quorate-cli", "quorate")
+    built(profile, "quorate-cli", "quorate")
 }
 
-fn built(package: &str, program: &str) -> Result<PathBuf, String> {
-    let build = ["build", "--release", "--locked", "--package", package, "--bin", program];
+fn built(profile: &str, package: &str, program: &str) -> Result<PathBuf, String> {
+    let build = ["build", "--profile", profile, "--locked", "--package", package, "--bin", program];
     process::run(&mut process::cargo(&build))?;
-    Ok(process::target().join("release").join(program))
+    Ok(process::target().join(profile).join(program))
 }
