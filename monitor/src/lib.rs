@@ -27,21 +27,28 @@
 
 mod document;
 mod facts;
-mod http;
+#[doc(hidden)]
+pub mod http;
 mod metrics;
+#[doc(hidden)]
+pub mod net;
 mod page;
 mod sampler;
+mod server;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::{fmt, io, process};
 
 use quorate::Database;
 
-use crate::http::{Port, Server, Signal};
+use crate::http::{Hosts, Server, Signal};
+use crate::net::Listener;
+
+const BACKLOG: i32 = 128;
 
 /// The settings of [`serve`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -120,17 +127,34 @@ pub fn serve(
     if sampler::is_closed(database) {
         return Err(Error::Closed);
     }
-    let port = Port::bind(address, &options)?;
-    let bound = port.address();
-    let (server, requests) = Server::new(port, address, options.host_names)?;
-    let signal = server.signal();
+    let listeners = listen(address, &options)?;
+    let bound = listeners[0].address;
+    let server = Server::new(listeners, server::site(Hosts::new(address, options.host_names)))?;
+    let signal = Arc::clone(&server.signal);
     let mut monitor = Monitor { address: bound, signal, threads: Vec::new(), owner: process::id() };
+    let ((to_sampler, requests), (to_server, samples)) = (mpsc::channel(), mpsc::channel());
     let named = |name: &str| thread::Builder::new().name(name.into());
-    monitor.threads.push(named("quorate-monitor").spawn(move || server.run())?);
+    monitor.threads.push(named("quorate-monitor").spawn(move || {
+        if let Err(error) = server::run(server, &to_sampler, &samples) {
+            tracing::error!(%error, "the status page and the metrics have ended");
+        }
+    })?);
     let (database, signal) = (database.clone(), Arc::clone(&monitor.signal));
-    let sample = move || sampler::run(database, &requests, &signal);
+    let sample = move || sampler::run(database, &requests, &to_server, &signal);
     monitor.threads.push(named("quorate-sampler").spawn(sample)?);
     Ok(monitor)
+}
+
+fn listen(address: &str, options: &MonitorOptions) -> Result<Vec<Listener>, Error> {
+    let failed = |source| Error::Listen { address: address.to_owned(), source };
+    let found: Vec<_> = address.to_socket_addrs().map_err(failed)?.collect();
+    if !net::are_loopback(&found) {
+        if !options.insecure {
+            return Err(Error::NotLoopback { address: address.to_owned() });
+        }
+        tracing::warn!(?address, "insecure: the network can read the status page and metrics");
+    }
+    Listener::bind_all(&found, BACKLOG).map_err(failed)
 }
 
 /// A running monitor. Dropping it closes the port and lets go of the database; that waits for the

@@ -1,6 +1,6 @@
 //! The thread that asks the database for its facts. It never touches a socket.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use quorate::{ConnectError, Database};
@@ -12,13 +12,22 @@ use crate::http::Signal;
 const CLOSED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Takes one sample for each request, until the server has ended or the database is closed.
-pub(crate) fn run(database: Database, requests: &Receiver<()>, signal: &Signal) {
+pub(crate) fn run(
+    database: Database,
+    requests: &Receiver<()>,
+    samples: &Sender<Facts>,
+    signal: &Signal,
+) {
     let start = Instant::now();
     loop {
         match requests.recv_timeout(CLOSED_INTERVAL) {
             Err(RecvTimeoutError::Disconnected) => break,
             _ if is_closed(&database) => break,
-            Ok(()) => signal.deliver(Facts::of(&database, start.elapsed())),
+            Ok(()) => {
+                let facts = Facts::of(&database, start.elapsed());
+                let _ = samples.send(facts); // the server may be gone
+                signal.wake();
+            }
             Err(RecvTimeoutError::Timeout) => {}
         }
     }

@@ -178,7 +178,12 @@ const LAYERS: &[Layer] = &[
             ("getrandom", NO_CHANCE),
         ],
     },
-    Layer { folder: "coordination/", ours: &["quorate"], foreign: None, words: &[] },
+    Layer {
+        folder: "coordination/",
+        ours: &["quorate", "quorate-monitor"],
+        foreign: None,
+        words: &[],
+    },
     Layer { folder: "sql/", ours: &["quorate"], foreign: None, words: &[] },
     Layer { folder: "monitor/", ours: &["quorate"], foreign: None, words: &[] },
     Layer {

@@ -12,11 +12,12 @@ use crossbeam_channel::{Receiver, Sender};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use quorate::{CallError, CommitError, ConnectError, Connection, Subscription};
+use quorate_monitor::net::unless_blocked;
 use tracing::{error, warn};
 
-use super::port::Listener;
+use super::port::Acceptor;
 use super::reports::Reports;
-use super::socket::{Socket, takes_reserved_descriptor, unless_blocked};
+use super::socket::{Socket, takes_reserved_descriptor};
 use super::tls::{ClientTls, TlsStream};
 use crate::clients::{Clients, ConnectionId, Errand, Outcome, Peer, Service};
 use crate::error::{Error, ErrorCode};
@@ -94,7 +95,7 @@ pub(super) struct EventLoop {
     pub(super) node: Arc<NodeState>,
     pub(super) connection: Connection,
     pub(super) clients: Clients,
-    pub(super) listeners: Vec<Listener>,
+    pub(super) acceptors: Vec<Acceptor>,
     pub(super) reports: Reports,
     poll: Poll,
     remote: Remote,
@@ -122,15 +123,15 @@ pub(super) struct EventLoop {
 impl EventLoop {
     pub(super) fn new(
         node: &Arc<NodeState>,
-        mut listeners: Vec<Listener>,
+        mut acceptors: Vec<Acceptor>,
         reports: Reports,
         options: ServerOptions,
     ) -> Result<(Self, Remote), Error> {
         let failed = || Error::io("setting up the server's poller");
         let poll = Poll::new().map_err(failed())?;
         let waker = mio::Waker::new(poll.registry(), WAKER).map_err(failed())?;
-        for (place, listener) in listeners.iter_mut().enumerate() {
-            let socket = &mut listener.socket;
+        for (place, acceptor) in acceptors.iter_mut().enumerate() {
+            let socket = &mut acceptor.listener.socket;
             poll.registry().register(socket, Token(place), Interest::READABLE).map_err(failed())?;
         }
         let (sender, tasks) = crossbeam_channel::unbounded();
@@ -140,8 +141,8 @@ impl EventLoop {
             node: Arc::clone(node),
             clients: node.read(&mut connection, |tree| Clients::new(options, &tree))?,
             connection,
-            next_id: listeners.len() as ConnectionId,
-            listeners,
+            next_id: acceptors.len() as ConnectionId,
+            acceptors,
             reports,
             poll,
             remote: remote.clone(),
@@ -187,14 +188,14 @@ impl EventLoop {
     fn wait(&mut self, events: &mut Events) -> Result<(), Error> {
         let has_work = self.clients.is_due()
             || !self.ready.is_empty()
-            || self.listeners.iter().any(|listener| listener.is_ready);
+            || self.acceptors.iter().any(|acceptor| acceptor.is_ready);
         let pause = self.call.as_ref().and_then(Call::pause).unwrap_or(SWEEP);
         let limit = if has_work { Duration::ZERO } else { pause };
         unless_blocked(|| self.poll.poll(events, Some(limit))).map_err(Error::io("polling"))?;
         for event in &*events {
             let Token(token) = event.token();
-            if let Some(listener) = self.listeners.get_mut(token) {
-                listener.is_ready = true;
+            if let Some(acceptor) = self.acceptors.get_mut(token) {
+                acceptor.is_ready = true;
             } else if let Some(link) = self.links.get_mut(&(token as ConnectionId)) {
                 link.socket.note(event);
                 self.ready.push(token as ConnectionId);
@@ -210,7 +211,7 @@ impl EventLoop {
         while let Ok(task) = self.tasks.try_recv() {
             task(self);
         }
-        (0..self.listeners.len()).for_each(|place| self.accept(place));
+        (0..self.acceptors.len()).for_each(|place| self.accept(place));
         let mut touched = std::mem::take(&mut self.ready);
         touched.sort_unstable();
         touched.dedup();
@@ -267,7 +268,7 @@ impl EventLoop {
         self.clients.sweep(unconfirmed.as_millis() as u64);
         self.changes.take_if(|_| self.clients.common.watches.is_empty());
         // An accept that failed for lack of descriptors is not reported again.
-        self.listeners.iter_mut().for_each(|listener| listener.is_ready = true);
+        self.acceptors.iter_mut().for_each(|acceptor| acceptor.is_ready = true);
     }
 
     fn subscribe(&mut self) -> Result<(), Error> {
@@ -335,12 +336,12 @@ impl EventLoop {
 
     fn accept(&mut self, place: usize) {
         for _ in 0..ACCEPTS {
-            let listener = &mut self.listeners[place];
-            if !listener.is_ready {
+            let acceptor = &mut self.acceptors[place];
+            if !acceptor.is_ready {
                 return;
             }
-            let accepted = unless_blocked(|| listener.socket.accept());
-            listener.is_ready = matches!(accepted, Ok(Some(_)));
+            let accepted = unless_blocked(|| acceptor.listener.socket.accept());
+            acceptor.is_ready = matches!(accepted, Ok(Some(_)));
             let (address, result) = match accepted {
                 Ok(None) => return,
                 Ok(Some((stream, address))) => {
@@ -349,7 +350,7 @@ impl EventLoop {
                     self.counts.rejected += u64::from(result.is_err());
                     (address, result)
                 }
-                Err(error) => (listener.address, Err(error)),
+                Err(error) => (acceptor.listener.address, Err(error)),
             };
             if let Err(error) = result {
                 let common = &mut self.clients.common;
@@ -376,7 +377,7 @@ impl EventLoop {
         if (1..=of_address).contains(&options.max_connections_per_address) {
             return Err(io::Error::other("its address has as many as maxClientCnxns allows"));
         }
-        let tls = self.listeners[place].port.tls.as_ref();
+        let tls = self.acceptors[place].port.tls.as_ref();
         if tls.is_some_and(|tls| self.handshakes() >= tls.max_handshakes) {
             self.counts.excess_handshakes += 1;
             return Err(io::Error::other("too many TLS handshakes are under way"));
@@ -393,7 +394,7 @@ impl EventLoop {
         self.per_address.insert(ip, of_address + 1);
         let address = SocketAddr::new(ip, address.port());
         self.links.insert(id, Link { socket: Socket::new(stream), address, tls });
-        let is_linearizable = self.listeners[place].port.is_linearizable;
+        let is_linearizable = self.acceptors[place].port.is_linearizable;
         self.clients.accept(id, &Peer { address, is_linearizable, random });
         Ok(())
     }

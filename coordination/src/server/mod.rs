@@ -17,6 +17,7 @@ use std::thread::{self, JoinHandle};
 use quorate::Database;
 
 use self::event_loop::{EventLoop, Remote};
+use self::port::Acceptor;
 pub use self::port::Port;
 pub use self::reports::AdminOptions;
 use self::reports::Reporter;
@@ -51,21 +52,21 @@ impl Coordination {
             let node = self.database().cluster_status().map_or(0, |status| status.node_id.0);
             options.server_id = Some(u8::try_from(node + 1).unwrap_or(u8::MAX));
         }
-        let mut listeners = Vec::new();
+        let mut acceptors = Vec::new();
         for port in ports {
-            listeners.extend(port.bind(&options)?);
+            acceptors.extend(port.bind(&options)?.into_iter().map(|it| Acceptor::new(it, port)));
         }
-        if listeners.is_empty() {
+        if acceptors.is_empty() {
             return Err(Error::Options("a server needs at least one port".to_owned()));
         }
-        let addresses = listeners.iter().map(|listener| listener.address).collect();
+        let addresses = acceptors.iter().map(|it| it.listener.address).collect();
         let (reporter, reports) = Reporter::new(self.database(), &options)?;
-        let (event_loop, remote) = EventLoop::new(&self.node, listeners, reports, options)?;
+        let (event_loop, remote) = EventLoop::new(&self.node, acceptors, reports, options)?;
         let mut server = Server {
             coordination: self.clone(),
             addresses,
             remote: remote.clone(),
-            admin_address: reporter.http.as_ref().and_then(|http| http.address()),
+            admin_address: reporter.admin_address(),
             threads: vec![spawn("quorate-clients", || event_loop.run())?],
         };
         server.threads.push(spawn("quorate-reports", move || reporter.run(&remote))?);

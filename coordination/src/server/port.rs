@@ -1,11 +1,8 @@
 //! Ports: their settings, and the sockets that listen at them.
 
-use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 
-use mio::net::TcpListener;
-use quorate::forks::{Unshared, unshared};
-use socket2::{Domain, Socket, Type};
+use quorate_monitor::net::{Listener, are_loopback};
 
 use super::tls::ClientTls;
 use crate::error::Error;
@@ -50,25 +47,10 @@ impl Port {
     pub(super) fn bind(&self, options: &ServerOptions) -> Result<Vec<Listener>, Error> {
         let failed = || Error::io(format!("cannot listen at {:?}", self.address));
         let addresses: Vec<_> = self.address.to_socket_addrs().map_err(failed())?.collect();
-        let is_local = addresses.iter().all(|address| address.ip().to_canonical().is_loopback());
-        if !is_local && self.tls.is_none() {
+        if !are_loopback(&addresses) && self.tls.is_none() {
             self.expect_protection(options)?;
         }
-        let (mut listeners, mut unusable) = (Vec::<Listener>::new(), None);
-        for mut address in addresses {
-            address.set_port(listeners.first().map_or(address.port(), |it| it.address.port()));
-            if listeners.iter().any(|listener| listener.address == address) {
-                continue;
-            }
-            match Listener::new(address, self.clone()) {
-                Ok(listener) => listeners.push(listener),
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                    return Err(failed()(error));
-                }
-                Err(error) => unusable = Some(error), // `localhost` names ::1 even without IPv6
-            }
-        }
-        unusable.filter(|_| listeners.is_empty()).map_or(Ok(listeners), |it| Err(failed()(it)))
+        Listener::bind_all(&addresses, BACKLOG).map_err(failed())
     }
 
     fn expect_protection(&self, options: &ServerOptions) -> Result<(), Error> {
@@ -102,25 +84,16 @@ impl From<SocketAddr> for Port {
     }
 }
 
-pub(super) struct Listener {
-    _unshared: Unshared,
-    pub(super) socket: TcpListener,
-    pub(super) address: SocketAddr,
+/// One listener of a client port.
+pub(super) struct Acceptor {
+    pub(super) listener: Listener,
     pub(super) port: Port,
     /// Connections may wait to be accepted.
     pub(super) is_ready: bool,
 }
 
-impl Listener {
-    fn new(address: SocketAddr, port: Port) -> io::Result<Self> {
-        // One pair, so that an early return drops both in the order that `Unshared` needs.
-        let made = unshared(|| Socket::new(Domain::for_address(address), Type::STREAM, None))?;
-        made.1.set_reuse_address(true)?;
-        made.1.set_nonblocking(true)?;
-        made.1.bind(&address.into())?;
-        made.1.listen(BACKLOG)?;
-        let address = made.1.local_addr()?.as_socket().unwrap_or(address);
-        let socket = TcpListener::from_std(made.1.into());
-        Ok(Self { _unshared: made.0, socket, address, port, is_ready: true })
+impl Acceptor {
+    pub(super) fn new(listener: Listener, port: &Port) -> Self {
+        Self { listener, port: port.clone(), is_ready: true }
     }
 }

@@ -1,13 +1,13 @@
 //! A client's socket, which remembers its readiness because the poller reports changes only.
 
 use std::io::{self, IoSlice, Read, Write};
-use std::net::Shutdown;
 use std::os::fd::AsRawFd;
 
 use mio::event::Event;
 use mio::net::TcpStream;
 use nix::sys::resource::{Resource, getrlimit};
 use quorate::forks::{Sending, Unshared, send};
+use quorate_monitor::net::unless_blocked;
 
 /// Clients leave so many file descriptors, or a quarter of all if that is fewer, for the node's
 /// files and its links to other nodes.
@@ -40,10 +40,6 @@ impl Socket {
         // A short read has emptied the socket, which spares a second system call.
         self.is_readable = count.is_some_and(|count| count == buffer.len() || self.is_ending);
         Ok(count)
-    }
-
-    pub(super) fn end_output(&self) -> io::Result<()> {
-        self.stream.shutdown(Shutdown::Write)
     }
 
     /// Writes as much as the socket takes, and returns that number of bytes.
@@ -79,14 +75,4 @@ pub(super) fn takes_reserved_descriptor(stream: &TcpStream) -> bool {
     getrlimit(Resource::RLIMIT_NOFILE).is_ok_and(|(limit, _)| {
         stream.as_raw_fd() as u64 >= limit - RESERVED_DESCRIPTORS.min(limit / 4)
     })
-}
-
-pub(super) fn unless_blocked<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<Option<T>> {
-    loop {
-        match call() {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-            other => return other.map(Some),
-        }
-    }
 }

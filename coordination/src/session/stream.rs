@@ -8,6 +8,7 @@ use bytes::{Buf, BytesMut};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
 use quorate::forks::{Sending, Unshared};
+use quorate_monitor::net::unless_blocked;
 use rustls::ClientConnection;
 
 use crate::tree::answers::REPLY_BYTES_MAX;
@@ -56,13 +57,13 @@ impl Stream {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut socket = Sending(&self.socket);
         loop {
-            let written = match &mut self.tls {
+            let written = unless_blocked(|| match &mut self.tls {
                 Some(tls) if tls.wants_write() => tls.write_tls(&mut socket),
-                _ if self.output.is_empty() => return Ok(()),
+                _ if self.output.is_empty() => Ok(0),
                 Some(tls) => tls.writer().write(&self.output).inspect(|n| self.output.advance(*n)),
                 None => socket.write(&self.output).inspect(|n| self.output.advance(*n)),
-            };
-            if matches!(unless_blocked(written)?, None | Some(0)) {
+            });
+            if matches!(written?, None | Some(0)) {
                 return Ok(());
             }
         }
@@ -72,7 +73,7 @@ impl Stream {
     fn read(&mut self) -> io::Result<usize> {
         let Some(tls) = &mut self.tls else { return self.socket.read(&mut self.buffer) };
         loop {
-            if let Some(count) = unless_blocked(tls.reader().read(&mut self.buffer))? {
+            if let Some(count) = unless_blocked(|| tls.reader().read(&mut self.buffer))? {
                 return Ok(count);
             }
             tls.read_tls(&mut self.socket)?;
@@ -93,7 +94,7 @@ impl Stream {
                     return Ok(Some(self.input.split_to(length)));
                 }
             }
-            match unless_blocked(self.read())? {
+            match unless_blocked(|| self.read())? {
                 None => return Ok(None),
                 Some(0) => return Err(io::Error::other("the server has closed the connection")),
                 Some(count) => self.input.extend_from_slice(&self.buffer[..count]),
@@ -104,11 +105,4 @@ impl Stream {
 
 pub(super) fn unreadable() -> io::Error {
     io::Error::new(ErrorKind::InvalidData, "the reply is not in ZooKeeper's protocol")
-}
-
-fn unless_blocked<T>(result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
-        result => result.map(Some),
-    }
 }

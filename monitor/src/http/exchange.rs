@@ -1,6 +1,6 @@
 //! One connection: one request and one reply, without ever blocking.
 
-use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::Shutdown;
 use std::time::Instant;
 
@@ -8,29 +8,30 @@ use mio::net::TcpStream;
 use quorate::forks::{Sending, Unshared};
 
 use super::reply::Reply;
-use super::request::{self, HEAD_BYTES_MAX, Hosts, Question, Route};
+use super::request::{HEAD_BYTES_MAX, Route, Site};
+use crate::net::unless_blocked;
 
 /// Closing a socket with unread input can destroy its reply, so this much input is thrown away.
 const INPUT_BYTES_MAX: usize = 64 << 10;
 
-pub(super) struct Exchange {
+pub(super) struct Exchange<Q> {
     _unshared: Unshared,
     stream: TcpStream,
     pub(super) accepted: Instant,
     head: Vec<u8>,
     input_bytes: usize,
     has_hung_up: bool,
-    stage: Stage,
+    stage: Stage<Q>,
 }
 
-enum Stage {
+enum Stage<Q> {
     Reading,
-    Asked(Question),
+    Asked(Q),
     Writing(Vec<u8>),
     Written,
 }
 
-impl Exchange {
+impl<Q: Copy> Exchange<Q> {
     pub(super) fn new(stream: TcpStream) -> Self {
         Self {
             _unshared: Unshared::new(&stream),
@@ -44,7 +45,7 @@ impl Exchange {
     }
 
     /// The question that waits for facts.
-    pub(super) fn question(&self) -> Option<Question> {
+    pub(super) fn question(&self) -> Option<Q> {
         if let Stage::Asked(question) = self.stage { Some(question) } else { None }
     }
 
@@ -53,7 +54,7 @@ impl Exchange {
     }
 
     /// Reads and writes as far as the socket allows. Returns whether the connection stays open.
-    pub(super) fn advance(&mut self, hosts: &Hosts) -> io::Result<bool> {
+    pub(super) fn advance(&mut self, site: &Site<Q>) -> io::Result<bool> {
         let mut buffer = [0; 4096];
         while !self.has_hung_up {
             let Some(count) = unless_blocked(|| self.stream.read(&mut buffer))? else { break };
@@ -62,7 +63,7 @@ impl Exchange {
             self.has_hung_up = count == 0 || self.input_bytes > INPUT_BYTES_MAX;
         }
         if matches!(self.stage, Stage::Reading) {
-            match request::route(&self.head, hosts) {
+            match site.read(&self.head) {
                 Some(Route::Ask(question)) => self.stage = Stage::Asked(question),
                 Some(Route::Reply(reply)) => self.reply(&reply),
                 None => {}
@@ -77,15 +78,5 @@ impl Exchange {
             }
         }
         Ok(!self.has_hung_up || matches!(self.stage, Stage::Asked(_) | Stage::Writing(_)))
-    }
-}
-
-pub(super) fn unless_blocked<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<Option<T>> {
-    loop {
-        match call() {
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
-            other => return other.map(Some),
-        }
     }
 }

@@ -1,154 +1,142 @@
-//! The server's thread: it owns all sockets, and never calls the database.
+//! The HTTP server of the status port and of ZooKeeper's AdminServer: one `GET` or `HEAD` for each
+//! connection, within fixed limits. It never calls the database.
 //!
-//! Invariants: at most [`CONNECTIONS_MAX`] connections are open, none for longer than
-//! [`CONNECTION_LIMIT`]; at most one request to the sampler is under way; and however many clients
-//! ask, the database is asked at most once in [`FRESH_FOR`].
+//! Its owner describes a [`Site`] and calls [`Server::turn`] in a loop. A route either replies at
+//! once, or leaves a *question* of the type `Q`, which waits until the owner has the facts for
+//! [`Server::answer`].
+//!
+//! Invariant: at most [`CONNECTIONS_MAX`] connections are open, none beyond the site's time limit.
 
 mod exchange;
-mod port;
 mod reply;
 mod request;
 
 use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mio::{Events, Interest, Poll, Token, Waker};
 
-use self::exchange::{Exchange, unless_blocked};
-pub(crate) use self::port::Port;
-use self::reply::Reply;
-use self::request::Hosts;
-use crate::facts::Facts;
+use self::exchange::Exchange;
+pub use self::reply::{OK, Reply};
+pub use self::request::{Hosts, Request, Route, Site};
+use crate::net::{Listener, unless_blocked};
 
 const CONNECTIONS_MAX: usize = 16;
-const CONNECTION_LIMIT: Duration = Duration::from_secs(5);
 
-/// While all places are taken, a connection of this age gives way to a new one. Otherwise sixteen
+/// While all slots are taken, a connection of this age gives way to a new one. Otherwise sixteen
 /// idle connections would fail every health check.
 const GIVES_WAY_AFTER: Duration = Duration::from_millis(500);
-
-/// Facts of this age still answer a request.
-const FRESH_FOR: Duration = Duration::from_millis(100);
-
-/// A node that gives no facts for this long is reported as unresponsive.
-const SAMPLE_LIMIT: Duration = Duration::from_secs(2);
 
 /// How often the limits are checked while a connection is open or waits to be accepted.
 const TICK: Duration = Duration::from_millis(50);
 
-/// The token of a connection is its place.
+/// The token of a connection is its slot.
 const LISTENERS: Token = Token(CONNECTIONS_MAX);
 const WAKER: Token = Token(CONNECTIONS_MAX + 1);
 
-/// The way in which other threads reach the server.
-pub(crate) struct Signal {
+/// The way in which other threads reach the server's thread.
+pub struct Signal {
     waker: Waker,
     is_stopped: AtomicBool,
-    delivered: Mutex<Option<Facts>>,
 }
 
 impl Signal {
-    pub(crate) fn stop(&self) {
-        self.is_stopped.store(true, Ordering::SeqCst);
+    /// Ends the wait of the current or the next turn.
+    pub fn wake(&self) {
         let _ = self.waker.wake(); // fails only if the poll is gone, and the server with it
     }
 
-    pub(crate) fn deliver(&self, facts: Facts) {
-        *self.delivered.lock().unwrap_or_else(PoisonError::into_inner) = Some(facts);
-        let _ = self.waker.wake();
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        self.wake();
     }
 
-    fn take(&self) -> Option<Facts> {
-        self.delivered.lock().unwrap_or_else(PoisonError::into_inner).take()
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::SeqCst)
     }
 }
 
-pub(crate) struct Server {
+pub struct Server<Q> {
+    /// The server keeps the waker too, because a dropped one takes its last event with it.
+    pub signal: Arc<Signal>,
+    site: Site<Q>,
     poll: Poll,
-    port: Port,
+    events: Events,
+    listeners: Vec<Listener>,
     /// Connections may wait to be accepted.
     has_backlog: bool,
-    hosts: Hosts,
-    exchanges: [Option<Exchange>; CONNECTIONS_MAX],
-    signal: Arc<Signal>,
-    sampler: Sender<()>,
-    /// When the request that the sampler has not answered yet was sent.
-    requested: Option<Instant>,
-    newest: Option<(Instant, Facts)>,
+    exchanges: [Option<Exchange<Q>>; CONNECTIONS_MAX],
 }
 
-impl Server {
-    /// The receiver gets one message for each sample that the server wants.
-    pub(crate) fn new(
-        mut port: Port,
-        address: &str,
-        host_names: Vec<String>,
-    ) -> io::Result<(Self, Receiver<()>)> {
+impl<Q: Copy> Server<Q> {
+    /// Without listeners a turn only waits for the signal.
+    pub fn new(mut listeners: Vec<Listener>, site: Site<Q>) -> io::Result<Self> {
         let poll = Poll::new()?;
-        for listener in &mut port.listeners {
+        for listener in &mut listeners {
             poll.registry().register(&mut listener.socket, LISTENERS, Interest::READABLE)?;
         }
         let waker = Waker::new(poll.registry(), WAKER)?;
-        let signal = Signal { waker, is_stopped: false.into(), delivered: Mutex::default() };
-        let (sampler, requests) = mpsc::channel();
-        let server = Self {
+        Ok(Self {
+            signal: Arc::new(Signal { waker, is_stopped: false.into() }),
+            site,
             poll,
-            port,
+            events: Events::with_capacity(2 * CONNECTIONS_MAX),
+            listeners,
             has_backlog: false,
-            hosts: Hosts::new(address, host_names),
             exchanges: Default::default(),
-            signal: Arc::new(signal),
-            sampler,
-            requested: None,
-            newest: None,
-        };
-        Ok((server, requests))
+        })
     }
 
-    pub(crate) fn signal(&self) -> Arc<Signal> {
-        Arc::clone(&self.signal)
+    /// The address of the first listener.
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.listeners.first().map(|listener| listener.address)
     }
 
-    pub(crate) fn run(mut self) {
-        let mut events = Events::with_capacity(2 * CONNECTIONS_MAX);
-        while !self.signal.is_stopped.load(Ordering::SeqCst) {
-            let is_busy = self.has_backlog || self.exchanges.iter().any(Option::is_some);
-            match self.poll.poll(&mut events, is_busy.then_some(TICK)) {
-                Err(error) if error.kind() != io::ErrorKind::Interrupted => {
-                    return tracing::error!(%error, "the status page and the metrics have ended");
-                }
-                _ => {}
+    /// Waits for the sockets or the signal, at most for `limit`. Then reads, writes and accepts.
+    pub fn turn(&mut self, limit: Option<Duration>) -> io::Result<()> {
+        let is_busy = self.has_backlog || self.exchanges.iter().any(Option::is_some);
+        let limit = limit.into_iter().chain(is_busy.then_some(TICK)).min();
+        unless_blocked(|| self.poll.poll(&mut self.events, limit))?;
+        for event in &self.events {
+            match event.token() {
+                LISTENERS => self.has_backlog = true,
+                WAKER => {}
+                Token(slot) => advance(&mut self.exchanges[slot], &self.site),
             }
-            for event in &events {
-                match event.token() {
-                    LISTENERS => self.has_backlog = true,
-                    WAKER => {}
-                    Token(place) => self.advance(place),
-                }
-            }
-            self.answer();
-            for place in &mut self.exchanges {
-                place.take_if(|exchange| exchange.accepted.elapsed() > CONNECTION_LIMIT);
-            }
-            if self.has_backlog {
-                self.accept();
-            }
+        }
+        for slot in &mut self.exchanges {
+            slot.take_if(|exchange| exchange.accepted.elapsed() > self.site.time_limit);
+        }
+        if self.has_backlog {
+            self.accept();
+        }
+        Ok(())
+    }
+
+    /// Whether a question waits for its answer.
+    pub fn is_asked(&self) -> bool {
+        self.exchanges.iter().flatten().any(|exchange| exchange.question().is_some())
+    }
+
+    /// Answers all questions that wait.
+    pub fn answer(&mut self, reply_to: impl Fn(Q) -> Reply) {
+        for slot in &mut self.exchanges {
+            let Some(exchange) = slot else { continue };
+            let Some(question) = exchange.question() else { continue };
+            exchange.reply(&reply_to(question));
+            advance(slot, &self.site);
         }
     }
 
-    fn advance(&mut self, place: usize) {
-        self.exchanges[place].take_if(|exchange| !exchange.advance(&self.hosts).unwrap_or(false));
-    }
-
-    /// Connections that find no place stay in the system's backlog.
+    /// Connections that find no slot stay in the system's backlog.
     fn accept(&mut self) {
         self.has_backlog = false;
-        for listener in &self.port.listeners {
+        for listener in &self.listeners {
             loop {
-                let Some(place) = self.place() else {
+                let Some(slot) = self.slot() else {
                     self.has_backlog = true;
                     return;
                 };
@@ -158,45 +146,25 @@ impl Server {
                 };
                 let Some((mut stream, _)) = accepted else { break };
                 let interest = Interest::READABLE | Interest::WRITABLE;
-                if self.poll.registry().register(&mut stream, Token(place), interest).is_ok() {
-                    self.exchanges[place] = Some(Exchange::new(stream));
+                if self.poll.registry().register(&mut stream, Token(slot), interest).is_ok() {
+                    self.exchanges[slot] = Some(Exchange::new(stream));
                 }
             }
         }
     }
 
-    /// A free place, or that of the oldest connection that has to give way.
-    fn place(&self) -> Option<usize> {
+    /// A free slot, or that of the oldest connection that has to give way.
+    fn slot(&self) -> Option<usize> {
         self.exchanges.iter().position(Option::is_none).or_else(|| {
             let open = self.exchanges.iter().flatten().enumerate();
             let idle = open.filter(|(_, exchange)| exchange.question().is_none());
-            let (place, oldest) = idle.min_by_key(|(_, exchange)| exchange.accepted)?;
-            (oldest.accepted.elapsed() > GIVES_WAY_AFTER).then_some(place)
+            let (slot, oldest) = idle.min_by_key(|(_, exchange)| exchange.accepted)?;
+            (oldest.accepted.elapsed() > GIVES_WAY_AFTER).then_some(slot)
         })
     }
+}
 
-    /// Answers the questions that wait, or asks the sampler for the facts that they need.
-    fn answer(&mut self) {
-        let delivered = self.signal.take();
-        let is_new = delivered.is_some();
-        if let Some(facts) = delivered {
-            (self.newest, self.requested) = (Some((Instant::now(), facts)), None);
-        }
-        for place in 0..CONNECTIONS_MAX {
-            let Some(exchange) = &mut self.exchanges[place] else { continue };
-            let Some(question) = exchange.question() else { continue };
-            let fresh = self.newest.as_ref().filter(|(at, _)| is_new || at.elapsed() < FRESH_FOR);
-            if fresh.is_none() {
-                let requested = self.requested.get_or_insert_with(|| {
-                    let _ = self.sampler.send(()); // without a sampler the time limit answers
-                    Instant::now()
-                });
-                if requested.elapsed() < SAMPLE_LIMIT {
-                    return;
-                }
-            }
-            exchange.reply(&Reply::answer(question, fresh.map(|(_, facts)| facts)));
-            self.advance(place);
-        }
-    }
+/// Frees the slot if its connection has ended.
+fn advance<Q: Copy>(slot: &mut Option<Exchange<Q>>, site: &Site<Q>) {
+    slot.take_if(|exchange| !exchange.advance(site).unwrap_or(false));
 }

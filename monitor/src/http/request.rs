@@ -1,35 +1,42 @@
 //! Reads the head of a request and decides on its answer. No part of a request is ever echoed.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
 
 use super::reply::Reply;
-use crate::metrics::Format;
-use crate::page;
 
 pub(super) const HEAD_BYTES_MAX: usize = 8 << 10;
 const HEADERS_MAX: usize = 100;
 
-/// A request whose answer needs the database's facts.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Question {
-    Metrics(Format),
-    /// With `is_strict`, every problem of the cluster fails the check.
-    Health {
-        is_strict: bool,
-    },
-    Document,
+/// The paths and the settings of one server.
+pub struct Site<Q> {
+    pub hosts: Hosts,
+    /// The longest life of a connection.
+    pub time_limit: Duration,
+    pub route: Box<Router<Q>>,
+    /// Makes the reply to a refused request from its status and its reason.
+    pub refusal: fn(&'static str, &str) -> Reply,
 }
 
-pub(super) enum Route {
-    Ask(Question),
+type Router<Q> = dyn Fn(&Request<'_>) -> Route<Q> + Send;
+
+/// A request that has passed the guards.
+pub struct Request<'a> {
+    /// Without the query.
+    pub path: &'a str,
+    pub accept: String,
+}
+
+pub enum Route<Q> {
+    Ask(Q),
     Reply(Reply),
 }
 
-/// The host names under which the monitor answers.
-pub(super) struct Hosts(Vec<String>);
+/// The host names under which a server answers.
+pub struct Hosts(Vec<String>);
 
 impl Hosts {
-    pub(super) fn new(address: &str, mut names: Vec<String>) -> Self {
+    pub fn new(address: &str, mut names: Vec<String>) -> Self {
         names.extend([address.to_owned(), "localhost".to_owned()]);
         Self(names.iter().map(|name| without_port(name).to_owned()).collect())
     }
@@ -44,58 +51,54 @@ impl Hosts {
     }
 }
 
-/// The route of a request, once its head is complete or cannot become valid.
-pub(super) fn route(head: &[u8], hosts: &Hosts) -> Option<Route> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut request = httparse::Request::new(&mut headers);
-    Some(match request.parse(head) {
-        Ok(httparse::Status::Complete(_)) => route_complete(&request, hosts),
-        Ok(httparse::Status::Partial) if head.len() < HEAD_BYTES_MAX => return None,
-        Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-            refusal("431 Request Header Fields Too Large", "the limit is 8 KiB in 100 headers")
+impl<Q> Site<Q> {
+    /// The route of a request, once its head is complete or cannot become valid.
+    pub(super) fn read(&self, head: &[u8]) -> Option<Route<Q>> {
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut request = httparse::Request::new(&mut headers);
+        let (status, reason) = match request.parse(head) {
+            Ok(httparse::Status::Complete(_)) => match self.check(&request) {
+                Ok(request) => return Some((self.route)(&request)),
+                Err(refused) => refused,
+            },
+            Ok(httparse::Status::Partial) if head.len() < HEAD_BYTES_MAX => return None,
+            Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
+                ("431 Request Header Fields Too Large", "the limit is 8 KiB in 100 headers")
+            }
+            Err(_) => ("400 Bad Request", "the request is not HTTP/1"),
+        };
+        Some(Route::Reply((self.refusal)(status, reason)))
+    }
+
+    /// The guards. A refusal is a status and a reason.
+    fn check<'a>(
+        &self,
+        request: &httparse::Request<'_, 'a>,
+    ) -> Result<Request<'a>, (&'static str, &'static str)> {
+        let values = |name| -> Vec<_> {
+            let headers = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case(name));
+            headers.map(|header| String::from_utf8_lossy(header.value)).collect()
+        };
+        let is_for_us = match &values("host")[..] {
+            [host] => self.hosts.contains(host),
+            // Load balancers check with HTTP/1.0 and no `Host`; a browser always sends one.
+            [] => request.version == Some(0),
+            _ => false,
+        };
+        if !is_for_us {
+            let rule = "Host must be an IP address, localhost or a configured name";
+            return Err(("421 Misdirected Request", rule));
         }
-        Err(_) => refusal("400 Bad Request", "the request is not plain HTTP/1"),
-    })
-}
-
-fn route_complete(request: &httparse::Request<'_, '_>, hosts: &Hosts) -> Route {
-    let values = |name| -> Vec<_> {
-        let headers = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case(name));
-        headers.map(|header| String::from_utf8_lossy(header.value)).collect()
-    };
-    let is_for_us = match &values("host")[..] {
-        [host] => hosts.contains(host),
-        // Load balancers check with HTTP/1.0 and no `Host`; a browser always sends one.
-        [] => request.version == Some(0),
-        _ => false,
-    };
-    if !is_for_us {
-        let rule = "Host must be an IP address, localhost, or one of the monitor's host names";
-        return refusal("421 Misdirected Request", rule);
+        if !matches!(request.method, Some("GET" | "HEAD")) {
+            return Err(("405 Method Not Allowed", "only GET and HEAD are answered"));
+        }
+        let has_length = values("content-length").iter().any(|length| length != "0");
+        if has_length || !values("transfer-encoding").is_empty() {
+            return Err(("413 Content Too Large", "a request cannot have a body"));
+        }
+        let path = request.path.and_then(|target| target.split('?').next()).unwrap_or_default();
+        Ok(Request { path, accept: values("accept").join(",") })
     }
-    if !matches!(request.method, Some("GET" | "HEAD")) {
-        return refusal("405 Method Not Allowed", "only GET and HEAD are answered");
-    }
-    let has_length = values("content-length").iter().any(|length| length != "0");
-    if has_length || !values("transfer-encoding").is_empty() {
-        return refusal("413 Content Too Large", "a request cannot have a body");
-    }
-    let target = request.path.unwrap_or_default();
-    match target.split_once('?').map_or(target, |(path, _)| path) {
-        "/" => Route::Reply(Reply::page(page::page())),
-        "/metrics" => Route::Ask(Question::Metrics(Format::accepted(&values("accept").join(",")))),
-        "/health" => Route::Ask(Question::Health { is_strict: false }),
-        "/health/cluster" => Route::Ask(Question::Health { is_strict: true }),
-        "/status.json" => Route::Ask(Question::Document),
-        _ => refusal(
-            "404 Not Found",
-            "the paths are /, /metrics, /health, /health/cluster and /status.json",
-        ),
-    }
-}
-
-fn refusal(status: &'static str, reason: &str) -> Route {
-    Route::Reply(Reply::text(status, reason))
 }
 
 fn without_port(host: &str) -> &str {

@@ -2,12 +2,13 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::Shutdown;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::support::*;
-use crate::http::{Port, Server};
-use crate::{Error, MonitorOptions, serve};
+use crate::http::{Hosts, Server};
+use crate::{Error, MonitorOptions, listen, serve, server};
 
 const PATHS: [&str; 5] = ["/", "/metrics", "/health", "/health/cluster", "/status.json"];
 
@@ -106,11 +107,11 @@ fn a_reader_that_takes_nothing_holds_up_neither_commits_nor_other_readers() {
 
 #[test]
 fn a_database_that_hangs_is_reported_and_is_asked_only_once() {
-    let port = Port::bind("127.0.0.1:0", &MonitorOptions::default()).expect("a port");
-    let address = port.address();
-    let (server, unanswered) = Server::new(port, "localhost", Vec::new()).expect("a server");
-    let signal = server.signal();
-    let server = thread::spawn(|| server.run());
+    let port = listen("127.0.0.1:0", &MonitorOptions::default()).expect("a port");
+    let http = Server::new(port, server::site(Hosts::new("", Vec::new()))).expect("a server");
+    let (address, signal) = (http.address().expect("it listens"), Arc::clone(&http.signal));
+    let ((sampler, unanswered), (_silent, samples)) = (mpsc::channel(), mpsc::channel());
+    let server = thread::spawn(move || server::run(http, &sampler, &samples).expect("it polls"));
     for path in ["/health", "/health/cluster", "/status.json"] {
         let response = send(address, &request(path));
         assert_eq!((response.status, &response.json()["status"]), (503, &"unresponsive".into()));

@@ -141,8 +141,8 @@ impl EventLoop {
 
     fn settings(&self) -> Vec<(String, String)> {
         let port = |is_secure| {
-            let listener = self.listeners.iter().find(|it| it.port.tls.is_some() == is_secure);
-            listener.map_or(-1, |listener| i32::from(listener.address.port())).to_string()
+            let acceptor = self.acceptors.iter().find(|it| it.port.tls.is_some() == is_secure);
+            acceptor.map_or(-1, |it| i32::from(it.listener.address.port())).to_string()
         };
         let options = &self.clients.common.options;
         let own = [

@@ -5,7 +5,7 @@ use std::io::Write;
 use quorate_kit::Log;
 use serde_json::{Value, json};
 
-use super::{ANY_PORT, ask, dial, options, rest, serve, session, until};
+use super::{ANY_PORT, ask, dial, options, rest, serve, session};
 use crate::wire::request::Request;
 use crate::{Acl, AdminOptions, Id, Server, ServerOptions};
 
@@ -104,6 +104,21 @@ fn guard_16_a_foreign_host_is_misdirected() {
 }
 
 #[test]
+fn a_health_check_in_http_1_0_needs_no_host_but_may_name_no_foreign_one() {
+    let server = serve(options());
+    let status = |rest| request(&server, &format!("GET /commands/ruok HTTP/1.0{rest}")).status;
+    assert_eq!(["", "\r\nHost: a.example"].map(status), [200, 421]);
+}
+
+#[test]
+fn guard_17_the_oldest_idle_connection_gives_way_to_a_seventeenth() {
+    let server = serve(options());
+    let [oldest, _others @ ..] = [(); 16].map(|()| dial(server.admin_address().unwrap()));
+    assert_eq!(get(&server, "/commands/ruok").status, 200);
+    assert_eq!(rest(oldest), "");
+}
+
+#[test]
 fn guard_17_heads_and_bodies_are_limited() {
     let server = serve(options());
     let status = |header: &str| {
@@ -115,16 +130,15 @@ fn guard_17_heads_and_bodies_are_limited() {
 }
 
 #[test]
-fn guard_17_slow_readers_are_few_end_in_time_and_delay_no_commit() {
+fn guard_17_slow_readers_end_in_time_and_delay_no_commit() {
     let server = serve(options());
     let mut slow = [(); 16].map(|()| dial(server.admin_address().unwrap()));
     for stream in &mut slow {
         stream.write_all(b"GET /commands/mntr HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     }
-    assert_eq!(get(&server, "/commands").status, 0);
     session(&server).create("/a", b"", Acl::OPEN);
     assert!(slow.into_iter().all(|stream| rest(stream).contains("znode_count")));
-    until(|| get(&server, "/commands").status == 200);
+    assert_eq!(get(&server, "/commands").status, 200);
 
     let server = serve(ServerOptions { handshake_limit_ms: 50, ..options() });
     assert_eq!(ask(server.admin_address().unwrap(), "GET /comm"), "");

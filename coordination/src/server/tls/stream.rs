@@ -3,12 +3,13 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
+use quorate_monitor::net::unless_blocked;
 use rustls::{CertificateError, Error, ServerConnection};
 
 use super::ClientTls;
 use super::certificate::Certificate;
 use super::subject::rfc2253;
-use crate::server::socket::{Socket, unless_blocked};
+use crate::server::socket::Socket;
 
 /// The most plain bytes that are encrypted ahead of the socket.
 const SEALED_BYTES_MAX: usize = 64 << 10;

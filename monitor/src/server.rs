@@ -1,0 +1,119 @@
+//! The status port's thread: its paths, their replies, and the requests to the sampler.
+//!
+//! Invariants: at most one request to the sampler is under way; and however many clients ask, the
+//! database is asked at most once in [`FRESH_FOR`].
+
+use std::io;
+use std::sync::mpsc::{Receiver, Sender};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::facts::{Facts, Verdict};
+use crate::http::{Hosts, OK, Reply, Request, Route, Server, Site};
+use crate::metrics::{self, Format};
+use crate::{document, page};
+
+const UNAVAILABLE: &str = "503 Service Unavailable";
+const NO_FRAMES: &str = "; frame-ancestors 'none'";
+
+/// Facts of this age still answer a request.
+const FRESH_FOR: Duration = Duration::from_millis(100);
+
+/// A node that gives no facts for this long is reported as unresponsive.
+const SAMPLE_LIMIT: Duration = Duration::from_secs(2);
+
+/// A request whose answer needs the database's facts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Question {
+    Metrics(Format),
+    /// With `is_strict`, every problem of the cluster fails the check.
+    Health {
+        is_strict: bool,
+    },
+    Document,
+}
+
+pub(crate) fn site(hosts: Hosts) -> Site<Question> {
+    Site { hosts, time_limit: Duration::from_secs(5), route: Box::new(route), refusal }
+}
+
+/// Serves until the signal stops it. The sampler gets one message for each sample that is wanted.
+pub(crate) fn run(
+    mut server: Server<Question>,
+    sampler: &Sender<()>,
+    samples: &Receiver<Facts>,
+) -> io::Result<()> {
+    // When the request that the sampler has not answered yet was sent.
+    let mut requested = None;
+    let mut newest = None;
+    while !server.signal.is_stopped() {
+        server.turn(None)?;
+        let delivered = samples.try_recv();
+        let is_new = delivered.is_ok();
+        if let Ok(facts) = delivered {
+            (newest, requested) = (Some((Instant::now(), facts)), None);
+        }
+        let fresh = newest.as_ref().filter(|(at, _)| is_new || at.elapsed() < FRESH_FOR);
+        if fresh.is_none() && server.is_asked() {
+            let requested = requested.get_or_insert_with(|| {
+                let _ = sampler.send(()); // without a sampler the time limit answers
+                Instant::now()
+            });
+            if requested.elapsed() < SAMPLE_LIMIT {
+                continue;
+            }
+        }
+        server.answer(|question| answer(question, fresh.map(|(_, facts)| facts)));
+    }
+    Ok(())
+}
+
+fn route(request: &Request<'_>) -> Route<Question> {
+    match request.path {
+        "/" => {
+            let page = page::page();
+            let reply = reply(OK, "text/html; charset=utf-8", page.html.clone());
+            Route::Reply(Reply { policy: format!("{NO_FRAMES}{}", page.allowed), ..reply })
+        }
+        "/metrics" => Route::Ask(Question::Metrics(Format::accepted(&request.accept))),
+        "/health" => Route::Ask(Question::Health { is_strict: false }),
+        "/health/cluster" => Route::Ask(Question::Health { is_strict: true }),
+        "/status.json" => Route::Ask(Question::Document),
+        _ => Route::Reply(refusal(
+            "404 Not Found",
+            "the paths are /, /metrics, /health, /health/cluster and /status.json",
+        )),
+    }
+}
+
+/// Without facts the node has not answered in time.
+fn answer(question: Question, facts: Option<&Facts>) -> Reply {
+    match (question, facts) {
+        (Question::Metrics(format), _) => {
+            reply(OK, format.content_type(), metrics::exposition(facts, format))
+        }
+        (_, None) => json(UNAVAILABLE, &document::unresponsive()),
+        (Question::Document, Some(facts)) => json(OK, &document::whole(facts)),
+        (Question::Health { is_strict }, Some(facts)) => {
+            let passes = match facts.verdict() {
+                Verdict::Ok => true,
+                Verdict::Degraded => !is_strict,
+                Verdict::Down => false,
+            };
+            json(if passes { OK } else { UNAVAILABLE }, &document::health(facts))
+        }
+    }
+}
+
+fn refusal(status: &'static str, reason: &str) -> Reply {
+    reply(status, "text/plain; charset=utf-8", format!("{reason}\n"))
+}
+
+fn json(status: &'static str, value: &Value) -> Reply {
+    Reply { policy: NO_FRAMES.into(), ..Reply::json(status, &value.to_string()) }
+}
+
+fn reply(status: &'static str, content_type: &'static str, body: String) -> Reply {
+    Reply { status, content_type, policy: NO_FRAMES.into(), body }
+}
