@@ -6,7 +6,6 @@
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorate_consensus::NodeId;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -17,6 +16,8 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
 };
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use x509_cert::der::{AnyRef, Decode as _};
+use x509_cert::time::Validity;
 
 use super::VerifyMode;
 
@@ -133,23 +134,18 @@ impl Authorities {
     }
 }
 
-/// A certificate's period of validity. The library reveals it only in errors.
+/// A certificate's period of validity. Only that field is decoded, because `x509-cert` is stricter
+/// than webpki about the others.
 fn dates(certificate: &CertificateDer<'_>) -> Result<(UnixTime, UnixTime), webpki::Error> {
-    let end = EndEntityCert::try_from(certificate)?;
-    let at = |seconds| {
-        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        end.verify_for_usage(&[], &[], &[], time, KeyUsage::client_auth(), None, None).err()
+    EndEntityCert::try_from(certificate)?; // demands version 3, where validity is the fifth field
+    let validity = || {
+        let body = *Vec::<AnyRef<'_>>::from_der(certificate).ok()?.first()?;
+        body.decode_as::<Vec<AnyRef<'_>>>().ok()?.get(4)?.decode_as::<Validity>().ok()
     };
-    match (at(0), at(u64::MAX)) {
-        (begin, Some(webpki::Error::CertExpired { not_after, .. })) => {
-            let begin = match begin {
-                Some(webpki::Error::CertNotValidYet { not_before, .. }) => not_before,
-                _ => UnixTime::since_unix_epoch(Duration::ZERO),
-            };
-            Ok((begin, not_after))
-        }
-        (_, error) => Err(error.unwrap_or(webpki::Error::InvalidCertValidity)),
-    }
+    let Validity { not_before, not_after, .. } = validity().ok_or(webpki::Error::BadDerTime)?;
+    let [begin, end] =
+        [not_before, not_after].map(|time| UnixTime::since_unix_epoch(time.to_unix_duration()));
+    (begin <= end).then_some((begin, end)).ok_or(webpki::Error::InvalidCertValidity)
 }
 
 /// Verifies the certificates of peers.
@@ -346,5 +342,26 @@ impl ServerCertVerifier for Verifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, CustomExtension, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn the_dates_of_a_certificate_with_a_long_serial_and_a_wide_identifier_are_read() {
+        let mut params = CertificateParams::default();
+        params.serial_number = Some(vec![0xff; 40].into());
+        params.custom_extensions =
+            vec![CustomExtension::from_oid_content(&[2, 25, 1 << 60], vec![5, 0])];
+        (params.not_before, params.not_after) =
+            (date_time_ymd(1970, 1, 2), date_time_ymd(2100, 1, 1));
+        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        assert!(x509_cert::Certificate::from_der(certificate.der()).is_err(), "too odd as a whole");
+        let (begin, end) = dates(certificate.der()).unwrap();
+        assert_eq!((begin.as_secs(), end.as_secs()), (86_400, 4_102_444_800));
     }
 }

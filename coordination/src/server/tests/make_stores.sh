@@ -42,6 +42,22 @@ class Subject {
 END
 java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC Subject.java <odd.crt >odd.name
 
+# Certificates that Java accepts and strict readers do not.
+printf '[req]\ndistinguished_name=none\nstring_mask=default\n[none]\n' >old-strings.cnf
+rare() { # name, subject, serial number, further options
+    name=$1 subject=$2 serial=$3
+    shift 3
+    openssl req -x509 -config old-strings.cnf -newkey $ec -nodes -utf8 -days 36500 \
+        -subj "$subject" -set_serial "$serial" -keyout "$name.key" -out "$name.crt" "$@"
+    cat "$name.key" "$name.crt" >"$name.pem"
+}
+rare rare-ca /CN=rare 0 -addext basicConstraints=critical,CA:true,pathlen:1000
+by_rare="-CA rare-ca.crt -CAkey rare-ca.key"
+rare rare-strings /L=Köln/CN=Ωmega -5 $by_rare
+rare rare-extensions /CN=uuid "0x$(printf 'ab%.0s' $(seq 40))" $by_rare \
+    -addext 2.25.329800735698586629295641978511506172918=ASN1:NULL \
+    -addext subjectAltName=DNS:köln.example,email:ö@example.org
+
 export_ann -out openssl.p12
 export_ann -out legacy.p12 -legacy
 openssl pkcs12 -export -nokeys -in ca.crt -iter 2 -passout pass:sesame -out openssl-trust.p12

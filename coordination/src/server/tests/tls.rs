@@ -132,6 +132,17 @@ fn a_subject_is_the_text_that_java_prints() {
 }
 
 #[test]
+fn rare_serial_numbers_strings_and_extensions_count() {
+    let server = trusting(stored("rare-ca.pem"));
+    for (file, subject) in
+        [("rare-strings.pem", "CN=Ωmega,L=Köln"), ("rare-extensions.pem", "CN=uuid")]
+    {
+        assert_eq!(subject_at(&server, &stored(file)).as_deref(), Some(subject));
+        load(&stored(file), &stored(file), |_| {}).unwrap();
+    }
+}
+
+#[test]
 fn client_auth_decides_about_trusted_untrusted_and_missing_certificates() {
     for (auth, expected) in [
         (ClientAuth::Need, [Some("CN=localhost"), None, None]),

@@ -1,12 +1,10 @@
-//! An untyped view of DER, for picking a few fields out of certificates and key stores.
+//! An untyped view of DER, for picking a few fields out of key stores.
 
 use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode, Encode, Length, Reader, SliceReader};
 
 use super::Fault;
 
-pub(super) const BOOLEAN: u8 = 0x01;
-pub(super) const INTEGER: u8 = 0x02;
 pub(super) const SEQUENCE: u8 = 0x30;
 
 #[derive(Clone, Copy)]

@@ -1,127 +1,97 @@
 //! The fields of an X.509 certificate of any version. Nothing here decides about trust.
+//!
+//! `x509-cert` decodes a field only when it is needed. Its type for a whole certificate would
+//! refuse some that Java and webpki accept: one whose extension has a UUID as its identifier, say.
 
 use std::ops::RangeInclusive;
 
-use der::Decode;
-use der::asn1::{GeneralizedTime, UtcTime};
+use der::asn1::{AnyRef, BitStringRef};
+use der::oid::{AssociatedOid, ObjectIdentifier};
+use der::{Decode, Encode, Sequence};
+use x509_cert::Version;
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, SubjectAltName};
+use x509_cert::time::Validity;
 
-use super::Fault;
-use super::asn1::{BOOLEAN, INTEGER, SEQUENCE, Value, encode};
-
-const VERSION: u8 = 0xa0;
-const EXTENSIONS: u8 = 0xa3;
-const DNS_NAME: u8 = 0x82;
-
-/// The encoded identifiers of extensions: 2.5.29.15, .17 and .19.
-const KEY_USAGE: &[u8] = &[0x55, 29, 15];
-const ALTERNATIVE_NAMES: &[u8] = &[0x55, 29, 17];
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 29, 19];
-
-/// Bits of the key usage.
-const SIGNS_DATA: u8 = 0x80;
-const SIGNS_CERTIFICATES: u8 = 0x04;
-
+#[derive(Clone, Sequence)]
 pub(super) struct Certificate<'a> {
-    /// The part that the issuer has signed.
-    pub(super) body: &'a [u8],
-    pub(super) issuer: Value<'a>,
-    pub(super) subject: Value<'a>,
-    pub(super) public_key: &'a [u8],
-    is_version_1: bool,
-    validity: Value<'a>,
-    /// The fields from the serial number to the public key.
-    fields: [Value<'a>; 6],
-    extensions: Vec<Extension<'a>>,
-    algorithm: &'a [u8],
-    signature: &'a [u8],
+    pub(super) body: Body<'a>,
+    algorithm: AnyRef<'a>,
+    signature: AnyRef<'a>,
 }
 
-struct Extension<'a> {
-    id: &'a [u8],
-    value: Value<'a>,
-    whole: &'a [u8],
+/// The part that the issuer has signed (RFC 5280, 4.1). It encodes to the bytes that it came from.
+#[derive(Clone, Sequence)]
+pub(super) struct Body<'a> {
+    /// Version 1 leaves it out.
+    #[asn1(context_specific = "0", optional = "true")]
+    version: Option<Version>,
+    serial: AnyRef<'a>,
+    algorithm: AnyRef<'a>,
+    pub(super) issuer: AnyRef<'a>,
+    validity: AnyRef<'a>,
+    pub(super) subject: AnyRef<'a>,
+    pub(super) public_key: AnyRef<'a>,
+    #[asn1(context_specific = "1", tag_mode = "IMPLICIT", optional = "true")]
+    issuer_id: Option<BitStringRef<'a>>,
+    #[asn1(context_specific = "2", tag_mode = "IMPLICIT", optional = "true")]
+    subject_id: Option<BitStringRef<'a>>,
+    #[asn1(context_specific = "3", optional = "true")]
+    extensions: Option<Vec<Extension<'a>>>,
 }
+
+/// The identifier, perhaps the mark "critical", and the value.
+type Extension<'a> = Vec<AnyRef<'a>>;
 
 impl<'a> Certificate<'a> {
-    pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, Fault> {
-        let [body, algorithm, signature] = Value::parse(bytes)?.parts()?[..] else {
-            return Err(Fault::Damaged);
-        };
-        let parts = body.parts()?;
-        let is_version_1 = parts.first().is_none_or(|first| first.tag != VERSION);
-        let (&fields, rest) =
-            parts[usize::from(!is_version_1)..].split_first_chunk().ok_or(Fault::Damaged)?;
-        let [_, _, issuer, validity, subject, public_key] = fields;
-        let mut extensions = Vec::new();
-        for list in rest.iter().filter(|part| part.tag == EXTENSIONS) {
-            for extension in list.inner()?.parts()? {
-                let [id, .., value] = extension.parts()?[..] else { return Err(Fault::Damaged) };
-                extensions.push(Extension { id: id.content, value, whole: extension.whole });
-            }
-        }
-        Ok(Self {
-            body: body.whole,
-            issuer,
-            subject,
-            public_key: public_key.whole,
-            is_version_1,
-            validity,
-            fields,
-            extensions,
-            algorithm: algorithm.whole,
-            signature: signature.whole,
-        })
+    fn extension<T: Decode<'a, Error = der::Error>>(
+        &self,
+        id: ObjectIdentifier,
+    ) -> der::Result<Option<T>> {
+        let found = self.body.extensions.iter().flatten().find(|it| has_id(it, id));
+        found.and_then(|it| it.last()).map(|value| T::from_der(value.value())).transpose()
     }
 
-    fn extension(&self, id: &[u8]) -> Result<Option<Value<'a>>, Fault> {
-        self.extensions.iter().find(|it| it.id == id).map(|it| it.value.inner()).transpose()
-    }
-
-    fn has_usage(&self, bit: u8) -> Result<bool, Fault> {
-        let has_bit = |usage: Value<'_>| usage.content.get(1).is_some_and(|bits| bits & bit != 0);
-        Ok(self.extension(KEY_USAGE)?.is_none_or(has_bit))
-    }
-
-    pub(super) fn may_sign(&self) -> Result<bool, Fault> {
-        self.has_usage(SIGNS_DATA)
+    pub(super) fn may_sign(&self) -> der::Result<bool> {
+        Ok(self.extension::<KeyUsage>(KeyUsage::OID)?.is_none_or(|it| it.digital_signature()))
     }
 
     /// Version 1 cannot say that it is a CA, so a self-issued certificate counts as one.
-    pub(super) fn may_issue(&self) -> Result<bool, Fault> {
-        let Some(constraints) = self.extension(BASIC_CONSTRAINTS)? else {
-            return Ok(self.is_version_1 && self.issuer.whole == self.subject.whole);
+    pub(super) fn may_issue(&self) -> der::Result<bool> {
+        // The library's `BasicConstraints` refuses a path length beyond 255.
+        let Some(constraints) = self.extension::<Vec<AnyRef<'_>>>(BasicConstraints::OID)? else {
+            return Ok(self.body.version.is_none() && self.body.issuer == self.body.subject);
         };
-        let is_true = |flag: &Value<'_>| flag.tag == BOOLEAN && flag.content == [0xff];
-        Ok(constraints.parts()?.first().is_some_and(is_true)
-            && self.has_usage(SIGNS_CERTIFICATES)?)
+        Ok(constraints.first().is_some_and(|is_ca| is_ca.decode_as() == Ok(true))
+            && self.extension::<KeyUsage>(KeyUsage::OID)?.is_none_or(|it| it.key_cert_sign()))
     }
 
-    pub(super) fn dns_names(&self) -> Result<Vec<&'a [u8]>, Fault> {
-        let names = self.extension(ALTERNATIVE_NAMES)?.map(Value::parts).transpose()?;
-        Ok(names.iter().flatten().filter(|it| it.tag == DNS_NAME).map(|it| it.content).collect())
+    /// A name that the library cannot decode, such as one beyond ASCII, is passed over.
+    pub(super) fn dns_names(&self) -> der::Result<Vec<String>> {
+        let names = self.extension::<Vec<AnyRef<'_>>>(SubjectAltName::OID)?.unwrap_or_default();
+        let dns_name = |name: AnyRef<'_>| match GeneralName::from_der(&name.to_der().ok()?) {
+            Ok(GeneralName::DnsName(name)) => Some(name.to_string()),
+            _ => None,
+        };
+        Ok(names.into_iter().filter_map(dns_name).collect())
     }
 
     /// The seconds since 1970 in which it is valid.
-    pub(super) fn validity(&self) -> Result<RangeInclusive<u64>, Fault> {
-        let [from, to] = self.validity.first()?.map(|time| {
-            let short = UtcTime::from_der(time.whole).map(|it| it.to_unix_duration());
-            short.or_else(|_| GeneralizedTime::from_der(time.whole).map(|it| it.to_unix_duration()))
-        });
-        Ok(from?.as_secs()..=to?.as_secs())
+    pub(super) fn validity(&self) -> der::Result<RangeInclusive<u64>> {
+        let Validity { not_before, not_after, .. } = self.body.validity.decode_as::<Validity>()?;
+        Ok(not_before.to_unix_duration().as_secs()..=not_after.to_unix_duration().as_secs())
     }
 
-    /// The same statements as version 3 and without basic constraints: the new body, and a
-    /// certificate of that body with the old signature.
-    pub(super) fn normalized(&self) -> Result<(Vec<u8>, Vec<u8>), Fault> {
-        let mut content = encode(VERSION, &[&[INTEGER, 1, 2]])?;
-        content.extend(self.fields.iter().flat_map(|field| field.whole));
-        let kept = self.extensions.iter().filter(|extension| extension.id != BASIC_CONSTRAINTS);
-        let kept: Vec<_> = kept.map(|extension| extension.whole).collect();
-        if !kept.is_empty() {
-            content.extend(encode(EXTENSIONS, &[&encode(SEQUENCE, &kept)?])?);
-        }
-        let body = encode(SEQUENCE, &[&content])?;
-        let whole = encode(SEQUENCE, &[&body, self.algorithm, self.signature])?;
-        Ok((body, whole))
+    /// The same statements as version 3 and without basic constraints, with the old signature.
+    pub(super) fn normalized(&self) -> Self {
+        let mut kept = self.body.extensions.clone().unwrap_or_default();
+        kept.retain(|extension| !has_id(extension, BasicConstraints::OID));
+        let (version, extensions) = (Some(Version::V3), Some(kept).filter(|it| !it.is_empty()));
+        let body = Body { version, issuer_id: None, subject_id: None, extensions, ..self.body };
+        Self { body, ..*self }
     }
+}
+
+fn has_id(extension: &Extension<'_>, id: ObjectIdentifier) -> bool {
+    extension.first().is_some_and(|own| own.value() == id.as_bytes())
 }

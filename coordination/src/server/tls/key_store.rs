@@ -7,10 +7,13 @@ use std::path::PathBuf;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use der::asn1::AnyRef;
+use der::{Decode, Encode};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::asn1::{SEQUENCE, Value, encode};
 use super::certificate::Certificate;
@@ -149,8 +152,9 @@ fn with_public_key(
     const PUBLIC_KEY: u8 = 0xa1;
     let [_, _, inner] = Value::parse(key.secret_der())?.first()?;
     let [version, secret] = inner.inner()?.first()?;
-    let [_, point] = Value::parse(Certificate::parse(certificate)?.public_key)?.first()?;
-    let point = encode(PUBLIC_KEY, &[point.whole])?;
+    let public_key = Certificate::from_der(certificate)?.body.public_key;
+    let point = public_key.decode_as::<SubjectPublicKeyInfoRef<'_>>()?.subject_public_key;
+    let point = encode(PUBLIC_KEY, &[&point.to_der()?])?;
     Ok(PrivateKeyDer::Sec1(encode(SEQUENCE, &[version.whole, secret.whole, &point])?.into()))
 }
 
@@ -159,14 +163,15 @@ fn chain(
     public_key: &[u8],
     all: &[CertificateDer<'static>],
 ) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let parsed = all.iter().map(|bytes| Ok((Certificate::parse(bytes)?, bytes)));
+    let parsed = all.iter().map(|bytes| Ok((Certificate::from_der(bytes)?.body, bytes)));
     let mut rest = parsed.collect::<Result<Vec<_>, Fault>>()?;
+    let public_key = AnyRef::from_der(public_key)?;
     let mut next = rest.iter().position(|(it, _)| it.public_key == public_key);
     let mut chain = Vec::new();
     while let Some((last, bytes)) = next.map(|place| rest.remove(place)) {
         chain.push(bytes.clone());
-        next = rest.iter().position(|(it, _)| it.subject.whole == last.issuer.whole);
-        next = next.filter(|_| last.issuer.whole != last.subject.whole);
+        next = rest.iter().position(|(it, _)| it.subject == last.issuer);
+        next = next.filter(|_| last.issuer != last.subject);
     }
     if chain.is_empty() { Err(Fault::NoOwnCertificate) } else { Ok(chain) }
 }

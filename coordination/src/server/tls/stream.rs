@@ -3,6 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
+use der::Decode;
 use quorate_monitor::net::unless_blocked;
 use rustls::{CertificateError, Error, ServerConnection};
 
@@ -75,7 +76,8 @@ impl TlsStream {
     /// An empty subject names no client, so it gives no identity.
     fn subject(&self) -> Result<Option<String>, Error> {
         let Some([own, ..]) = self.connection.peer_certificates() else { return Ok(None) };
-        Ok(Some(rfc2253(Certificate::parse(own)?.subject)?).filter(|name| !name.is_empty()))
+        let name = Certificate::from_der(own).and_then(|own| rfc2253(own.body.subject));
+        Ok(Some(name.map_err(|_| CertificateError::BadEncoding)?).filter(|name| !name.is_empty()))
     }
 
     /// Returns the number of bytes whose records the socket has taken completely. The caller keeps

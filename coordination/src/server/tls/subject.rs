@@ -3,32 +3,26 @@
 //! ACLs of the scheme `x509` hold this text, so it must match to the letter, and no value may be
 //! able to pass for several attributes.
 
-use super::Fault;
-use super::asn1::Value;
+use der::asn1::{Any, AnyRef};
+use der::{Encode, Tag, Tagged};
+use x509_cert::attr::AttributeTypeAndValue;
 
-const UTF8: u8 = 12;
-const PRINTABLE: u8 = 19;
-const TELETEX: u8 = 20;
-const IA5: u8 = 22;
-const GENERAL: u8 = 27;
-const BMP: u8 = 30;
-
-pub(super) fn rfc2253(name: Value<'_>) -> Result<String, Fault> {
+pub(super) fn rfc2253(name: AnyRef<'_>) -> der::Result<String> {
     let mut levels = Vec::new();
-    for level in name.parts()?.into_iter().rev() {
-        let attributes: Result<Vec<_>, _> = level.parts()?.into_iter().map(attribute).collect();
-        levels.push(attributes?.join("+"));
+    for level in name.decode_as::<Vec<AnyRef<'_>>>()?.into_iter().rev() {
+        // As a set the library would sort the attributes, and so change the text.
+        let attributes: Vec<_> = AnyRef::new(Tag::Sequence, level.value())?.decode_as()?;
+        levels.push(attributes.iter().map(attribute).collect::<Result<Vec<_>, _>>()?.join("+"));
     }
     Ok(levels.join(","))
 }
 
-fn attribute(pair: Value<'_>) -> Result<String, Fault> {
-    let [id, value] = pair.first()?;
-    let id = id.oid()?;
+fn attribute(AttributeTypeAndValue { oid, value }: &AttributeTypeAndValue) -> der::Result<String> {
+    let id = oid.to_string();
     Ok(match (keyword(&id), text(value)) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => {
-            let digits: Vec<_> = value.whole.iter().map(|byte| format!("{byte:02x}")).collect();
+            let digits: Vec<_> = value.to_der()?.iter().map(|byte| format!("{byte:02x}")).collect();
             format!("{}=#{}", keyword.unwrap_or(&id), digits.concat())
         }
     })
@@ -50,11 +44,13 @@ fn keyword(id: &str) -> Option<&'static str> {
 }
 
 /// Invalid text gives `None`: replacement characters would let two subjects share a name.
-fn text(value: Value<'_>) -> Option<String> {
-    match (value.tag, value.content.as_chunks()) {
-        (UTF8 | PRINTABLE | IA5 | GENERAL, _) => String::from_utf8(value.content.to_vec()).ok(),
-        (TELETEX, _) => Some(value.content.iter().copied().map(char::from).collect()),
-        (BMP, (units, [])) => {
+fn text(value: &Any) -> Option<String> {
+    match (value.tag(), value.value().as_chunks()) {
+        (Tag::Utf8String | Tag::PrintableString | Tag::Ia5String | Tag::GeneralString, _) => {
+            String::from_utf8(value.value().to_vec()).ok()
+        }
+        (Tag::TeletexString, _) => Some(value.value().iter().copied().map(char::from).collect()),
+        (Tag::BmpString, (units, [])) => {
             let units = units.iter().copied().map(u16::from_be_bytes);
             char::decode_utf16(units).collect::<Result<_, _>>().ok()
         }

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use der::{Decode, Encode};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
@@ -49,13 +50,13 @@ impl Verifier {
     ) -> Result<Self, Fault> {
         let (mut anchors, mut hints) = (Vec::new(), Vec::<DistinguishedName>::new());
         for bytes in &trusted {
-            let certificate = Certificate::parse(bytes)?;
+            let certificate = Certificate::from_der(bytes)?;
             if certificate.may_issue()? {
                 let anchor = webpki::anchor_from_trusted_cert(bytes).map_err(|_| Fault::Damaged)?;
                 anchors.push(anchor.to_owned());
-                hints.push(certificate.subject.whole.to_vec().into());
+                hints.push(certificate.body.subject.to_der()?.into());
             } else {
-                hints.push(certificate.issuer.whole.to_vec().into());
+                hints.push(certificate.body.issuer.to_der()?.into());
             }
         }
         if hints.iter().map(|name| name.as_ref().len()).sum::<usize>() > HINT_BYTES_MAX {
@@ -70,12 +71,14 @@ impl Verifier {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let (copy, whole) = certificate.normalized()?;
-        let wrap = |inner| OverOriginal { inner, copy: &copy, original: certificate.body };
+        let normalized = certificate.normalized();
+        let copy = normalized.body.to_der().map_err(malformed)?;
+        let original = certificate.body.to_der().map_err(malformed)?;
+        let wrap = |inner| OverOriginal { inner, copy: &copy, original: &original };
         let wrapped: Vec<_> = self.algorithms.all.iter().copied().map(wrap).collect();
         let algorithms: Vec<_> =
             wrapped.iter().map(|it| it as &dyn SignatureVerificationAlgorithm).collect();
-        let whole = CertificateDer::from(whole);
+        let whole = CertificateDer::from(normalized.to_der().map_err(malformed)?);
         let end = EndEntityCert::try_from(&whole).map_err(explained)?;
         let usage = KeyUsage::client_auth();
         end.verify_for_usage(&algorithms, &self.anchors, between, now, usage, None, None)
@@ -102,14 +105,14 @@ impl ClientCertVerifier for Verifier {
         if between.len() > INTERMEDIATES_MAX {
             return Err(refusal("the chain of certificates is too long"));
         }
-        let certificate = Certificate::parse(end)?;
-        if certificate.dns_names()?.into_iter().any(is_name_within_cluster) {
+        let certificate = Certificate::from_der(end).map_err(malformed)?;
+        if certificate.dns_names().map_err(malformed)?.into_iter().any(is_name_within_cluster) {
             return Err(refusal("a node's or an operator's certificate does not count here"));
         }
-        if !certificate.validity()?.contains(&now.as_secs()) {
+        if !certificate.validity().map_err(malformed)?.contains(&now.as_secs()) {
             return Err(refusal("the certificate has expired or is not valid yet"));
         }
-        if !certificate.may_sign()? {
+        if !certificate.may_sign().map_err(malformed)? {
             return Err(CertificateError::InvalidPurpose.into());
         }
         if !self.trusted.iter().any(|trusted| trusted == end) {
@@ -124,7 +127,7 @@ impl ClientCertVerifier for Verifier {
         end: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = SubjectPublicKeyInfoDer::from(Certificate::parse(end)?.public_key);
+        let key = public_key(end)?;
         let key = RawPublicKeyEntity::try_from(&key).map_err(explained)?;
         // A scheme of TLS 1.2 does not name the curve, so it stands for several algorithms.
         let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
@@ -141,8 +144,7 @@ impl ClientCertVerifier for Verifier {
         end: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let key = Certificate::parse(end)?.public_key.into();
-        verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
+        verify_tls13_signature_with_raw_key(message, &public_key(end)?, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -150,9 +152,14 @@ impl ClientCertVerifier for Verifier {
     }
 }
 
+fn public_key(certificate: &[u8]) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
+    let key = Certificate::from_der(certificate).and_then(|it| it.body.public_key.to_der());
+    key.map(Into::into).map_err(malformed)
+}
+
 /// The nodes' port admits these names only, so no certificate opens both ports.
-fn is_name_within_cluster(name: &[u8]) -> bool {
-    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+fn is_name_within_cluster(mut name: String) -> bool {
+    name.make_ascii_lowercase();
     let node = name.strip_prefix("node-").and_then(|rest| rest.strip_suffix(".quorate"));
     name == "operator.quorate" || node.is_some_and(|id| id.parse::<u32>().is_ok())
 }
@@ -198,8 +205,6 @@ fn explained(error: webpki::Error) -> Error {
     }
 }
 
-impl From<Fault> for Error {
-    fn from(_: Fault) -> Self {
-        CertificateError::BadEncoding.into()
-    }
+fn malformed(_: der::Error) -> Error {
+    CertificateError::BadEncoding.into()
 }
