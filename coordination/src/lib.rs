@@ -26,6 +26,8 @@
 mod acl;
 mod clients;
 mod coordination;
+#[doc(hidden)]
+pub mod ensemble;
 mod error;
 mod heartbeat;
 mod leader;

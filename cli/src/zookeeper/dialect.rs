@@ -16,7 +16,7 @@
 use tracing::warn;
 
 use super::failure::{Failure, refuse};
-use super::properties::{PREFIX, Properties, Source, wrong_value};
+use quorate_coordination::ensemble::{PREFIX, wrong_value};
 
 /// The keys that the file's parser reads itself, as far as Quorate asks for them.
 const KEYS: [&str; 21] = [
@@ -62,6 +62,25 @@ const GUARDS: [&str; 13] = [
     "db.autocreate",
     "datadir.autocreate",
 ];
+
+/// The place of a setting.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    File,
+    /// The variables that ZooKeeper's scripts give to the JVM.
+    JvmFlags,
+    /// The command's own `-D`.
+    Arguments,
+}
+
+/// The ways in which one name was written.
+#[derive(Default)]
+pub(super) struct Spelling {
+    /// The spelling that counts here, described, if ZooKeeper does not read it.
+    pub(super) passed_over: Option<String>,
+    /// The values of the spellings that ZooKeeper reads.
+    pub(super) read: Vec<String>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -148,8 +167,8 @@ fn opens(name: &str, value: &str) -> bool {
 }
 
 /// Judges the settings in use that have a spelling which ZooKeeper passes over.
-pub(super) fn check_spellings(from: &Properties) -> Result<(), Failure> {
-    for (name, value, spelling) in from.passed_over() {
+pub(super) fn check_spellings(passed_over: &[(&str, &str, &Spelling)]) -> Result<(), Failure> {
+    for &(name, value, spelling) in passed_over {
         let proper = match kind(name) {
             Kind::Bare => format!("-D{name} in SERVER_JVMFLAGS"),
             _ => format!("{name} in the file"),

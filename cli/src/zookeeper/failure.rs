@@ -2,7 +2,8 @@
 
 use std::io;
 
-use quorate::{AdminError, ClusterError, OpenError};
+use quorate::{ClusterError, OpenError};
+use quorate_coordination::ensemble::EnsembleError;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -19,7 +20,7 @@ pub(super) enum Failure {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     #[error(transparent)]
-    Members(#[from] AdminError),
+    Ensemble(EnsembleError),
     #[error(transparent)]
     Tree(#[from] quorate_coordination::Error),
     #[error(transparent)]
@@ -35,6 +36,16 @@ pub(super) enum Failure {
 impl Failure {
     pub(super) fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         |source| Self::Io { doing: doing.into(), source }
+    }
+}
+
+impl From<EnsembleError> for Failure {
+    fn from(error: EnsembleError) -> Self {
+        match error {
+            EnsembleError::Settings(text) => Self::Settings(text),
+            EnsembleError::Data(text) => Self::Data(text),
+            other => Self::Ensemble(other),
+        }
     }
 }
 

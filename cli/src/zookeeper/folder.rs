@@ -1,16 +1,17 @@
-//! The data folder: its place, ZooKeeper's data beside it, and the file with the server's seat.
+//! The data folder: its place, ZooKeeper's data beside it, and the file with the server's identity.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use quorate_coordination::ensemble::Identity;
 
 use super::failure::Failure;
 use super::properties::read_text;
-use super::seat::Seat;
-use super::settings::Settings;
+use super::settings::{FOLDER, Settings};
 
-pub(super) const FOLDER: &str = "quorate";
-const SEAT: &str = "ensemble.json";
+pub(super) const IMPORT_FILE: &str = "import.backup";
+const IDENTITY: &str = "ensemble.json";
 
 /// Notes in `dataDir` that outlive the folder: the data is in `dataLogDir`; the ensemble has grown
 /// beyond a file that lists one server.
@@ -19,12 +20,6 @@ const GROWN: &str = "quorate.grown";
 
 /// ZooKeeper's file by which an operator allows one start without data, despite `db.autocreate`.
 const INITIALIZE: &str = "initialize";
-
-/// Log and checkpoints share a folder, and `dataLogDir` names the disk that syncs fastest. Data in
-/// `dataDir` stays in use when `dataLogDir` is added later.
-pub(super) fn choose(data_dir: &Path, log_dir: Option<&Path>) -> PathBuf {
-    log_dir.filter(|_| !data_dir.join(FOLDER).exists()).unwrap_or(data_dir).join(FOLDER)
-}
 
 fn names(folder: &Path) -> io::Result<Vec<String>> {
     match fs::read_dir(folder) {
@@ -37,7 +32,7 @@ fn names(folder: &Path) -> io::Result<Vec<String>> {
 pub(super) fn expect_no_data_left_behind(settings: &Settings) -> Result<(), Failure> {
     let Some(data_dir) = &settings.data_dir else { return Ok(()) };
     let has_data = settings.folder().is_some_and(|it| names(it).is_ok_and(|it| !it.is_empty()));
-    if has_data || data_dir.join(super::migrate::IMPORT_FILE).exists() {
+    if has_data || data_dir.join(IMPORT_FILE).exists() {
         return Ok(());
     }
     expect_no_note(data_dir, ELSEWHERE)?;
@@ -112,8 +107,8 @@ pub(super) fn note_growth(data_dir: &Path) -> Result<(), Failure> {
     save(data_dir, GROWN, b"Other servers have the data: add their server.N lines.\n")
 }
 
-pub(super) fn load_seat(folder: &Path) -> Result<Option<Seat>, Failure> {
-    let file = folder.join(SEAT);
+pub(super) fn load_identity(folder: &Path) -> Result<Option<Identity>, Failure> {
+    let file = folder.join(IDENTITY);
     if !file.exists() {
         return Ok(None);
     }
@@ -125,8 +120,8 @@ pub(super) fn load_seat(folder: &Path) -> Result<Option<Seat>, Failure> {
     })
 }
 
-pub(super) fn save_seat(folder: &Path, seat: &Seat) -> Result<(), Failure> {
-    save(folder, SEAT, &serde_json::to_vec_pretty(seat).expect("a seat is plain data"))
+pub(super) fn save_identity(folder: &Path, identity: &Identity) -> Result<(), Failure> {
+    save(folder, IDENTITY, &serde_json::to_vec_pretty(identity).expect("an identity is plain data"))
 }
 
 fn save(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Failure> {

@@ -9,7 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::failure::Failure;
-use super::{POLL, Stop};
+use super::stop::Stop;
+use quorate_coordination::ensemble::POLL;
 
 const GUESTS_MAX: usize = 64;
 const WORD_LIMIT: Duration = Duration::from_secs(2);

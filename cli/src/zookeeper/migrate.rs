@@ -16,12 +16,11 @@ use quorate_coordination::migration::{self, ImportOptions, Report};
 use tracing::info;
 
 use super::failure::{Failure, refuse};
-use super::folder::FOLDER;
-use super::record;
-use super::settings::Settings;
+use super::folder::IMPORT_FILE;
+use super::settings::{FOLDER, Settings};
 use crate::output;
+use quorate_coordination::ensemble;
 
-pub(super) const IMPORT_FILE: &str = "import.backup";
 const DATABASE: &str = "zookeeper";
 
 #[derive(clap::Subcommand, Clone, Debug)]
@@ -116,7 +115,7 @@ impl Import {
         options.allows_no_logs = self.without_logs;
         options.ignores_digest = self.ignore_digest;
         options.memory_bytes = self.limit.memory << 30;
-        let (database, report) = migration::import(&options, record::dictionary())?;
+        let (database, report) = migration::import(&options, ensemble::dictionary())?;
         if self.check {
             tell(&report, "the files can be imported; nothing was written");
             return Ok(());
@@ -187,7 +186,7 @@ fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure>
             "it has no folder `quorate` with data; name a dataDir, dataLogDir or backup",
         );
     };
-    match StoppedNode::read(folder, record::dictionary(), params.clone()) {
+    match StoppedNode::read(folder, ensemble::dictionary(), params.clone()) {
         Err(OpenError::Durable(DurableError::OfDatabase)) => {
             // Opening with our own dictionary would add its classes to another program's folder.
             let schema = folder.join("log/schema");
@@ -220,7 +219,7 @@ fn tell(report: &Report, outcome: &str) {
 pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Failure> {
     let Some(data_dir) = settings.data_dir.as_ref().filter(|it| it.join(IMPORT_FILE).exists())
     else {
-        return Ok(Database::open(DATABASE, record::dictionary(), options)?);
+        return Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
     };
     let file = data_dir.join(IMPORT_FILE);
     expect_no_later_log(&file, settings.log_dir.as_ref().unwrap_or(data_dir))?;
@@ -247,7 +246,7 @@ fn restore(file: &Path, options: Options) -> Result<Database, Failure> {
             }
             // The last round ended just after the ensemble had begun.
             Err(OpenError::Restore(RestoreError::NotEmpty)) if was_empty => {
-                return Ok(Database::open(DATABASE, record::dictionary(), options)?);
+                return Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
             }
             restored => return Ok(restored?),
         }

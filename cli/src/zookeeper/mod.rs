@@ -10,19 +10,14 @@ mod monitor;
 mod node;
 mod ports;
 mod properties;
-mod reconfig;
-mod record;
-mod seat;
 mod security;
-mod servers;
 mod settings;
-mod steward;
+mod stop;
 #[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
@@ -30,10 +25,13 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use tracing_subscriber::EnvFilter;
 
+use self::dialect::Source;
 use self::failure::Failure;
-use self::properties::{Properties, Source};
+use self::properties::Properties;
 use self::settings::Settings;
+use self::stop::Stop;
 use crate::{FAILURE, SUCCESS, output};
+use quorate_coordination::ensemble::POLL;
 
 pub(crate) const HELP: &str = "\
 Examples:
@@ -48,9 +46,6 @@ Exit status:
   0    ended by SIGTERM or SIGINT
   1    the server could not start, or failed
   2    wrong arguments or settings";
-
-/// How often waiting threads look for a change.
-const POLL: Duration = Duration::from_millis(50);
 
 /// The time for an orderly end. Acknowledged writes do not depend on it.
 const END_LIMIT: Duration = Duration::from_secs(3);
@@ -73,26 +68,6 @@ pub(crate) struct ZooKeeperOptions {
 
     #[command(subcommand)]
     migration: Option<migrate::Migration>,
-}
-
-/// The request to end, shared between threads.
-#[derive(Clone, Debug, Default)]
-struct Stop(Arc<AtomicBool>);
-
-impl Stop {
-    fn set(&self) {
-        self.0.store(true, Relaxed);
-    }
-
-    fn is_set(&self) -> bool {
-        self.0.load(Relaxed)
-    }
-
-    /// Sleeps for a moment, and fails with [`Failure::Stopped`] once the end is requested.
-    fn pause(&self) -> Result<(), Failure> {
-        thread::sleep(POLL);
-        if self.is_set() { Err(Failure::Stopped) } else { Ok(()) }
-    }
 }
 
 pub(crate) fn run(options: &ZooKeeperOptions) -> u8 {

@@ -1,13 +1,13 @@
 //! The port of the status page and the metrics: its settings, and its start.
 
 use quorate::Database;
+use quorate_coordination::ensemble::{Endpoint, wrong_value};
 use quorate_monitor::{Monitor, MonitorOptions};
 use tracing::{info, warn};
 
 use super::failure::{Failure, refuse};
 use super::ports;
-use super::properties::{Properties, wrong_value};
-use super::servers::Endpoint;
+use super::properties::Properties;
 
 #[derive(Clone, Debug)]
 pub(super) struct StatusPort {

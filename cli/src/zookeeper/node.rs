@@ -9,19 +9,21 @@ use quorate::{
     Canceller, ClusterError, ClusterParams, Database, ListenerHandle, OpenError, RejectReason,
     printable,
 };
+use quorate_coordination::ensemble::{
+    Discovery, EnsembleError, EnsembleOptions, Identity, POLL, Reconciler,
+};
 use quorate_coordination::{Coordination, Server, ServerOptions};
 use tracing::{info, warn};
 
 use super::failure::Failure;
 use super::lobby::Lobby;
 use super::ports::Ports;
-use super::seat::{self, Seat, Survey};
-use super::settings::{Ensemble, Settings};
-use super::steward::Steward;
-use super::{POLL, Stop, folder, migrate};
+use super::settings::Settings;
+use super::stop::Stop;
+use super::{folder, migrate};
 
-/// How often a server without a stored seat checks its guess while it waits.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
+/// How often a server without a stored identity checks its guess while it waits.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
     folder::expect_no_data_left_behind(settings)?;
@@ -32,7 +34,7 @@ pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
     if let Some(ensemble) = &settings.ensemble {
         return run_member(settings, ensemble, stop).map_err(explain_removal);
     }
-    if settings.folder().map(folder::load_seat).transpose()?.flatten().is_some() {
+    if settings.folder().map(folder::load_identity).transpose()?.flatten().is_some() {
         return Err(Failure::Data(
             "the folder belongs to a server of an ensemble; nothing was changed. List its \
              server.N lines, with standaloneEnabled=false if there is only one"
@@ -74,68 +76,72 @@ fn serve(tree: &Coordination, ports: &Ports, options: &ServerOptions) -> Result<
     Ok(server)
 }
 
-fn run_member(settings: &Settings, ensemble: &Ensemble, stop: &Stop) -> Result<(), Failure> {
-    let saved = settings.folder().map(folder::load_seat).transpose()?.flatten();
-    if let Some(Seat { myid: owner, .. }) = saved.as_ref().filter(|it| it.myid != ensemble.myid) {
+fn run_member(settings: &Settings, ensemble: &EnsembleOptions, stop: &Stop) -> Result<(), Failure> {
+    let saved = settings.folder().map(folder::load_identity).transpose()?.flatten();
+    if let Some(Identity { myid: owner, .. }) = saved.as_ref().filter(|it| it.myid != ensemble.myid)
+    {
         return Err(Failure::Data(format!(
             "myid is {}, but the folder holds the data of server.{owner}; nothing was changed. \
              Correct myid, or start with an empty folder",
             ensemble.myid
         )));
     }
-    let has_import = settings.data_dir.iter().any(|dir| dir.join(migrate::IMPORT_FILE).exists());
+    let has_import = settings.data_dir.iter().any(|dir| dir.join(folder::IMPORT_FILE).exists());
     if has_import && !ensemble.founders.contains(&ensemble.myid) {
         return Err(Failure::Data(format!(
             "this server is no founder, so the ensemble would begin without its import; nothing \
              was changed. Move {} to a founder before the founders start",
-            migrate::IMPORT_FILE
+            folder::IMPORT_FILE
         )));
     }
     let mut ports = settings.ports.clone();
-    if let Some(own) = saved.as_ref().and_then(|seat| seat.reconfigured(ensemble)) {
+    if let Some(own) = saved.as_ref().and_then(|identity| identity.reconfigured(ensemble)) {
         ports.follow(own);
     }
     let lobby = Lobby::open(&ports.plain_addresses(), &settings.server.words)?;
-    let (database, seat) = loop {
-        let seat = saved.clone().map_or_else(|| Seat::find(ensemble, stop), Ok)?;
-        match join(settings, ensemble, &seat, saved.is_none(), stop) {
+    let (database, identity) = loop {
+        let identity =
+            saved.clone().map_or_else(|| Identity::find(ensemble, || stop.pause()), Ok)?;
+        match join(settings, ensemble, &identity, saved.is_none(), stop) {
             Err(Failure::Open(OpenError::Cancelled | OpenError::Timeout { .. })) => stop.pause()?,
-            joined => break (joined?, seat),
+            joined => break (joined?, identity),
         }
     };
     let listener = database.spawn_listener()?;
     let monitor = settings.status_port.as_ref().and_then(|port| port.serve(&database));
     let tree = Coordination::attach(&database, settings.tree.clone())?;
     let cluster = database.cluster().ok_or(ClusterError::Alone)?;
-    let steward = Arc::new(Steward { tree, cluster, ensemble: ensemble.clone() });
-    let member = Member { settings, steward, ports, saved, complaint: String::new() };
-    let served = member.run(&seat, lobby, &listener, stop);
+    let reconciler = Arc::new(Reconciler { tree, cluster, options: ensemble.clone() });
+    let member = Member { settings, reconciler, ports, saved, complaint: String::new() };
+    let served = member.run(&identity, lobby, &listener, stop);
     // Without `detach` the node keeps its rank, as a stopped ZooKeeper stays a member.
     drop((monitor, database));
     let ended = listener.join();
     served.and(ended.map_err(Failure::from))
 }
 
-/// Opens the node. Cancels that on a signal, or when a running cluster contradicts a guessed seat.
+/// Opens the node. Cancels that on a signal, or when a running cluster contradicts a guess.
 fn join(
     settings: &Settings,
-    ensemble: &Ensemble,
-    seat: &Seat,
+    ensemble: &EnsembleOptions,
+    identity: &Identity,
     is_guess: bool,
     stop: &Stop,
 ) -> Result<Database, Failure> {
     let (canceller, done) = (Canceller::default(), Stop::default());
-    let params = seat.params(ensemble)?.with_canceller(&canceller);
-    let names = seat.record.nodes.iter().map(|(id, node)| format!("server.{id} is node {node}"));
+    let params = identity.params(ensemble)?.with_canceller(&canceller);
+    let names =
+        identity.config.nodes.iter().map(|(id, node)| format!("server.{id} is node {node}"));
     let names = names.collect::<Vec<_>>().join(", ");
-    info!("server.{} starts as node {} ({names})", seat.myid, seat.node);
-    let (ensemble, seat, stop, told) = (ensemble.clone(), seat.clone(), stop.clone(), done.clone());
+    info!("server.{} starts as node {} ({names})", identity.myid, identity.node);
+    let (ensemble, identity, stop, told) =
+        (ensemble.clone(), identity.clone(), stop.clone(), done.clone());
     // The thread is not joined: an open node answers no other node until it gets its listener.
     thread::spawn(move || {
         let mut asked = Instant::now();
         while stop.pause().is_ok() && !told.is_set() {
-            if is_guess && seat::can_ask(&ensemble) && asked.elapsed() > SURVEY_INTERVAL {
-                if Survey::take(&ensemble).contradicts(&seat) {
+            if is_guess && ensemble.can_ask() && asked.elapsed() > DISCOVERY_INTERVAL {
+                if Discovery::take(&ensemble).contradicts(&identity) {
                     break;
                 }
                 asked = Instant::now();
@@ -166,9 +172,9 @@ fn explain_removal(failure: Failure) -> Failure {
 /// A server whose node is open.
 struct Member<'s> {
     settings: &'s Settings,
-    steward: Arc<Steward>,
+    reconciler: Arc<Reconciler>,
     ports: Ports,
-    saved: Option<Seat>,
+    saved: Option<Identity>,
     complaint: String,
 }
 
@@ -176,40 +182,40 @@ impl Member<'_> {
     /// Returns `Ok` when the listener has ended, which then has the reason.
     fn run(
         mut self,
-        seat: &Seat,
+        identity: &Identity,
         lobby: Lobby,
         listener: &ListenerHandle,
         stop: &Stop,
     ) -> Result<(), Failure> {
         while !listener.is_finished() {
-            match self.steward.register(seat) {
+            match self.reconciler.register(identity) {
                 Ok(true) => break,
-                Err(failure @ Failure::Data(_)) => return Err(failure),
-                other => self.complain(other.map(drop)),
+                Err(error @ EnsembleError::Data(_)) => return Err(error.into()),
+                other => self.complain(other.map(drop).map_err(Failure::from)),
             }
             stop.pause()?;
         }
         self.save()?;
         self.follow_ports();
         let mut options = self.settings.server.clone();
-        if self.steward.ensemble.allows_reconfig {
-            options.membership = Some(self.steward.clone());
+        if self.reconciler.options.allows_reconfig {
+            options.membership = Some(self.reconciler.clone());
         }
         drop(lobby);
-        let mut server = serve(&self.steward.tree, &self.ports, &options)?;
+        let mut server = serve(&self.reconciler.tree, &self.ports, &options)?;
         while !listener.is_finished() {
             if !server.is_running() {
                 return Err(Failure::Broken);
             }
-            let stepped = self.save().and(self.steward.step());
+            let stepped = self.save().and(self.reconciler.step().map_err(Failure::from));
             self.complain(stepped);
             let before = self.ports.clone();
             if self.follow_ports() {
                 thread::sleep(10 * POLL); // lets the reply to `reconfig` leave by the old port
                 drop(server);
-                server = serve(&self.steward.tree, &self.ports, &options).or_else(|error| {
+                server = serve(&self.reconciler.tree, &self.ports, &options).or_else(|error| {
                     warn!(%error, "the client port stays at its old address");
-                    serve(&self.steward.tree, &before, &options)
+                    serve(&self.reconciler.tree, &before, &options)
                 })?;
             }
             stop.pause().and_then(|()| stop.pause())?;
@@ -218,21 +224,25 @@ impl Member<'_> {
     }
 
     fn follow_ports(&mut self) -> bool {
-        let own = self.saved.as_ref().and_then(|seat| seat.reconfigured(&self.steward.ensemble));
+        let own = self
+            .saved
+            .as_ref()
+            .and_then(|identity| identity.reconfigured(&self.reconciler.options));
         own.is_some_and(|own| self.ports.follow(own))
     }
 
-    /// Stores the seat if it has changed, so that outdated files do not mislead the next start.
+    /// Stores a changed identity, so that outdated files do not mislead the next start.
     fn save(&mut self) -> Result<(), Failure> {
-        let seat = self.steward.seat()?;
-        if let Some(folder) = self.settings.folder().filter(|_| self.saved.as_ref() != Some(&seat))
+        let identity = self.reconciler.identity()?;
+        if let Some(folder) =
+            self.settings.folder().filter(|_| self.saved.as_ref() != Some(&identity))
         {
-            folder::save_seat(folder, &seat)?;
-            if self.steward.ensemble.servers.0.len() == 1 && seat.record.servers.0.len() > 1 {
+            folder::save_identity(folder, &identity)?;
+            if self.reconciler.options.servers.0.len() == 1 && identity.config.servers.0.len() > 1 {
                 self.settings.data_dir.as_deref().map(folder::note_growth).transpose()?;
             }
         }
-        self.saved = Some(seat);
+        self.saved = Some(identity);
         Ok(())
     }
 

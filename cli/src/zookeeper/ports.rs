@@ -1,16 +1,14 @@
 //! The ports for clients and for the AdminServer, and the addresses at which they listen.
 
-use std::net::{TcpListener, ToSocketAddrs as _, UdpSocket};
+use std::net::{TcpListener, ToSocketAddrs as _};
 
+use quorate_coordination::ensemble::{Endpoint, ServerSpec, WILDCARD};
 use quorate_coordination::{AdminOptions, ClientTls, Port};
 use tracing::warn;
 
 use super::failure::{Failure, refuse};
 use super::properties::Properties;
 use super::security;
-use super::servers::{Endpoint, Listed, WILDCARD};
-
-const LOOPBACK: &str = "127.0.0.1";
 
 #[derive(Clone, Debug)]
 pub(super) struct Ports {
@@ -20,11 +18,11 @@ pub(super) struct Ports {
     is_insecure: bool,
     is_linearizable: bool,
     /// The last line that `reconfig` gave this server. Each is tried once.
-    followed: Option<Listed>,
+    followed: Option<ServerSpec>,
 }
 
 impl Ports {
-    pub(super) fn new(from: &Properties, own: Option<&Listed>) -> Result<Self, Failure> {
+    pub(super) fn new(from: &Properties, own: Option<&ServerSpec>) -> Result<Self, Failure> {
         let is_insecure = from.is_on("quorate.insecure")?;
         let plain = endpoint(from, "clientPort", own.and_then(|own| own.client.as_ref()))?;
         let secure = own.and_then(|own| own.secure_client.as_ref());
@@ -48,7 +46,7 @@ impl Ports {
     }
 
     /// Moves the ports to the addresses in a server's line. True if that changes any.
-    pub(super) fn follow(&mut self, own: &Listed) -> bool {
+    pub(super) fn follow(&mut self, own: &ServerSpec) -> bool {
         if self.followed.replace(own.clone()).as_ref() == Some(own) {
             return false;
         }
@@ -72,13 +70,13 @@ impl Ports {
     }
 
     pub(super) fn plain_addresses(&self) -> Vec<String> {
-        self.plain.iter().flat_map(|plain| addresses(plain, self.is_insecure)).collect()
+        self.plain.iter().flat_map(|plain| plain.listen_addresses(self.is_insecure)).collect()
     }
 
     pub(super) fn for_clients(&self) -> Vec<Port> {
         let mut ports: Vec<_> = self.plain_addresses().into_iter().map(Port::new).collect();
         if let Some((endpoint, tls)) = &self.secure {
-            let secure = addresses(endpoint, true).into_iter();
+            let secure = endpoint.listen_addresses(true).into_iter();
             ports.extend(secure.map(|address| Port::new(address).tls(tls.clone())));
         }
         ports.iter_mut().for_each(|port| port.is_linearizable = self.is_linearizable);
@@ -89,7 +87,7 @@ impl Ports {
 /// Tries a new address before the old one is given up. A port that this server holds is not tried.
 fn probe(new: &Endpoint, old: &Endpoint, may_be_open: bool) -> std::io::Result<()> {
     let tried = Endpoint::new(&new.host, if new.port == old.port { 0 } else { new.port });
-    for address in addresses(&tried, may_be_open) {
+    for address in tried.listen_addresses(may_be_open) {
         if !TcpListener::bind(address)?.local_addr()?.ip().is_loopback() && !may_be_open {
             return Err(std::io::Error::other("beyond loopback it needs quorate.insecure"));
         }
@@ -133,23 +131,9 @@ fn expect_loopback(what: &str, endpoint: &Endpoint) -> Result<(), Failure> {
 }
 
 pub(super) fn is_loopback(what: &str, endpoint: &Endpoint) -> Result<bool, Failure> {
-    let mut found = (endpoint.to_string().to_socket_addrs())
+    let found = (endpoint.to_string().to_socket_addrs())
         .or_else(|error| refuse(format!("cannot find the {what} {endpoint}: {error}")))?;
-    Ok(found.all(|address| address.ip().to_canonical().is_loopback()))
-}
-
-/// A wildcard stands for both versions of IP, as in Java.
-pub(super) fn addresses(endpoint: &Endpoint, is_open: bool) -> Vec<String> {
-    if !endpoint.is_wildcard() {
-        return vec![endpoint.to_string()];
-    }
-    let hosts: &[&str] = match (is_open, UdpSocket::bind("[::1]:0").is_ok()) {
-        (true, true) => &["::"],
-        (true, false) => &[WILDCARD],
-        (false, true) => &[LOOPBACK, "::1"],
-        (false, false) => &[LOOPBACK],
-    };
-    hosts.iter().map(|host| Endpoint::new(host, endpoint.port).to_string()).collect()
+    Ok(quorate_monitor::net::are_loopback(found.as_slice()))
 }
 
 fn admin(from: &Properties, is_insecure: bool) -> Result<Option<AdminOptions>, Failure> {
@@ -167,7 +151,7 @@ fn admin(from: &Properties, is_insecure: bool) -> Result<Option<AdminOptions>, F
     if !is_insecure {
         expect_loopback("admin port", &endpoint)?;
     }
-    let mut options = AdminOptions::new(addresses(&endpoint, is_insecure).swap_remove(0));
+    let mut options = AdminOptions::new(endpoint.listen_addresses(is_insecure).swap_remove(0));
     options.host_names = host_names;
     if let Some(url) = from.text("admin.commandURL") {
         options.command_url = url.to_owned();

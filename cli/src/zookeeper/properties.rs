@@ -8,30 +8,12 @@ use std::io::Read as _;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use super::dialect;
+use quorate_coordination::ensemble::{self, PREFIX, ServerList, items};
+
+use super::dialect::{self, Source, Spelling};
 use super::failure::{Failure, refuse};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-pub(super) const PREFIX: &str = "zookeeper.";
-
-/// The place of a setting.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
-    File,
-    /// The variables that ZooKeeper's scripts give to the JVM.
-    JvmFlags,
-    /// The command's own `-D`.
-    Arguments,
-}
-
-/// The ways in which one name was written.
-#[derive(Default)]
-pub(super) struct Spelling {
-    /// The spelling that counts here, described, if ZooKeeper does not read it.
-    pub(super) passed_over: Option<String>,
-    /// The values of the spellings that ZooKeeper reads.
-    pub(super) read: Vec<String>,
-}
 
 /// Has no `Debug`, because values can be passwords.
 #[derive(Default)]
@@ -147,23 +129,19 @@ impl Properties {
         Ok(self.flag(name)? == Some(true))
     }
 
-    /// A decimal or hexadecimal number. ZooKeeper's -1 for "the default" counts as none.
+    /// A switch that ZooKeeper also turns off for an empty value.
+    pub(super) fn is_on_by_default(&self, name: &str) -> Result<bool, Failure> {
+        Ok(self.flag(name)?.unwrap_or(!self.is_empty(name)))
+    }
+
     pub(super) fn number<T: TryFrom<u64> + PartialOrd + Display>(
         &self,
         name: &str,
         range: RangeInclusive<T>,
     ) -> Result<Option<T>, Failure> {
-        let Some(value) = self.text(name).filter(|value| *value != "-1") else { return Ok(None) };
+        let Some(value) = self.text(name) else { return Ok(None) };
         dialect::expect_no_octal(name, value)?;
-        let hex = value.strip_prefix("0x").or_else(|| value.strip_prefix("0X"));
-        let number = hex.map_or_else(|| value.parse(), |hex| u64::from_str_radix(hex, 16));
-        match number.ok().and_then(|number| T::try_from(number).ok()) {
-            Some(number) if range.contains(&number) => Ok(Some(number)),
-            _ => {
-                let expected = format!("a number from {} to {}", range.start(), range.end());
-                wrong_value(name, value, &expected)
-            }
-        }
+        Ok(ensemble::number(name, value, range)?)
     }
 
     /// A limit, which ZooKeeper lifts for 0 and for negative numbers. Those give `Some(0)`.
@@ -180,6 +158,12 @@ impl Properties {
         names.filter_map(|name| Some((name.strip_prefix(prefix)?, self.text(name)?))).collect()
     }
 
+    /// The servers of the `server.N` and `weight.N` lines.
+    pub(super) fn servers(&self) -> Result<ServerList, Failure> {
+        let names: Vec<_> = self.values.keys().map(String::as_str).collect();
+        Ok(ServerList::parse(&names, |name| self.text(name))?)
+    }
+
     /// The names that no setting has asked for.
     pub(super) fn unused(&self) -> Vec<&str> {
         let asked = self.asked.borrow();
@@ -190,17 +174,6 @@ impl Properties {
     pub(super) fn spelling(&self, name: &str) -> Option<String> {
         self.asked.borrow().iter().find(|known| known.eq_ignore_ascii_case(name)).cloned()
     }
-}
-
-pub(super) fn wrong_value<T>(name: &str, value: &str, expected: &str) -> Result<T, Failure> {
-    let hint = if value.contains('#') { "; a comment needs a line of its own" } else { "" };
-    let value: String = value.chars().take(200).collect();
-    refuse(format!("{name} is {value:?}, but must be {expected}{hint}"))
-}
-
-/// The items of a list with commas.
-pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// Reads a small file in UTF-8, UTF-16 with a byte order mark, or Java's Latin-1.

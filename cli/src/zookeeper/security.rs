@@ -4,12 +4,12 @@ use std::env;
 use std::path::Path;
 
 use quorate::{ClusterParams, Credentials, TlsParams};
+use quorate_coordination::ensemble::wrong_value;
 use quorate_coordination::{ClientTls, Id, KeyStore, ServerOptions, TlsOptions};
 
 use super::failure::{Failure, refuse};
 use super::jaas;
-use super::properties::{Properties, read_text, wrong_value};
-use super::settings::is_on_by_default;
+use super::properties::{Properties, read_text};
 
 /// Switches that must not be on.
 const UNSUPPORTED: [&str; 9] = [
@@ -103,7 +103,7 @@ fn expect_supported(from: &Properties) -> Result<(), Failure> {
             return unsupported(name);
         }
     }
-    if !is_on_by_default(from, "DigestAuthenticationProvider.enabled")? {
+    if !from.is_on_by_default("DigestAuthenticationProvider.enabled")? {
         return unsupported("DigestAuthenticationProvider.enabled");
     }
     if from.text("letAnySaslUserDoX").is_some() {
@@ -152,8 +152,9 @@ pub(super) fn client_tls(from: &Properties) -> Result<ClientTls, Failure> {
     let mut options = TlsOptions::new(keys);
     options.trust = key_store(from, "ssl.trustStore")?;
     let auth = from.text("ssl.clientAuth").unwrap_or("need");
-    options.client_auth =
-        auth.parse().or_else(|_| wrong_value("ssl.clientAuth", auth, "need, want or none"))?;
+    options.client_auth = auth
+        .parse()
+        .or_else(|_| wrong_value::<_, Failure>("ssl.clientAuth", auth, "need, want or none"))?;
     options.protocols = from.list("ssl.enabledProtocols");
     match from.text("ssl.protocol").filter(|_| options.protocols.is_empty()) {
         None | Some("TLS") => {}
@@ -182,7 +183,7 @@ fn key_store(from: &Properties, name: &str) -> Result<Option<KeyStore>, Failure>
 }
 
 /// Parameters without nodes that protect the links between servers, and the credentials with which
-/// a server asks the others for its seat.
+/// a server asks the others for its identity.
 pub(super) fn between_servers(from: &Properties) -> Result<(ClusterParams, Credentials), Failure> {
     let (mut params, mut credentials) = (ClusterParams::new(0, Vec::new()), Credentials::default());
     // Some 40 000 writes, where ZooKeeper keeps 500. A server that misses more gets the whole tree.

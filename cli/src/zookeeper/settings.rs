@@ -3,17 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate::{ClusterParams, Credentials, DatabaseParams, Durability, Options};
+use quorate::{DatabaseParams, Durability, Options};
+use quorate_coordination::ensemble::{
+    Endpoint, EnsembleOptions, ServerId, ServerList, ServerSpec, wrong_value,
+};
 use quorate_coordination::{REQUEST_BYTES_MAX, ServerOptions, TreeOptions};
 use tracing::{info, warn};
 
 use super::failure::{Failure, refuse};
 use super::monitor::StatusPort;
 use super::ports::Ports;
-use super::properties::{Properties, read_text, wrong_value};
-use super::servers::{Endpoint, Listed, ServerId, Servers};
-use super::{dialect, folder, security};
+use super::properties::{Properties, read_text};
+use super::{dialect, security};
 
+pub(super) const FOLDER: &str = "quorate";
 const DAY_MS: u64 = 86_400_000;
 const INT_MAX: usize = i32::MAX as usize;
 
@@ -29,31 +32,13 @@ pub(super) struct Settings {
     pub(super) log_dir: Option<PathBuf>,
     /// `db.autocreate=false`: without data the server needs the file `initialize`.
     pub(super) needs_initialize: bool,
-    /// Without the cluster, which depends on the server's seat.
+    /// Without the cluster, which depends on the server's identity.
     pub(super) database: Options,
     pub(super) tree: TreeOptions,
     pub(super) server: ServerOptions,
     pub(super) ports: Ports,
     pub(super) status_port: Option<StatusPort>,
-    pub(super) ensemble: Option<Ensemble>,
-}
-
-/// The settings of a server that has, or may get, other servers beside it.
-#[derive(Clone, Debug)]
-pub(super) struct Ensemble {
-    pub(super) myid: ServerId,
-    /// The list of the files. It includes `myid`.
-    pub(super) servers: Servers,
-    /// The servers of the first start, in the order of their node ids.
-    pub(super) founders: Vec<ServerId>,
-    /// `quorate.nodes`: the server of each node id, with `None` for a removed node.
-    pub(super) nodes: Vec<Option<ServerId>>,
-    pub(super) allows_reconfig: bool,
-    pub(super) allows_one_voter: bool,
-    pub(super) listens_everywhere: bool,
-    /// Without nodes.
-    pub(super) params: ClusterParams,
-    pub(super) credentials: Credentials,
+    pub(super) ensemble: Option<EnsembleOptions>,
 }
 
 impl Settings {
@@ -78,7 +63,7 @@ impl Settings {
                 return refuse(format!("there is no setting {name}; write it as {known}"));
             }
         }
-        dialect::check_spellings(from)?;
+        dialect::check_spellings(&from.passed_over())?;
         settings.and_then(|settings| report_unused(from).map(|()| settings))
     }
 
@@ -86,7 +71,7 @@ impl Settings {
         let [data_dir, log_dir] = ["dataDir", "dataLogDir"].map(|it| from.text(it).map(Path::new));
         let tick_ms = from.number("tickTime", 1..=DAY_MS)?.unwrap_or(3000);
         let database = database(from, data_dir, log_dir)?;
-        let mut ensemble = Ensemble::new(from, data_dir)?;
+        let mut ensemble = ensemble(from, data_dir)?;
         let mut server = server(from, tick_ms as i32)?;
         security::authentication(from, &mut server)?;
         server.server_id = ensemble.as_ref().and_then(|it| u8::try_from(it.myid).ok());
@@ -98,14 +83,14 @@ impl Settings {
         let (mut tree, ports) = (tree(from, pace_ms)?, Ports::new(from, own.as_ref())?);
         let ticks = from.limit("syncLimit")?.filter(|ticks| *ticks > 0).unwrap_or(SYNC_LIMIT);
         tree.stall_limit = Duration::from_millis(DAY_MS.min(tick_ms * ticks as u64));
-        if let Some(Ensemble { params, .. }) = &mut ensemble {
+        if let Some(EnsembleOptions { params, .. }) = &mut ensemble {
             let patience_ms = DAY_MS.min(tree.patience().as_millis() as u64);
             *params = params.clone().with_link_silence(patience_ms);
             params.commit_limit_ms = params.commit_limit_ms.max(patience_ms);
         }
         let (data_dir, log_dir) = (data_dir.map(PathBuf::from), log_dir.map(PathBuf::from));
         let status_port = StatusPort::new(from)?;
-        let needs_initialize = !is_on_by_default(from, "db.autocreate")? && ensemble.is_some();
+        let needs_initialize = !from.is_on_by_default("db.autocreate")? && ensemble.is_some();
         Ok(Self {
             data_dir,
             log_dir,
@@ -125,70 +110,66 @@ impl Settings {
     }
 }
 
-impl Ensemble {
-    fn new(from: &Properties, data_dir: Option<&Path>) -> Result<Option<Self>, Failure> {
-        let servers = servers(from)?;
-        let (mut params, credentials) = security::between_servers(from)?;
-        params.connect_timeout_ms = DAY_MS;
-        if let Some(timeout_ms) = from.number("quorate.electionTimeout", 100..=60_000)? {
-            params.election_timeout_ms = timeout_ms;
-            params.departed_after_ms = params.departed_after_ms.max(timeout_ms);
-        }
-        let nodes = ids(from, "quorate.nodes", &servers)?;
-        let founders = ids(from, "quorate.founders", &servers)?;
-        let allows_one_voter = from.flag("standaloneEnabled")? == Some(false);
-        if servers.0.len() < if allows_one_voter { 1 } else { 2 } {
-            return Ok(None);
-        }
-        servers.check()?;
-        if from.text("oraclePath").is_some() {
-            return refuse(
-                "oraclePath is not supported, so one of two servers cannot go on alone; remove \
+fn ensemble(
+    from: &Properties,
+    data_dir: Option<&Path>,
+) -> Result<Option<EnsembleOptions>, Failure> {
+    let servers = servers(from)?;
+    let (mut params, credentials) = security::between_servers(from)?;
+    params.connect_timeout_ms = DAY_MS;
+    if let Some(timeout_ms) = from.number("quorate.electionTimeout", 100..=60_000)? {
+        params.election_timeout_ms = timeout_ms;
+        params.departed_after_ms = params.departed_after_ms.max(timeout_ms);
+    }
+    let nodes = ids(from, "quorate.nodes", &servers)?;
+    let founders = ids(from, "quorate.founders", &servers)?;
+    let allows_one_voter = from.flag("standaloneEnabled")? == Some(false);
+    if servers.0.len() < if allows_one_voter { 1 } else { 2 } {
+        return Ok(None);
+    }
+    servers.check()?;
+    if from.text("oraclePath").is_some() {
+        return refuse(
+            "oraclePath is not supported, so one of two servers cannot go on alone; remove \
                  it, and add a third server or use weight.N",
-            );
-        }
-        let is_founder = |id| founders.is_empty() || founders.contains(&Some(id));
-        if !servers.is_majority(is_founder) {
-            return refuse("quorate.founders must name a majority of the participants");
-        }
-        Ok(Some(Self {
-            myid: myid(data_dir, &servers)?,
-            founders: servers.voters().into_iter().filter(|id| is_founder(*id)).collect(),
-            servers,
-            nodes,
-            allows_reconfig: from.is_on("reconfigEnabled")?,
-            allows_one_voter,
-            listens_everywhere: from.is_on("quorumListenOnAllIPs")?,
-            params,
-            credentials,
-        }))
+        );
     }
-
-    pub(super) fn own(&self) -> &Listed {
-        &self.servers.0[&self.myid]
+    let is_founder = |id| founders.is_empty() || founders.contains(&Some(id));
+    if !servers.is_majority(is_founder) {
+        return refuse("quorate.founders must name a majority of the participants");
     }
+    Ok(Some(EnsembleOptions {
+        myid: myid(data_dir, &servers)?,
+        founders: servers.voters().into_iter().filter(|id| is_founder(*id)).collect(),
+        servers,
+        nodes,
+        allows_reconfig: from.is_on("reconfigEnabled")?,
+        allows_one_voter,
+        listens_everywhere: from.is_on("quorumListenOnAllIPs")?,
+        params,
+        credentials,
+    }))
 }
 
-fn servers(from: &Properties) -> Result<Servers, Failure> {
-    let listed = Servers::new(from)?;
+fn servers(from: &Properties) -> Result<ServerList, Failure> {
+    let listed = from.servers()?;
     let Some(file) = from.text("dynamicConfigFile") else { return Ok(listed) };
     if !listed.0.is_empty() {
         return refuse("server.N stands beside dynamicConfigFile; list the servers in one file");
     }
     let dynamic = Properties::read(Path::new(file))?;
-    let servers = Servers::new(&dynamic)?;
+    let servers = dynamic.servers()?;
     match dynamic.unused().iter().find(|it| **it != "version" && !it.starts_with("weight.")) {
         Some(name) => refuse(format!("{name} has no effect in {file}; move it to zoo.cfg")),
         None => Ok(servers),
     }
 }
 
-/// A switch that ZooKeeper also turns off for an empty value.
-pub(super) fn is_on_by_default(from: &Properties, name: &str) -> Result<bool, Failure> {
-    Ok(from.flag(name)?.unwrap_or(!from.is_empty(name)))
-}
-
-fn ids(from: &Properties, name: &str, servers: &Servers) -> Result<Vec<Option<ServerId>>, Failure> {
+fn ids(
+    from: &Properties,
+    name: &str,
+    servers: &ServerList,
+) -> Result<Vec<Option<ServerId>>, Failure> {
     let id = |item: &String| match item.parse() {
         Ok(id) if servers.0.contains_key(&id) => Ok(Some(id)),
         _ if item == "-" => Ok(None),
@@ -197,7 +178,7 @@ fn ids(from: &Properties, name: &str, servers: &Servers) -> Result<Vec<Option<Se
     from.list(name).iter().map(id).collect()
 }
 
-fn myid(data_dir: Option<&Path>, servers: &Servers) -> Result<ServerId, Failure> {
+fn myid(data_dir: Option<&Path>, servers: &ServerList) -> Result<ServerId, Failure> {
     let Some(file) = data_dir.map(|dir| dir.join("myid")) else {
         return refuse("dataDir is missing; a server of an ensemble reads its file myid there");
     };
@@ -228,7 +209,7 @@ fn database(
     let Some(data_dir) = data_dir else {
         return refuse("dataDir is missing; name a folder for the data, as in dataDir=/var/lib/zk");
     };
-    if !is_on_by_default(from, "datadir.autocreate")?
+    if !from.is_on_by_default("datadir.autocreate")?
         && let Some(dir) = [data_dir].into_iter().chain(log_dir).find(|dir| !dir.is_dir())
     {
         return refuse(format!(
@@ -236,13 +217,19 @@ fn database(
             dir.display()
         ));
     }
-    let folder = folder::choose(data_dir, log_dir);
+    let folder = choose_folder(data_dir, log_dir);
     Ok(options.durable(match from.flag("forceSync")? {
         Some(false) if from.passed_over().iter().all(|(name, ..)| *name != "forceSync") => {
             Durability::every(folder, RELAXED_SYNC)
         }
         _ => Durability::sync(folder),
     }))
+}
+
+/// Log and checkpoints share a folder, and `dataLogDir` names the disk that syncs fastest. Data in
+/// `dataDir` stays in use when `dataLogDir` is added later.
+fn choose_folder(data_dir: &Path, log_dir: Option<&Path>) -> PathBuf {
+    log_dir.filter(|_| !data_dir.join(FOLDER).exists()).unwrap_or(data_dir).join(FOLDER)
 }
 
 fn tree(from: &Properties, tick_ms: u64) -> Result<TreeOptions, Failure> {
@@ -308,7 +295,7 @@ fn server(from: &Properties, tick_ms: i32) -> Result<ServerOptions, Failure> {
 }
 
 /// The lines of the word `conf` that the server cannot know itself.
-fn shown(from: &Properties, tick_ms: u64, own: Option<&Listed>) -> Vec<(String, String)> {
+fn shown(from: &Properties, tick_ms: u64, own: Option<&ServerSpec>) -> Vec<(String, String)> {
     let data_dir = from.text("dataDir").unwrap_or_default();
     let mut shown = vec![
         ("dataDir", data_dir.to_owned()),

@@ -6,14 +6,13 @@ use std::fs;
 use std::time::Duration;
 
 use quorate::DurabilityMode;
-use quorate_coordination::{Id, Reconfig};
+use quorate_coordination::Id;
+use quorate_coordination::ensemble::{Identity, ServerList};
 
 use super::failure::Failure;
+use super::jaas;
 use super::properties::Properties;
-use super::seat::Seat;
-use super::servers::Servers;
 use super::settings::Settings;
-use super::{jaas, reconfig};
 
 const THREE: &str = "server.1=localhost:1:2\nserver.5=localhost:3:4\nserver.30=localhost:5:6\n";
 
@@ -26,8 +25,8 @@ fn settings(more: &str) -> Result<Settings, Failure> {
     Settings::new(&Properties::parse(&text.replace("DIR", folder.path().to_str().unwrap()))?)
 }
 
-fn servers(text: &str) -> Result<Servers, Failure> {
-    Servers::new(&Properties::parse(text)?)
+fn servers(text: &str) -> Result<ServerList, Failure> {
+    Properties::parse(text)?.servers()
 }
 
 #[test]
@@ -67,27 +66,10 @@ fn the_file_goes_before_prefixed_flags_only() {
 }
 
 #[test]
-fn server_lines_are_shown_as_zookeeper_shows_them() {
-    for (given, shown) in [
-        ("zk:1:2", "zk:1:2:participant"),
-        ("zk:1:2:OBSERVER;3", "zk:1:2:observer;0.0.0.0:3"),
-        ("[::1]:1:2 ; [::1]:3", "[::1]:1:2:participant;[::1]:3"),
-        ("a:1:2|b:1:2:observer;c:3", "a:1:2:observer;c:3"),
-        ("zk:1:2;;4", "zk:1:2:participant;;0.0.0.0:4"),
-    ] {
-        let config = servers(&format!("server.0={given}")).unwrap().config(255);
-        assert_eq!(config, format!("server.0={shown}\nversion=ff"));
-    }
-    for wrong in ["zk", "zk:1", "1:2", "zk:1:2:boss", "zk:1:65536", "z k:1:2", "zk:1:2;x", ":1:2"] {
-        assert!(servers(&format!("server.1={wrong}")).is_err(), "{wrong}");
-    }
-}
-
-#[test]
 fn voters_get_nodes_in_the_order_of_their_ids_with_their_weights() {
     let more = "server.2=localhost:7:8:observer\ngroup.1=1:5:30\nweight.30=3";
     let ensemble = settings(&format!("{THREE}{more}")).unwrap().ensemble.unwrap();
-    let params = Seat::from_files(&ensemble).unwrap().params(&ensemble).unwrap();
+    let params = Identity::from_files(&ensemble).unwrap().params(&ensemble).unwrap();
     let nodes: Vec<_> = params.nodes.iter().map(|node| (&*node.addr, node.qrank)).collect();
     assert_eq!(nodes, [("localhost:1", 1), ("localhost:3", 1), ("localhost:5", 3)]);
     assert_eq!(params.node_id, 1);
@@ -179,21 +161,6 @@ fn only_the_users_of_the_servers_section_count() {
     assert!(jaas::users(text, "Client").unwrap_err().contains("Kerberos"));
     for (length, _) in text.trim_end_matches(';').char_indices() {
         assert_eq!(jaas::users(&text[..length], "Server").unwrap_or_default(), []);
-    }
-}
-
-#[test]
-fn reconfig_takes_a_change_or_a_whole_list() {
-    let voters = |lists: [&str; 3]| {
-        let mut change = Reconfig::default();
-        [change.joining, change.leaving, change.members] = lists.map(String::from);
-        reconfig::changed(&servers(THREE).unwrap(), &change).ok().map(|it| it.voters())
-    };
-    assert_eq!(voters(["server.7=a:1:2,server.1=b:1:2:observer", "5, 99", ""]), Some(vec![7, 30]));
-    assert_eq!(voters(["", "", "server.7=a:1:2,server.8=b:1:2"]), Some(vec![7, 8]));
-    assert_eq!(voters(["", "", ""]), Some(vec![1, 5, 30]));
-    for wrong in [["x", "", ""], ["x=y", "", ""], ["", "1,5,30", ""], ["", "1", "server.7=a:1:2"]] {
-        assert_eq!(voters(wrong), None, "{wrong:?}");
     }
 }
 

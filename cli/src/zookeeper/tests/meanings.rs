@@ -6,9 +6,10 @@ use std::time::Duration;
 use quorate::DurabilityMode;
 
 use super::THREE;
+use crate::zookeeper::dialect::Source;
 use crate::zookeeper::failure::Failure;
 use crate::zookeeper::folder;
-use crate::zookeeper::properties::{Properties, Source};
+use crate::zookeeper::properties::Properties;
 use crate::zookeeper::settings::Settings;
 
 /// The settings of server 5 of three. A line that begins with `-D` is a flag of the JVM, and one

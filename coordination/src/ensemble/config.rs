@@ -1,4 +1,4 @@
-//! The replicated record of an ensemble: its servers, and the cluster's node of each.
+//! The replicated configuration of an ensemble: its servers, and the cluster's node of each.
 //!
 //! `/zookeeper/config` is written with it and never read, so `setData` there changes no members.
 
@@ -6,47 +6,49 @@ use std::collections::BTreeMap;
 
 use quorate::schema::FieldId;
 use quorate::{Access, ClusterMember, ClusterStatus, Dictionary, Isolation, Transaction, Value};
-use quorate_coordination::{Coordination, with_tree};
 use serde::{Deserialize, Serialize};
 
-use super::failure::Failure;
-use super::servers::{ServerId, Servers};
+use super::error::EnsembleError;
+use super::servers::{ServerId, ServerList};
+use crate::coordination::Coordination;
+use crate::tree::with_tree;
 
 const CLASS: &str = "Ensemble";
 const SCHEMA: &str = "declare database zookeeper;
     class Ensemble { int4 number; string json; unique hash<number> by_key; };";
 
 /// The classes of the command's database.
-pub(super) fn dictionary() -> Dictionary {
+pub fn dictionary() -> Dictionary {
     Dictionary::parse(SCHEMA).and_then(|own| with_tree(&own)).expect("a constant")
 }
 
 /// A stored format, as JSON: later versions may add fields that have defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Record {
-    pub(super) servers: Servers,
+pub struct DynamicConfig {
+    pub servers: ServerList,
     /// The zxid of the last change of `servers`.
-    pub(super) version: i64,
+    pub version: i64,
     /// Whether `servers` comes from `reconfig`, and so overrides the files.
-    pub(super) is_reconfigured: bool,
+    pub is_reconfigured: bool,
     /// The node of each server that has run, whether it is listed or not.
-    pub(super) nodes: BTreeMap<ServerId, u32>,
+    pub nodes: BTreeMap<ServerId, u32>,
 }
 
-impl Record {
-    /// This node's newest record; an empty one before the first write.
-    pub(super) fn read(tree: &Coordination) -> Result<Self, Failure> {
+impl DynamicConfig {
+    /// This node's newest configuration; an empty one before the first write.
+    pub(super) fn read(tree: &Coordination) -> Result<Self, EnsembleError> {
         let read = || -> Result<_, quorate::Error> {
             let mut connection = tree.database().connect_internal()?;
             stored(tree, &connection.begin(Access::ReadOnly, Isolation::Snapshot)?)
         };
-        read()?.map(|(_, json)| serde_json::from_str(&json)).unwrap_or(Ok(Self::default())).map_err(
-            |error| Failure::Data(format!("this version cannot read the list of servers: {error}")),
-        )
+        let Some((_, json)) = read()? else { return Ok(Self::default()) };
+        serde_json::from_str(&json).map_err(|error| {
+            EnsembleError::Data(format!("this version cannot read the list of servers: {error}"))
+        })
     }
 
-    /// Stores `next` if the stored record still equals this one, and says whether it did.
-    pub(super) fn replace(&self, tree: &Coordination, next: &Self) -> Result<bool, Failure> {
+    /// Stores `next` if the stored configuration still equals this one, and says whether it did.
+    pub(super) fn replace(&self, tree: &Coordination, next: &Self) -> Result<bool, EnsembleError> {
         Ok(tree.database().transact(Isolation::Serializable, |tx| {
             let (handle, json) = stored(tree, tx)?.unzip();
             let now = json.and_then(|json| serde_json::from_str::<Self>(&json).ok());
@@ -80,7 +82,7 @@ impl Record {
     }
 
     /// Whether a majority of `servers` is connected and holds the data.
-    pub(super) fn could_run(&self, servers: &Servers, status: &ClusterStatus) -> bool {
+    pub(super) fn could_run(&self, servers: &ServerList, status: &ClusterStatus) -> bool {
         servers
             .is_majority(|id| self.member(id, status).is_some_and(|it| it.connected && it.joined))
     }

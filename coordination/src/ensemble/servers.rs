@@ -2,34 +2,35 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 
 use serde::{Deserialize, Serialize};
 
-use super::failure::{Failure, refuse};
-use super::properties::{Properties, wrong_value};
+use super::error::{EnsembleError, refuse};
+use super::values::{number, wrong_value};
 
 const SERVERS_MAX: usize = 32;
 const FORM: &str = "HOST:PORT:PORT[:participant|:observer][;[HOST:]CLIENTPORT]";
-pub(super) const WILDCARD: &str = "0.0.0.0";
+const LOOPBACK: &str = "127.0.0.1";
+pub const WILDCARD: &str = "0.0.0.0";
 
 /// The number in `myid` and in `server.N`. The cluster numbers its nodes in its own way.
-pub(super) type ServerId = u64;
+pub type ServerId = u64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Endpoint {
+pub struct Endpoint {
     /// Without brackets.
-    pub(super) host: String,
-    pub(super) port: u16,
+    pub host: String,
+    pub port: u16,
 }
 
 impl Endpoint {
-    pub(super) fn new(host: &str, port: u16) -> Self {
+    pub fn new(host: &str, port: u16) -> Self {
         Self { host: host.trim_matches(['[', ']']).to_owned(), port }
     }
 
     /// `HOST:PORT`, `[IPV6]:PORT`, or `PORT` for all addresses.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (host, port) = text.trim().rsplit_once(':').unwrap_or((WILDCARD, text));
         let endpoint = Self::new(host, port.trim().parse().ok()?);
         let is_name = |name: &str| {
@@ -40,8 +41,22 @@ impl Endpoint {
         (is_name(host) || ip.parse::<Ipv6Addr>().is_ok() && is_name(zone)).then_some(endpoint)
     }
 
-    pub(super) fn is_wildcard(&self) -> bool {
+    pub fn is_wildcard(&self) -> bool {
         self.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    }
+
+    /// A wildcard stands for both versions of IP, as in Java; only for loopback unless `is_open`.
+    pub fn listen_addresses(&self, is_open: bool) -> Vec<String> {
+        if !self.is_wildcard() {
+            return vec![self.to_string()];
+        }
+        let hosts: &[&str] = match (is_open, UdpSocket::bind("[::1]:0").is_ok()) {
+            (true, true) => &["::"],
+            (true, false) => &[WILDCARD],
+            (false, true) => &[LOOPBACK, "::1"],
+            (false, false) => &[LOOPBACK],
+        };
+        hosts.iter().map(|host| Self::new(host, self.port).to_string()).collect()
     }
 }
 
@@ -54,17 +69,17 @@ impl fmt::Display for Endpoint {
 
 /// The value of one `server.N`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Listed {
-    pub(super) peer: Endpoint,
+pub struct ServerSpec {
+    pub peer: Endpoint,
     /// Only shown: elections use `peer` too.
-    pub(super) election_port: u16,
-    pub(super) is_observer: bool,
-    pub(super) weight: u32,
-    pub(super) client: Option<Endpoint>,
-    pub(super) secure_client: Option<Endpoint>,
+    pub election_port: u16,
+    pub is_observer: bool,
+    pub weight: u32,
+    pub client: Option<Endpoint>,
+    pub secure_client: Option<Endpoint>,
 }
 
-impl Listed {
+impl ServerSpec {
     fn parse(text: &str) -> Option<Self> {
         let mut parts = text.split(';').map(str::trim);
         let peers = parts.next()?.split('|').map(Self::parse_peer).collect::<Option<Vec<_>>>()?;
@@ -96,12 +111,12 @@ impl Listed {
         })
     }
 
-    pub(super) fn rank(&self) -> u32 {
+    pub fn rank(&self) -> u32 {
         if self.is_observer { 0 } else { self.weight }
     }
 }
 
-impl fmt::Display for Listed {
+impl fmt::Display for ServerSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let role = if self.is_observer { "observer" } else { "participant" };
         write!(f, "{}:{}:{role}", self.peer, self.election_port)?;
@@ -115,39 +130,52 @@ impl fmt::Display for Listed {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Servers(pub(super) BTreeMap<ServerId, Listed>);
+pub struct ServerList(pub BTreeMap<ServerId, ServerSpec>);
 
-impl Servers {
-    pub(super) fn new(properties: &Properties) -> Result<Self, Failure> {
-        if properties.below("group.").len() > 1 {
+impl ServerList {
+    /// Reads the settings with these names. `value` is asked for each that has a meaning here.
+    pub fn parse<'a>(
+        names: &[&'a str],
+        value: impl Fn(&str) -> Option<&'a str>,
+    ) -> Result<Self, EnsembleError> {
+        let below = |prefix: &str| -> Vec<_> {
+            names
+                .iter()
+                .filter_map(|name| Some((name.strip_prefix(prefix)?, value(name)?)))
+                .collect()
+        };
+        if below("group.").len() > 1 {
             return refuse(
                 "quorums of several groups are not supported; remove the group.N lines, and use \
                  weight.N for a weighted majority",
             );
         }
         let mut servers = Self::default();
-        for (id, text) in properties.below("server.") {
+        for (id, text) in below("server.") {
             if id.starts_with(char::is_alphabetic) && !text.contains(':') {
                 continue; // a property such as `zookeeper.server.realm`
             }
             let Ok(id) = id.parse::<ServerId>() else {
                 return wrong_value("the N of server.N", id, "a number");
             };
-            let Some(mut listed) = Listed::parse(text) else {
+            let Some(mut listed) = ServerSpec::parse(text) else {
                 return wrong_value(&format!("server.{id}"), text, FORM);
             };
-            listed.weight = properties.number(&format!("weight.{id}"), 0..=1 << 20)?.unwrap_or(1);
+            let name = format!("weight.{id}");
+            if let Some(weight) = value(&name) {
+                listed.weight = number(&name, weight, 0..=1 << 20)?.unwrap_or(1);
+            }
             servers.0.insert(id, listed);
         }
         Ok(servers)
     }
 
     /// Checks the list as that of a whole ensemble.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub fn check(&self) -> Result<(), EnsembleError> {
         if self.0.len() > SERVERS_MAX {
             return refuse(format!("an ensemble can have {SERVERS_MAX} servers at most"));
         }
-        for (id, Listed { peer, .. }) in &self.0 {
+        for (id, ServerSpec { peer, .. }) in &self.0 {
             if let Some((other, _)) = self.0.range(..id).find(|(_, other)| other.peer == *peer) {
                 return refuse(format!("server.{other} and server.{id} are both at {peer}"));
             }
@@ -158,21 +186,21 @@ impl Servers {
         Ok(())
     }
 
-    pub(super) fn rank(&self, id: ServerId) -> u32 {
-        self.0.get(&id).map_or(0, Listed::rank)
+    pub fn rank(&self, id: ServerId) -> u32 {
+        self.0.get(&id).map_or(0, ServerSpec::rank)
     }
 
-    pub(super) fn voters(&self) -> Vec<ServerId> {
+    pub fn voters(&self) -> Vec<ServerId> {
         self.0.keys().copied().filter(|id| self.rank(*id) > 0).collect()
     }
 
-    pub(super) fn is_majority(&self, counts: impl Fn(ServerId) -> bool) -> bool {
+    pub fn is_majority(&self, counts: impl Fn(ServerId) -> bool) -> bool {
         let vote = |id: &ServerId| i64::from(self.rank(*id)) * if counts(*id) { 1 } else { -1 };
         self.0.keys().map(vote).sum::<i64>() > 0
     }
 
     /// The data of `/zookeeper/config`.
-    pub(super) fn config(&self, version: i64) -> String {
+    pub fn config(&self, version: i64) -> String {
         let mut lines: Vec<_> = self.0.iter().map(|(id, it)| format!("server.{id}={it}")).collect();
         if self.0.values().any(|listed| listed.weight != 1) {
             let group = self.0.iter().filter(|(_, listed)| !listed.is_observer);

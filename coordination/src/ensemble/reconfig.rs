@@ -1,44 +1,47 @@
 //! The operation `reconfig`: it checks and stores the new list, and waits until the votes follow.
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::printable;
-use quorate_coordination::{ErrorCode, Membership, Reconfig};
 use tracing::warn;
 
 use super::POLL;
-use super::failure::{Failure, refuse};
-use super::properties::{Properties, items, wrong_value};
-use super::record::Record;
-use super::servers::Servers;
-use super::steward::Steward;
+use super::config::DynamicConfig;
+use super::error::{EnsembleError, refuse};
+use super::reconciler::Reconciler;
+use super::servers::ServerList;
+use super::values::{PREFIX, items, wrong_value};
+use crate::error::ErrorCode;
+use crate::options::{Membership, Reconfig};
 
 /// How long a change waits for new servers that are just starting.
 const ARRIVAL_LIMIT: Duration = Duration::from_secs(2);
 const LISTS_BYTES_MAX: usize = 32 << 10;
 const VOTES_LIMIT: Duration = Duration::from_secs(30);
 
-impl Membership for Steward {
+impl Membership for Reconciler {
     fn check(&self, change: &Reconfig) -> Result<(), ErrorCode> {
-        let record = Record::read(&self.tree).map_err(|_| ErrorCode::SystemError)?;
-        expect_version(&record, change)?;
-        changed(&record.servers, change).map(drop).map_err(|_| ErrorCode::BadArguments)
+        let config = DynamicConfig::read(&self.tree).map_err(|_| ErrorCode::SystemError)?;
+        expect_version(&config, change)?;
+        changed(&config.servers, change).map(drop).map_err(|_| ErrorCode::BadArguments)
     }
 
     fn reconfigure(&self, change: &Reconfig) -> Result<(), ErrorCode> {
         let began = Instant::now();
         loop {
-            let (record, status) = (self.newest().map_err(code)?, self.status().map_err(code)?);
-            expect_version(&record, change)?;
-            let servers = changed(&record.servers, change).map_err(code)?;
-            if servers.voters().len() < 2 && !self.ensemble.allows_one_voter {
+            let (config, status) = (self.newest().map_err(code)?, self.status().map_err(code)?);
+            expect_version(&config, change)?;
+            let servers = changed(&config.servers, change).map_err(code)?;
+            if servers.voters().len() < 2 && !self.options.allows_one_voter {
                 return refuse("a single participant needs standaloneEnabled=false").map_err(code);
             }
-            let could_run = record.could_run(&servers, &status);
-            // The version is given out when the record is stored, also for an unchanged list.
-            let next = Record { servers, version: -1, is_reconfigured: true, ..record.clone() };
-            if could_run && self.change(&record, next, &status).map_err(code)? {
+            let could_run = config.could_run(&servers, &status);
+            // The version is given out when the list is stored, also for an unchanged one.
+            let next =
+                DynamicConfig { servers, version: -1, is_reconfigured: true, ..config.clone() };
+            if could_run && self.change(&config, next, &status).map_err(code)? {
                 return self.await_votes();
             }
             if began.elapsed() > ARRIVAL_LIMIT {
@@ -50,14 +53,14 @@ impl Membership for Steward {
     }
 }
 
-impl Steward {
+impl Reconciler {
     /// After the reply an operator may stop the servers that left, so no quorum may need them.
     fn await_votes(&self) -> Result<(), ErrorCode> {
         let began = Instant::now();
-        let is_settled = || -> Result<bool, Failure> {
-            let (record, status) = (Record::read(&self.tree)?, self.status()?);
-            Ok(record.nodes.keys().all(|id| {
-                let (rank, member) = (record.servers.rank(*id), record.member(*id, &status));
+        let is_settled = || -> Result<bool, EnsembleError> {
+            let (config, status) = (DynamicConfig::read(&self.tree)?, self.status()?);
+            Ok(config.nodes.keys().all(|id| {
+                let (rank, member) = (config.servers.rank(*id), config.member(*id, &status));
                 member.is_none_or(|it| it.rank == rank || !it.connected && it.rank < rank)
             }))
         };
@@ -71,20 +74,20 @@ impl Steward {
     }
 }
 
-fn expect_version(record: &Record, change: &Reconfig) -> Result<(), ErrorCode> {
-    [-1, record.version].contains(&change.from_config).then_some(()).ok_or(ErrorCode::BadVersion)
+fn expect_version(config: &DynamicConfig, change: &Reconfig) -> Result<(), ErrorCode> {
+    [-1, config.version].contains(&change.from_config).then_some(()).ok_or(ErrorCode::BadVersion)
 }
 
 /// The protocol has no room for a reason, so the log gets it.
-fn code(failure: Failure) -> ErrorCode {
-    warn!("reconfig failed: {}", printable(&failure.to_string()));
-    match failure {
-        Failure::Settings(_) => ErrorCode::BadArguments,
+fn code(error: EnsembleError) -> ErrorCode {
+    warn!("reconfig failed: {}", printable(&error.to_string()));
+    match error {
+        EnsembleError::Settings(_) => ErrorCode::BadArguments,
         _ => ErrorCode::ConnectionLoss,
     }
 }
 
-pub(super) fn changed(before: &Servers, change: &Reconfig) -> Result<Servers, Failure> {
+pub(super) fn changed(before: &ServerList, change: &Reconfig) -> Result<ServerList, EnsembleError> {
     if change.joining.len() + change.leaving.len() + change.members.len() > LISTS_BYTES_MAX {
         return refuse(format!("the lists are longer than {LISTS_BYTES_MAX} bytes"));
     }
@@ -101,17 +104,25 @@ pub(super) fn changed(before: &Servers, change: &Reconfig) -> Result<Servers, Fa
     servers.check().map(|()| servers)
 }
 
-fn parse(list: &str) -> Result<Servers, Failure> {
-    let mut properties = Properties::default();
+pub(super) fn parse(list: &str) -> Result<ServerList, EnsembleError> {
+    let mut values = BTreeMap::new();
     for item in items(list).flat_map(str::lines) {
         match item.split_once('=').map(|(name, value)| (name.trim(), value.trim())) {
             Some(("version", _)) => {}
-            Some((name, value)) if !value.is_empty() => properties.set(name, value),
+            Some((name, value)) if !value.is_empty() => {
+                values.insert(name.strip_prefix(PREFIX).unwrap_or(name), value);
+            }
             _ => return wrong_value("a server", item, "server.N=HOST:PORT:PORT"),
         }
     }
-    let servers = Servers::new(&properties)?;
-    match properties.unused().first() {
+    let names: Vec<_> = values.keys().copied().collect();
+    let servers = ServerList::parse(&names, |name| values.get(name).copied())?;
+    let is_known = |name: &str| {
+        name.starts_with("server.")
+            || name.starts_with("group.")
+            || servers.0.keys().any(|id| name == format!("weight.{id}"))
+    };
+    match names.iter().find(|name| !is_known(name)) {
         Some(name) => wrong_value("a name", name, "server.N, weight.N or group.N"),
         None => Ok(servers),
     }
