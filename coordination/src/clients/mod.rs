@@ -15,8 +15,6 @@
 
 mod complaints;
 mod connection;
-mod forward;
-mod here;
 mod inbox;
 mod login;
 mod outbox;
