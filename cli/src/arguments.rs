@@ -1,15 +1,18 @@
-//! The command line. The doc comments here are the text of `--help`.
+//! The command line. Each subcommand has its options in its own module. The doc comments here and
+//! there are the text of `--help`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 
-use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 use clap_complete::Shell;
 
 use crate::backup::options::{self as backup, ActionOptions};
-use crate::operator::StatusOptions;
+use crate::cert::CertOptions;
+use crate::demo::DemoOptions;
+use crate::doctor::DoctorOptions;
+use crate::operator::{MemberOptions, RecoverOptions, StatusOptions};
+use crate::schema::SchemaOptions;
 use crate::shell::{self, options as data};
 use crate::{help, lock, zookeeper};
 
@@ -113,230 +116,6 @@ pub(crate) enum Subcommand {
     Launch(lock::LaunchOptions),
 }
 
-/// Options of `quorate demo`.
-///
-/// The summary goes to standard output, progress to standard error.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct DemoOptions {
-    /// How many nodes to start, 1 to 7. With fewer than 3 none is killed: no quorum would be left
-    #[arg(long, value_name = "COUNT", env = "QUORATE_DEMO_NODES", default_value_t = 3)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=7))]
-    pub(crate) nodes: u32,
-
-    /// About how long to load and change data, in seconds, 1 to 3600
-    #[arg(long, value_name = "SECONDS", env = "QUORATE_DEMO_SECONDS", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub(crate) seconds: u64,
-
-    /// Which node to kill, instead of the leader
-    #[arg(long, value_name = "NODE", env = "QUORATE_DEMO_KILL")]
-    #[arg(value_parser = clap::value_parser!(u32).range(0..=6))]
-    pub(crate) kill: Option<u32>,
-
-    /// Leave the cluster running after the check, until Ctrl-C, and print commands to try
-    #[arg(long, env = "QUORATE_DEMO_STAY", value_parser = BoolishValueParser::new())]
-    pub(crate) stay: bool,
-
-    /// Print one JSON object instead of the tables, and no progress
-    #[arg(long, env = "QUORATE_DEMO_JSON", value_parser = BoolishValueParser::new())]
-    pub(crate) json: bool,
-
-    /// Print no progress, only the summary
-    #[arg(long, env = "QUORATE_DEMO_QUIET", value_parser = BoolishValueParser::new())]
-    pub(crate) quiet: bool,
-}
-
-/// How a node is reached, and how its answer is shown.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Reach {
-    /// Print one JSON object; --help describes its fields
-    #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new(), global = true)]
-    pub(crate) json: bool,
-
-    /// How long to wait for the answer, in seconds, 1 to 86400
-    #[arg(long, value_name = "SECONDS", env = "QUORATE_TIMEOUT", default_value_t = 40)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400), global = true)]
-    pub(crate) timeout: u64,
-
-    /// For a cluster that speaks TLS: its CA, a file in PEM
-    #[arg(long, value_name = "FILE", env = "QUORATE_CA", global = true)]
-    pub(crate) ca: Option<PathBuf>,
-
-    /// The operator's certificate, made by `quorate cert operator`
-    #[arg(long, value_name = "FILE", env = "QUORATE_CERT", global = true)]
-    pub(crate) cert: Option<PathBuf>,
-
-    /// The key of that certificate; the variable may hold the key itself
-    #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true, global = true)]
-    pub(crate) key: Option<PathBuf>,
-
-    /// For a cluster that has a secret: a file with it. The variable QUORATE_SECRET may hold the
-    /// secret itself
-    #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", global = true)]
-    pub(crate) secret_file: Option<PathBuf>,
-}
-
-impl Reach {
-    /// Whether all three TLS options are given, or none.
-    pub(crate) fn is_complete(&self) -> bool {
-        let given = [&self.ca, &self.cert, &self.key].map(Option::is_some);
-        given == [true; 3] || given == [false; 3]
-    }
-}
-
-/// Options of `quorate member`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct MemberOptions {
-    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path
-    #[arg(long, value_name = "ADDR", env = "QUORATE_NODE", global = true)]
-    pub(crate) node: Option<String>,
-
-    #[command(flatten)]
-    pub(crate) reach: Reach,
-
-    /// The subcommand.
-    #[command(subcommand)]
-    pub(crate) action: MemberAction,
-}
-
-/// The subcommands of `quorate member`.
-#[derive(clap::Subcommand, Clone, Debug)]
-pub(crate) enum MemberAction {
-    /// List the nodes
-    List,
-    /// Add a node; it is started afterwards, under the id that is printed
-    Add {
-        /// Where it will listen: host:port, [ipv6]:port or unix:/path
-        addr: String,
-        /// Its quorum rank, which it gets when it has caught up; 0 for none
-        #[arg(long, value_name = "RANK", env = "QUORATE_RANK", default_value_t = 1)]
-        rank: u32,
-    },
-    /// Remove a node; it ends, and its id is not used again
-    Remove {
-        /// Its id
-        id: u32,
-    },
-    /// Give a node another quorum rank
-    Rank {
-        /// Its id
-        id: u32,
-        /// The new rank; 0 leaves it without a vote
-        new_rank: u32,
-    },
-    /// Tell the cluster that a node listens somewhere else, now or from its next start
-    Address {
-        /// Its id
-        id: u32,
-        /// Its new address
-        addr: String,
-    },
-    /// Make a node the leader
-    Transfer {
-        /// Its id
-        id: u32,
-    },
-}
-
-/// Options of `quorate recover`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct RecoverOptions {
-    /// Where the survivor listens: host:port, [ipv6]:port or unix:/path
-    #[arg(long, visible_alias = "node", value_name = "ADDR", env = "QUORATE_FROM")]
-    pub(crate) from: String,
-
-    /// Do not ask for confirmation
-    #[arg(long, env = "QUORATE_YES", value_parser = BoolishValueParser::new())]
-    pub(crate) yes: bool,
-
-    #[command(flatten)]
-    pub(crate) reach: Reach,
-}
-
-/// Options of `quorate schema`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct SchemaOptions {
-    /// The subcommand.
-    #[command(subcommand)]
-    pub(crate) action: SchemaAction,
-}
-
-/// The subcommands of `quorate schema`.
-#[derive(clap::Subcommand, Clone, Debug)]
-pub(crate) enum SchemaAction {
-    /// Show the changes between two schemas, and whether the new one can be opened on existing data
-    #[command(after_help = help::DIFF)]
-    #[command(after_long_help = help::whole(help::DIFF, help::DIFF_MORE))]
-    Diff {
-        /// The schema that the data has; a database on disk keeps it in log/schema
-        old: PathBuf,
-        /// The schema it is to be opened with
-        new: PathBuf,
-        /// Print one JSON object; --help describes its fields
-        #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
-        json: bool,
-    },
-}
-
-/// Options of `quorate doctor`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct DoctorOptions {
-    /// The folder of the database
-    pub(crate) folder: PathBuf,
-
-    /// If it cannot be opened, give up the transactions after the damage; damaged files are
-    /// renamed and kept
-    #[arg(long, env = "QUORATE_SALVAGE", value_parser = BoolishValueParser::new())]
-    pub(crate) salvage: bool,
-
-    /// Print one JSON object; --help describes its fields
-    #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
-    pub(crate) json: bool,
-}
-
-/// Options of `quorate cert`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct CertOptions {
-    /// The subcommand.
-    #[command(subcommand)]
-    pub(crate) action: CertAction,
-}
-
-/// The subcommands of `quorate cert`.
-#[derive(clap::Subcommand, Clone, Debug)]
-pub(crate) enum CertAction {
-    /// Make a CA, which issues the others
-    Ca {
-        /// Where its files go; made if it is not there
-        folder: PathBuf,
-        /// How many days it is valid, 1 to 36500
-        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 3650)]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
-        days: u64,
-    },
-    /// Make certificates for nodes
-    Node {
-        /// The folder of the CA
-        folder: PathBuf,
-        /// The ids of the nodes
-        #[arg(required = true, value_name = "ID")]
-        ids: Vec<u32>,
-        /// How many days they are valid, 1 to 36500
-        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
-        days: u64,
-    },
-    /// Make the certificate for quorate status, member and recover
-    Operator {
-        /// The folder of the CA
-        folder: PathBuf,
-        /// How many days it is valid, 1 to 36500
-        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
-        days: u64,
-    },
-}
-
 impl Arguments {
     /// The whole grammar. The derived one lacks the subcommands of `backup`.
     fn grammar() -> clap::Command {
@@ -417,6 +196,8 @@ pub(crate) fn completions(shell: Shell) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
 
     /// The command and all below it.

@@ -18,13 +18,55 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
-use crate::arguments::{CertAction, CertOptions};
 use crate::report::{self, Done, at};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// How far a new certificate is backdated, because clocks differ.
 const BEGUN: Duration = Duration::from_secs(3_600);
+
+/// Options of `quorate cert`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct CertOptions {
+    /// The subcommand.
+    #[command(subcommand)]
+    pub(crate) action: CertAction,
+}
+
+/// The subcommands of `quorate cert`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub(crate) enum CertAction {
+    /// Make a CA, which issues the others
+    Ca {
+        /// Where its files go; made if it is not there
+        folder: PathBuf,
+        /// How many days it is valid, 1 to 36500
+        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 3650)]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
+        days: u64,
+    },
+    /// Make certificates for nodes
+    Node {
+        /// The folder of the CA
+        folder: PathBuf,
+        /// The ids of the nodes
+        #[arg(required = true, value_name = "ID")]
+        ids: Vec<u32>,
+        /// How many days they are valid, 1 to 36500
+        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
+        days: u64,
+    },
+    /// Make the certificate for quorate status, member and recover
+    Operator {
+        /// The folder of the CA
+        folder: PathBuf,
+        /// How many days it is valid, 1 to 36500
+        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
+        days: u64,
+    },
+}
 
 /// Runs `quorate cert`.
 pub(crate) fn run(options: &CertOptions) -> u8 {

@@ -1,12 +1,13 @@
 //! `quorate doctor`: reports the intact and the damaged parts in the folder of a closed database.
 
+use std::path::PathBuf;
+
+use clap::builder::BoolishValueParser;
 use quorate::Index;
 use quorate::doctor::{Examination, Salvaged, Verdict, examine, salvage};
 use serde::Serialize;
 
-use crate::SUCCESS;
-use crate::arguments::DoctorOptions;
-use crate::output;
+use crate::{SUCCESS, output};
 
 /// The folder could not be examined, or nothing could be saved.
 const FAILED: u8 = 1;
@@ -16,6 +17,22 @@ const CLOSED: u8 = 4;
 
 /// The database can be opened although a part is damaged.
 const USABLE: u8 = 5;
+
+/// Options of `quorate doctor`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct DoctorOptions {
+    /// The folder of the database
+    pub(crate) folder: PathBuf,
+
+    /// If it cannot be opened, give up the transactions after the damage; damaged files are
+    /// renamed and kept
+    #[arg(long, env = "QUORATE_SALVAGE", value_parser = BoolishValueParser::new())]
+    pub(crate) salvage: bool,
+
+    /// Print one JSON object; --help describes its fields
+    #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
+    pub(crate) json: bool,
+}
 
 /// The JSON object; described in `cli/README.md`.
 #[derive(Debug, Serialize)]

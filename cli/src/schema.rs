@@ -1,15 +1,14 @@
 //! `quorate schema`: questions about schema files, answered without any database.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::builder::BoolishValueParser;
 use quorate::schema::{Effect, SchemaChange, SchemaDiff};
 use quorate::{Dictionary, SchemaErrors};
 use serde::Serialize;
 
-use crate::SUCCESS;
-use crate::arguments::{SchemaAction, SchemaOptions};
-use crate::output;
+use crate::{SUCCESS, help, output};
 
 /// The newer schema cannot be opened on data of the older one.
 const REFUSED: u8 = 1;
@@ -19,6 +18,31 @@ const WRONG: u8 = 2;
 
 /// How many errors of a file are shown. A file that is something else has one in each line.
 const SHOWN_ERRORS: usize = 5;
+
+/// Options of `quorate schema`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct SchemaOptions {
+    /// The subcommand.
+    #[command(subcommand)]
+    pub(crate) action: SchemaAction,
+}
+
+/// The subcommands of `quorate schema`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub(crate) enum SchemaAction {
+    /// Show the changes between two schemas, and whether the new one can be opened on existing data
+    #[command(after_help = help::DIFF)]
+    #[command(after_long_help = help::whole(help::DIFF, help::DIFF_MORE))]
+    Diff {
+        /// The schema that the data has; a database on disk keeps it in log/schema
+        old: PathBuf,
+        /// The schema it is to be opened with
+        new: PathBuf,
+        /// Print one JSON object; --help describes its fields
+        #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
+        json: bool,
+    },
+}
 
 /// Why nothing was compared.
 #[derive(Debug, thiserror::Error)]

@@ -10,6 +10,7 @@
 //! It gives up when the user interrupts, a node dies unexpectedly, or time is up. So the conductor
 //! cannot hang, and all its resources are dropped on the way out.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -19,14 +20,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use clap::builder::BoolishValueParser;
+
 use super::data::Airports;
 use super::figures::Figures;
 use super::model::Model;
 use super::processes::{Event, EventKind, Processes};
 use super::progress::Progress;
 use super::protocol::{Command, IndexWalk, Record, Report};
-use super::summary::Check;
-use crate::arguments::DemoOptions;
+use super::summary::{Check, Failover, role};
+use super::verify::{Verdict, Verifier};
 
 /// How long the conductor waits for an event before it looks at the clock again.
 pub(super) const POLL: Duration = Duration::from_millis(20);
@@ -39,6 +42,54 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const LOAD_PERCENT: u64 = 55;
 const CHANGE_PERCENT: u64 = 35;
 const WORK_PERCENT: u64 = 90;
+
+/// How much of the data is loaded when the leader is killed, in percent.
+const KILL_AT_PERCENT: u64 = 30;
+
+/// The smallest cluster that still has a quorum after one node is killed.
+const FEWEST_NODES: u32 = 3;
+
+/// How long survivors may take to commit again before that counts as a failure.
+const COMMIT_AGAIN_WITHIN: Duration = Duration::from_secs(20);
+
+/// How often the nodes are asked for a common log index before that counts as a failure.
+const SETTLE_ATTEMPTS: u32 = 20;
+
+/// How long a node may take to stop and exit.
+const STOP_WITHIN: Duration = Duration::from_secs(30);
+
+/// Options of `quorate demo`.
+///
+/// The summary goes to standard output, progress to standard error.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct DemoOptions {
+    /// How many nodes to start, 1 to 7. With fewer than 3 none is killed: no quorum would be left
+    #[arg(long, value_name = "COUNT", env = "QUORATE_DEMO_NODES", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=7))]
+    pub(crate) nodes: u32,
+
+    /// About how long to load and change data, in seconds, 1 to 3600
+    #[arg(long, value_name = "SECONDS", env = "QUORATE_DEMO_SECONDS", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub(crate) seconds: u64,
+
+    /// Which node to kill, instead of the leader
+    #[arg(long, value_name = "NODE", env = "QUORATE_DEMO_KILL")]
+    #[arg(value_parser = clap::value_parser!(u32).range(0..=6))]
+    pub(crate) kill: Option<u32>,
+
+    /// Leave the cluster running after the check, until Ctrl-C, and print commands to try
+    #[arg(long, env = "QUORATE_DEMO_STAY", value_parser = BoolishValueParser::new())]
+    pub(crate) stay: bool,
+
+    /// Print one JSON object instead of the tables, and no progress
+    #[arg(long, env = "QUORATE_DEMO_JSON", value_parser = BoolishValueParser::new())]
+    pub(crate) json: bool,
+
+    /// Print no progress, only the summary
+    #[arg(long, env = "QUORATE_DEMO_QUIET", value_parser = BoolishValueParser::new())]
+    pub(crate) quiet: bool,
+}
 
 /// Why a run did not come to its end.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +129,7 @@ pub(crate) struct NodeView {
     pub(super) stopped: bool,
     pub(super) closed: bool,
     /// The process is expected to end.
-    pub(super) may_end: bool,
+    may_end: bool,
 }
 
 /// Runs the demo. See the module.
@@ -216,12 +267,12 @@ impl<'a> Conductor<'a> {
     }
 
     /// How long the load should take.
-    pub(super) fn load_time(&self) -> Duration {
+    fn load_time(&self) -> Duration {
         self.wanted(LOAD_PERCENT)
     }
 
     /// Starts one node's process and opens its database, without waiting.
-    pub(super) fn start_node(&mut self, node: u32) -> Result<(), DemoError> {
+    fn start_node(&mut self, node: u32) -> Result<(), DemoError> {
         let view = &mut self.nodes[node as usize];
         let life = view.life;
         (view.ready, view.closed, view.may_end, view.status) = (false, false, false, None);
@@ -233,7 +284,7 @@ impl<'a> Conductor<'a> {
     }
 
     /// Waits until the node is a member of the cluster.
-    pub(super) fn await_ready(&mut self, node: u32) -> Result<(), DemoError> {
+    fn await_ready(&mut self, node: u32) -> Result<(), DemoError> {
         self.pump("a node to open", |this| this.nodes[node as usize].ready)
     }
 
@@ -250,7 +301,7 @@ impl<'a> Conductor<'a> {
     }
 
     /// Waits until the log index is visible on these nodes; their answers are in `reached`.
-    pub(super) fn reach(&mut self, nodes: &[u32], index: u64) -> Result<(), DemoError> {
+    fn reach(&mut self, nodes: &[u32], index: u64) -> Result<(), DemoError> {
         for node in nodes {
             self.nodes[*node as usize].reached = None;
             self.processes.send(*node, &Command::Reach { index });
@@ -261,7 +312,7 @@ impl<'a> Conductor<'a> {
     }
 
     /// Handles events until the condition holds.
-    pub(super) fn pump(
+    fn pump(
         &mut self,
         what: &'static str,
         until: impl FnMut(&mut Self) -> bool,
@@ -278,7 +329,7 @@ impl<'a> Conductor<'a> {
 
     /// Like [`Self::pump`], but returns `false` if the condition does not hold by `limit`, which is
     /// measured from the start of the demo.
-    pub(super) fn pump_within(
+    fn pump_within(
         &mut self,
         limit: Duration,
         mut until: impl FnMut(&mut Self) -> bool,
@@ -404,7 +455,7 @@ fn random_secret() -> io::Result<String> {
 }
 
 /// An exit status in words.
-pub(super) fn describe_status(status: Option<ExitStatus>) -> String {
+fn describe_status(status: Option<ExitStatus>) -> String {
     status.map_or_else(|| "still running".to_owned(), |status| status.to_string())
 }
 
@@ -428,6 +479,252 @@ pub(super) fn free_addresses(count: u32) -> io::Result<Vec<SocketAddr>> {
         return Err(io::Error::new(io::ErrorKind::AddrInUse, "no free ports on loopback"));
     }
     held.iter().map(TcpListener::local_addr).collect()
+}
+
+/// Killing the leader in mid-load, and bringing its node back.
+impl Conductor<'_> {
+    /// Why no node is killed, if none is.
+    pub(crate) fn failover_skipped(&self) -> Option<&'static str> {
+        match self.options.nodes {
+            1 => Some("a single node has nobody to fail over to"),
+            n if n < FEWEST_NODES => Some("of two nodes none can be lost: one is no quorum"),
+            _ => None,
+        }
+    }
+
+    /// Kills the leader (or the node named by `--kill`) in mid-load, waits until all others commit
+    /// again, restarts the node and gives it the rest of its share.
+    pub(crate) fn failover(&mut self) -> Result<Failover, DemoError> {
+        let (leader, term) = self.await_leader()?;
+        let victim = self.options.kill.unwrap_or(leader);
+        let was_leader = victim == leader;
+        let rows = u64::from(self.airports.count());
+        let loaded_percent = 100.0 * self.model.rows_loaded() as f64 / rows as f64;
+        let survivors: Vec<u32> = (0..self.options.nodes).filter(|n| *n != victim).collect();
+        // The mark goes first: a gap measured from it is never too short.
+        self.mark(&survivors);
+        self.kill(victim)?;
+        let role = role(was_leader);
+        self.progress.note(&format!("killed node {victim}, {role} of term {term}"));
+        self.await_survivors(&survivors, was_leader.then_some(term))?;
+
+        let rejoin_start = Instant::now();
+        let view = &mut self.nodes[victim as usize];
+        (view.life, view.restarted) = (view.life + 1, true);
+        view.figures.restarted();
+        self.start_node(victim)?;
+        self.await_ready(victim)?;
+        self.reach(&[victim], self.model.newest_index())?;
+        let rejoin_ms = rejoin_start.elapsed().as_secs_f64() * 1e3;
+        self.progress.note(&format!("node {victim} is back after {rejoin_ms:.0} ms"));
+        self.load_the_rest(victim);
+        let killed_node = victim;
+        Ok(Failover { killed_node, was_leader, term, loaded_percent, gap_ms: None, rejoin_ms })
+    }
+
+    /// The longest time without an acknowledged commit around the kill, as this survivor saw it.
+    pub(crate) fn failover_gap_ms(&self, node: u32) -> Option<f64> {
+        let view = &self.nodes[node as usize];
+        let [killed, elected] = view.marks[..] else { return None };
+        view.figures.longest_gap_us(killed, elected).map(|gap| gap as f64 / 1e3)
+    }
+
+    /// Waits until enough is loaded and the nodes agree on a leader.
+    fn await_leader(&mut self) -> Result<(u32, u64), DemoError> {
+        let enough = (u64::from(self.airports.count()) * KILL_AT_PERCENT).div_ceil(100);
+        self.pump("the load and a leader", |this| {
+            this.model.rows_loaded() >= enough && this.leader().is_some()
+        })?;
+        Ok(self.leader().expect("the condition just waited for"))
+    }
+
+    /// The leader of the newest term that any node reports, and the term.
+    fn leader(&self) -> Option<(u32, u64)> {
+        let statuses = self.nodes.iter().filter_map(|node| node.status);
+        let (leader, term) = statuses.max_by_key(|(leader, term)| (*term, leader.is_some()))?;
+        Some((leader?, term))
+    }
+
+    fn mark(&mut self, nodes: &[u32]) {
+        for node in nodes {
+            self.processes.send(*node, &Command::Mark);
+        }
+    }
+
+    /// Kills the node and handles its remaining reports.
+    fn kill(&mut self, node: u32) -> Result<(), DemoError> {
+        self.nodes[node as usize].may_end = true;
+        self.nodes[node as usize].done = false;
+        self.processes.kill(node)?;
+        self.pump("a killed node to be gone", |this| this.nodes[node as usize].closed)
+    }
+
+    /// Waits for a new leader, if the leader of term `led` was killed, and then for a commit on
+    /// each survivor. A commit acknowledged right after the kill may still be the old leader's
+    /// work.
+    fn await_survivors(&mut self, survivors: &[u32], led: Option<u64>) -> Result<(), DemoError> {
+        let killed_at = Instant::now();
+        let limit = self.elapsed() + COMMIT_AGAIN_WITHIN;
+        let elected = |this: &mut Self| {
+            led.is_none_or(|led| this.leader().is_some_and(|(_, term)| term > led))
+        };
+        let mut again = self.pump_within(limit, elected)?;
+        self.mark(survivors);
+        again = again
+            && self.pump_within(limit, |this| {
+                survivors.iter().all(|node| {
+                    let NodeView { marks, figures, .. } = &this.nodes[*node as usize];
+                    marks.get(1).is_some_and(|mark| figures.acknowledged_after(*mark))
+                })
+            })?;
+        let detail = if again {
+            format!("after {:.0} ms", killed_at.elapsed().as_secs_f64() * 1e3)
+        } else {
+            format!("not all of them within {} s", COMMIT_AGAIN_WITHIN.as_secs())
+        };
+        let name = "all survivors commit again";
+        self.checks.push(Check { name, ok: again, detail });
+        Ok(())
+    }
+
+    fn load_the_rest(&mut self, node: u32) {
+        let share = self.airports.share(node, self.options.nodes);
+        let absent = |row: &u32| self.model.row(*row).is_some_and(|states| states.contains(&None));
+        let (uncertain, rows): (Vec<u32>, Vec<u32>) = share
+            .filter(absent)
+            .partition(|row| self.model.row(*row).is_some_and(|states| states.len() > 1));
+        let pace_ms = (self.load_time() / 3).as_millis() as u64;
+        self.work(node, &Command::Load { rows, uncertain, pace_ms });
+    }
+}
+
+/// The final check and the orderly stop. The check compares the records of every node with the
+/// acknowledged writes and with the other nodes.
+impl Conductor<'_> {
+    /// Waits until all nodes are at the same log index.
+    pub(crate) fn settle(&mut self) -> Result<(), DemoError> {
+        self.progress.phase("check", u64::from(self.options.nodes));
+        let all: Vec<u32> = (0..self.options.nodes).collect();
+        let mut target = self.model.newest_index();
+        for _ in 0..SETTLE_ATTEMPTS {
+            self.reach(&all, target)?;
+            let indexes: BTreeSet<u64> = self.reached().map(|(index, _)| index).collect();
+            if indexes.len() == 1 {
+                break;
+            }
+            // A transaction in doubt was committed meanwhile, and some nodes lacked it.
+            target = indexes.into_iter().next_back().unwrap_or(target);
+        }
+        Ok(())
+    }
+
+    /// Compares every node with the model and with the others. The verdicts are by node.
+    pub(crate) fn check(&mut self) -> Result<Vec<Verdict>, DemoError> {
+        let mut verdicts = Vec::new();
+        for node in 0..self.options.nodes {
+            self.processes.send(node, &Command::Dump);
+            self.pump("the records of a node", |this| this.nodes[node as usize].dump.is_some())?;
+            let mut verifier = Verifier::new(&self.model, &self.airports);
+            let records = std::mem::take(&mut self.nodes[node as usize].records);
+            records.into_iter().for_each(|record| verifier.record(record));
+            verdicts.push(verifier.finish());
+            self.progress.at(u64::from(node) + 1, || format!("node {node} compared"));
+        }
+        self.check_against_model(&verdicts);
+        self.check_indexes();
+        self.check_agreement(&verdicts);
+        Ok(verdicts)
+    }
+
+    /// Stops all nodes in order and checks how they ended.
+    pub(crate) fn stop(&mut self) -> Result<(), DemoError> {
+        for node in 0..self.options.nodes {
+            self.nodes[node as usize].may_end = true;
+            self.processes.send(node, &Command::Stop);
+        }
+        let limit = self.elapsed() + STOP_WITHIN;
+        self.pump_within(limit, |this| this.nodes.iter().all(|node| node.closed))?;
+        let mut wrong = Vec::new();
+        for node in 0..self.options.nodes {
+            let status = self.processes.wait(node, Duration::from_secs(2))?;
+            let orderly = self.nodes[node as usize].stopped;
+            if !orderly || !status.is_some_and(|status| status.success()) {
+                let said = if orderly { "" } else { " without having stopped" };
+                wrong.push(format!("node {node}: {}{said}", describe_status(status)));
+            }
+        }
+        self.hold("all nodes stop in order and exit with status 0", wrong);
+        Ok(())
+    }
+
+    fn check_against_model(&mut self, verdicts: &[Verdict]) {
+        let wrong = |part: fn(&Verdict) -> &super::verify::Differences| -> Vec<String> {
+            (0..)
+                .zip(verdicts)
+                .filter(|(_, verdict)| !part(verdict).is_empty())
+                .map(|(node, verdict): (u32, _)| {
+                    format!("node {node}: {}", part(verdict).describe())
+                })
+                .collect()
+        };
+        let (writes, counters) = (wrong(|v| &v.writes), wrong(|v| &v.counters));
+        let accounts = wrong(|v| &v.accounts);
+        let mut reports = self.model.violations().to_vec();
+        if self.model.open_count() > 0 {
+            reports.push(format!("{} operations never ended", self.model.open_count()));
+        }
+        self.hold("each acknowledged write is on every node, and no other", writes);
+        self.hold("counters are the sum of their increments", counters);
+        self.hold("accounts are what transfers made of them, their total is unchanged", accounts);
+        self.hold("each acknowledged index was given once, each operation ended once", reports);
+    }
+
+    fn check_indexes(&mut self) {
+        let (mut wrong, mut engine, mut walked) = (Vec::new(), Vec::new(), 0);
+        for (node, view) in (0_u32..).zip(&self.nodes) {
+            let Some((indexes, engine_check)) = &view.dump else { continue };
+            walked += indexes.len();
+            for walk in indexes {
+                let at = format!("node {node}, {}.{}", walk.class, walk.index);
+                if walk.entries != walk.records {
+                    let (entries, records) = (walk.entries, walk.records);
+                    wrong.push(format!("{at}: {entries} entries for {records} records"));
+                }
+                wrong.extend(walk.problem.iter().map(|problem| format!("{at}: {problem}")));
+            }
+            engine.extend(engine_check.iter().map(|found| format!("node {node}: {found}")));
+        }
+        if walked == 0 {
+            wrong.push("no index was walked".to_owned());
+        }
+        self.hold("every index leads to exactly the records, in order", wrong);
+        self.hold("the engine's check of itself finds nothing", engine);
+    }
+
+    fn check_agreement(&mut self, verdicts: &[Verdict]) {
+        let counts: BTreeSet<&BTreeMap<String, u64>> =
+            verdicts.iter().map(|v| &v.records).collect();
+        let contents: BTreeSet<u64> = verdicts.iter().map(|v| v.content_hash).collect();
+        let hashes: BTreeSet<(u64, &str)> = self.reached().collect();
+        let differ = |differ: bool, what: String| if differ { vec![what] } else { Vec::new() };
+        let counts = differ(counts.len() != 1, format!("they are {counts:?}"));
+        let contents = differ(contents.len() != 1, "the records differ".to_owned());
+        let hashes = differ(hashes.len() != 1, format!("they are {hashes:?}"));
+        self.hold("record counts are equal on all nodes", counts);
+        self.hold("records are equal on all nodes", contents);
+        self.hold("index and state hash are equal on all nodes", hashes);
+    }
+
+    fn reached(&self) -> impl Iterator<Item = (u64, &str)> {
+        self.nodes
+            .iter()
+            .filter_map(|node| node.reached.as_ref().map(|(index, hash)| (*index, hash.as_str())))
+    }
+
+    /// Records a check, which holds if `wrong` is empty.
+    fn hold(&mut self, name: &'static str, wrong: Vec<String>) {
+        self.checks.push(Check { name, ok: wrong.is_empty(), detail: wrong.join("; ") });
+    }
 }
 
 #[cfg(test)]

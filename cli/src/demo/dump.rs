@@ -7,8 +7,8 @@ use quorate::schema::{ClassDef, IndexDef, IndexKind};
 use quorate::{Access, Database, Error, Handle, Isolation, Transaction, Value};
 
 use super::data::Airport;
-use super::node::{Fatal, Reporter};
 use super::protocol::{IndexWalk, Operation, Record, Report};
+use super::reporter::{Fatal, Reporter};
 
 /// The visible log index and its state hash, in hexadecimal.
 pub(super) fn state(database: &Database) -> Result<(u64, String), Fatal> {

@@ -15,14 +15,13 @@
 mod conductor;
 mod data;
 mod dump;
-mod failover;
 mod figures;
-mod judge;
 mod model;
 mod node;
 mod processes;
 mod progress;
 mod protocol;
+mod reporter;
 mod stay;
 mod summary;
 mod verify;
@@ -36,10 +35,10 @@ use std::sync::atomic::AtomicBool;
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::arguments::DemoOptions;
 use crate::output;
 use crate::{FAILURE, SUCCESS};
 
+pub(crate) use conductor::DemoOptions;
 use conductor::{Conductor, DemoError};
 use progress::Progress;
 use summary::{NodeSummary, Summary};

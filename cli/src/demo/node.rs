@@ -10,10 +10,10 @@
 //! standard input closes (the demo is gone), the process ends at once, even if the driver is
 //! blocked.
 
-use std::io::{self, BufRead as _, BufWriter, Write as _};
+use std::io::{self, BufRead as _};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,7 @@ use tracing_subscriber::EnvFilter;
 use super::data::{self, Airports};
 use super::dump;
 use super::protocol::{Command, Report};
+use super::reporter::{Fatal, Reporter};
 use super::work::{WORKERS, Worker};
 use crate::{FAILURE, SUCCESS};
 
@@ -53,18 +54,6 @@ enum Wake {
     /// Standard input closed, or holds a line that is not a command.
     Orphaned,
     Ended(u8),
-}
-
-/// Writes reports from any thread, and holds the clock for their timestamps.
-pub(super) struct Reporter {
-    out: Mutex<BufWriter<io::Stdout>>,
-    started: Instant,
-}
-
-/// An error that the node cannot handle; the node ends.
-pub(super) struct Fatal {
-    pub(super) reason: String,
-    pub(super) address_in_use: bool,
 }
 
 /// Runs the commands one after another.
@@ -114,45 +103,6 @@ pub(crate) fn run() -> u8 {
             Ok(Wake::Ended(code)) => return code,
             Ok(Wake::Orphaned) | Err(_) => return ORPHANED,
         }
-    }
-}
-
-impl Reporter {
-    fn new() -> Self {
-        Self { out: Mutex::new(BufWriter::new(io::stdout())), started: Instant::now() }
-    }
-
-    /// Sends a report now.
-    pub(super) fn say(&self, report: &Report) {
-        self.write(report, true);
-    }
-
-    /// Sends a report together with the next one.
-    pub(super) fn say_later(&self, report: &Report) {
-        self.write(report, false);
-    }
-
-    /// Microseconds since the process started.
-    pub(super) fn now_us(&self) -> u64 {
-        self.started.elapsed().as_micros() as u64
-    }
-
-    fn write(&self, report: &Report, flush: bool) {
-        let mut line = serde_json::to_string(report).expect("a report is plain data");
-        line.push('\n');
-        let mut out = self.out.lock().unwrap_or_else(PoisonError::into_inner);
-        // If the demo is gone, closed standard input ends this process.
-        let _ = out.write_all(line.as_bytes());
-        if flush {
-            let _ = out.flush();
-        }
-    }
-}
-
-impl Fatal {
-    /// Creates the error from any printable reason.
-    pub(super) fn new(reason: impl std::fmt::Display) -> Self {
-        Self { reason: reason.to_string(), address_in_use: false }
     }
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use comfy_table::{CellAlignment, Table, presets};
 use serde::{Serialize, Serializer};
 
-use super::failover::role;
 use crate::output::shown_json;
 
 /// The results of one run of the demo.
@@ -225,6 +224,11 @@ fn rounded_if_any<S: Serializer>(number: &Option<f64>, serializer: S) -> Result<
         Some(number) => rounded(number, serializer),
         None => serializer.serialize_none(),
     }
+}
+
+/// The role of the killed node, in words.
+pub(super) fn role(was_leader: bool) -> &'static str {
+    if was_leader { "the leader" } else { "a follower" }
 }
 
 #[cfg(test)]

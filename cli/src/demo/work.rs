@@ -13,8 +13,8 @@ use quorate::{
 };
 
 use super::data::{ACCOUNTS, Airport, Airports, COUNTERS, OPENING_BALANCE};
-use super::node::{Fatal, Reporter};
 use super::protocol::{Operation, Report};
+use super::reporter::{Fatal, Reporter};
 
 /// How many workers a node has, each with a connection and a thread.
 pub(super) const WORKERS: usize = 4;

@@ -4,10 +4,62 @@ use quorate::{AdminAnswer, AdminRequest, NodeId};
 use serde::Serialize;
 
 use super::status::{members, table};
-use super::{Failure, ask_change, ask_status, connect, to_json};
-use crate::SUCCESS;
-use crate::arguments::{MemberAction, MemberOptions};
-use crate::output;
+use super::{Failure, Reach, ask_change, ask_status, connect, to_json};
+use crate::{SUCCESS, output};
+
+/// Options of `quorate member`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct MemberOptions {
+    /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path
+    #[arg(long, value_name = "ADDR", env = "QUORATE_NODE", global = true)]
+    pub(crate) node: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) reach: Reach,
+
+    /// The subcommand.
+    #[command(subcommand)]
+    pub(crate) action: MemberAction,
+}
+
+/// The subcommands of `quorate member`.
+#[derive(clap::Subcommand, Clone, Debug)]
+pub(crate) enum MemberAction {
+    /// List the nodes
+    List,
+    /// Add a node; it is started afterwards, under the id that is printed
+    Add {
+        /// Where it will listen: host:port, [ipv6]:port or unix:/path
+        addr: String,
+        /// Its quorum rank, which it gets when it has caught up; 0 for none
+        #[arg(long, value_name = "RANK", env = "QUORATE_RANK", default_value_t = 1)]
+        rank: u32,
+    },
+    /// Remove a node; it ends, and its id is not used again
+    Remove {
+        /// Its id
+        id: u32,
+    },
+    /// Give a node another quorum rank
+    Rank {
+        /// Its id
+        id: u32,
+        /// The new rank; 0 leaves it without a vote
+        new_rank: u32,
+    },
+    /// Tell the cluster that a node listens somewhere else, now or from its next start
+    Address {
+        /// Its id
+        id: u32,
+        /// Its new address
+        addr: String,
+    },
+    /// Make a node the leader
+    Transfer {
+        /// Its id
+        id: u32,
+    },
+}
 
 /// The JSON object of a change; described in `cli/README.md`.
 #[derive(Debug, Serialize)]

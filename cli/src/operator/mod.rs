@@ -7,23 +7,22 @@ mod member;
 mod recover;
 mod status;
 
-use std::env;
 use std::ffi::OsString;
-use std::fs;
 use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, fs};
 
+use clap::builder::BoolishValueParser;
 use quorate::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, ClusterStatus,
     Credentials, TlsParams,
 };
 use serde::Serialize;
 
-use crate::arguments::Reach;
 use crate::output::{self, to_json};
-
-pub(crate) use member::member;
-pub(crate) use recover::recover;
+pub(crate) use member::{MemberOptions, member};
+pub(crate) use recover::{RecoverOptions, recover};
 pub(crate) use status::{StatusOptions, status};
 
 /// How long an attempt to connect may take: a node that runs accepts at once.
@@ -37,6 +36,44 @@ const UNKNOWN: u8 = 3;
 
 /// The node cannot commit now.
 const NOT_READY: u8 = 4;
+
+/// How a node is reached, and how its answer is shown.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct Reach {
+    /// Print one JSON object; --help describes its fields
+    #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new(), global = true)]
+    pub(crate) json: bool,
+
+    /// How long to wait for the answer, in seconds, 1 to 86400
+    #[arg(long, value_name = "SECONDS", env = "QUORATE_TIMEOUT", default_value_t = 40)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400), global = true)]
+    pub(crate) timeout: u64,
+
+    /// For a cluster that speaks TLS: its CA, a file in PEM
+    #[arg(long, value_name = "FILE", env = "QUORATE_CA", global = true)]
+    pub(crate) ca: Option<PathBuf>,
+
+    /// The operator's certificate, made by `quorate cert operator`
+    #[arg(long, value_name = "FILE", env = "QUORATE_CERT", global = true)]
+    pub(crate) cert: Option<PathBuf>,
+
+    /// The key of that certificate; the variable may hold the key itself
+    #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true, global = true)]
+    pub(crate) key: Option<PathBuf>,
+
+    /// For a cluster that has a secret: a file with it. The variable QUORATE_SECRET may hold the
+    /// secret itself
+    #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE", global = true)]
+    pub(crate) secret_file: Option<PathBuf>,
+}
+
+impl Reach {
+    /// Whether all three TLS options are given, or none.
+    pub(crate) fn is_complete(&self) -> bool {
+        let given = [&self.ca, &self.cert, &self.key].map(Option::is_some);
+        given == [true; 3] || given == [false; 3]
+    }
+}
 
 /// Why a command failed.
 #[derive(Debug, Serialize)]

@@ -3,19 +3,33 @@
 use std::io::{self, BufRead as _};
 use std::thread;
 
+use clap::builder::BoolishValueParser;
 use quorate::{AdminAnswer, AdminRequest, ClusterStatus, Recovery};
 use serde::Serialize;
 
-use super::{Failure, ask_change, ask_status, connect, to_json};
-use crate::SUCCESS;
-use crate::arguments::{Reach, RecoverOptions};
-use crate::output;
+use super::{Failure, Reach, ask_change, ask_status, connect, to_json};
+use crate::{SUCCESS, output};
 
 /// The word that the user must type, too long to be typed by accident.
 const CONFIRMATION: &str = "recover";
 
 /// How long a node that is thought to be lost has for each step of showing that it is not.
 const ASK_SECONDS: u64 = 2;
+
+/// Options of `quorate recover`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct RecoverOptions {
+    /// Where the survivor listens: host:port, [ipv6]:port or unix:/path
+    #[arg(long, visible_alias = "node", value_name = "ADDR", env = "QUORATE_FROM")]
+    pub(crate) from: String,
+
+    /// Do not ask for confirmation
+    #[arg(long, env = "QUORATE_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+
+    #[command(flatten)]
+    pub(crate) reach: Reach,
+}
 
 /// The JSON object of a recovery; described in `cli/README.md`.
 #[derive(Debug, Serialize)]

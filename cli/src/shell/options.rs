@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::arguments::Reach;
+use crate::operator::Reach;
 use crate::transfer::options::{ExportOptions, ImportOptions};
 
 /// The ways to print rows.

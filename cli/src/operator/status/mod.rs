@@ -15,8 +15,7 @@ use quorate::{AdminClient, ClusterStatus, Role};
 use self::json::Shown;
 pub(super) use self::json::members;
 pub(super) use self::table::listed as table;
-use super::{Failure, NOT_READY, ask_status, connect, to_json};
-use crate::arguments::Reach;
+use super::{Failure, NOT_READY, Reach, ask_status, connect, to_json};
 use crate::{SUCCESS, output};
 
 /// With `--check`: the node can commit, and some node has a problem.
