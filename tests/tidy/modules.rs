@@ -1,4 +1,4 @@
-//! Which top-level module of `cluster/` may import which: only those of a lower layer.
+//! Which top-level module of a crate may import which: only those of a lower layer.
 //!
 //! Modules of one layer do not import each other, so no circle can form. An import is a path that
 //! begins with `crate`, or with enough `super`s to reach the crate's root. A name that `lib.rs`
@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 use crate::Finding;
 use crate::source::Source;
 
-const FOLDER: &str = "cluster/src/";
+/// The layers of a crate, the lowest first.
+type Layers = &'static [&'static [&'static str]];
 
-/// The layers, the lowest first.
-const LAYERS: &[&[&str]] = &[
+const CRATES: [(&str, Layers); 2] = [("cluster/src/", CLUSTER), ("cli/src/", CLI)];
+
+const CLUSTER: Layers = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
     &["address", "event", "fresh", "health"],
@@ -34,20 +36,39 @@ const LAYERS: &[&[&str]] = &[
     &["database"],
 ];
 
+const CLI: Layers = &[
+    // What the subcommands share.
+    &["help", "interrupt", "names", "output"],
+    &["report", "terminal"],
+    &["failure"],
+    &["whole_file"],
+    // The subcommands, each with its options.
+    &["cert", "demo", "doctor", "lock", "operator", "schema", "zookeeper"],
+    &["source"],
+    &["backup", "transfer"],
+    &["shell"],
+    // The grammar of all subcommands, and the program.
+    &["arguments", "main"],
+];
+
 /// A word or a sign of the code, with its line.
 type Token<'a> = (&'a str, usize);
 
 pub(crate) fn check(sources: &[Source]) -> Vec<Finding> {
-    let root = sources.iter().find(|source| source.path == format!("{FOLDER}lib.rs"));
-    let exported = root.map(re_exports).unwrap_or_default();
+    CRATES.iter().flat_map(|(folder, layers)| check_crate(sources, folder, layers)).collect()
+}
+
+fn check_crate(sources: &[Source], folder: &str, layers: Layers) -> Vec<Finding> {
+    let root = sources.iter().find(|source| source.path == format!("{folder}lib.rs"));
+    let exported = root.map(|root| re_exports(root, layers)).unwrap_or_default();
     let mut findings = Vec::new();
     for source in sources {
-        let Some(path) = source.path.strip_prefix(FOLDER).filter(|path| *path != "lib.rs") else {
+        let Some(path) = source.path.strip_prefix(folder).filter(|path| *path != "lib.rs") else {
             continue;
         };
         let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
         let module = path.split('/').next().unwrap_or(path);
-        let Some(own) = layer_of(module) else {
+        let Some(own) = layer_of(layers, module) else {
             let message = format!("the module {module} has no layer: add it to {}", file!());
             findings.push(Finding::new(&source.path, 0, message));
             continue;
@@ -56,7 +77,7 @@ pub(crate) fn check(sources: &[Source]) -> Vec<Finding> {
             let other = exported.get(name).copied().unwrap_or(name);
             let message = if name == "*" {
                 "a glob of the crate's root hides the imports: name them".to_owned()
-            } else if other != module && layer_of(other).is_some_and(|layer| layer >= own) {
+            } else if other != module && layer_of(layers, other).is_some_and(|layer| layer >= own) {
                 format!("{module} imports {other}, which is not of a lower layer: move the item")
             } else {
                 continue;
@@ -67,8 +88,8 @@ pub(crate) fn check(sources: &[Source]) -> Vec<Finding> {
     findings
 }
 
-fn layer_of(module: &str) -> Option<usize> {
-    LAYERS.iter().position(|layer| layer.contains(&module))
+fn layer_of(layers: Layers, module: &str) -> Option<usize> {
+    layers.iter().position(|layer| layer.contains(&module))
 }
 
 /// The tokens outside of tests. `::` is one token, and every other sign is a token of its own.
@@ -87,13 +108,15 @@ fn tokens(source: &Source) -> Vec<Token<'_>> {
 }
 
 /// For each name that `lib.rs` imports, the module that it comes from.
-fn re_exports(root: &Source) -> BTreeMap<&str, &str> {
+fn re_exports(root: &Source, layers: Layers) -> BTreeMap<&str, &str> {
     let words: Vec<&str> = tokens(root).into_iter().map(|(word, _)| word).collect();
     let mut exported = BTreeMap::new();
     for item in words.split_inclusive(|word| *word == ";") {
         let Some(at) = item.iter().position(|word| *word == "use") else { continue };
         let path = &item[at + 1..];
-        let Some(module) = path.iter().find(|word| layer_of(word).is_some()) else { continue };
+        let Some(module) = path.iter().find(|word| layer_of(layers, word).is_some()) else {
+            continue;
+        };
         let names = path.windows(2).filter(|pair| matches!(pair[1], "," | "}" | ";"));
         exported.extend(names.map(|pair| (pair[0], *module)));
     }
@@ -143,7 +166,7 @@ mod tests {
     fn lines(path: &str, text: &str) -> Vec<usize> {
         let root = "mod database;\npub use database::{Database, Options as Settings};\n\
                     pub use epoch::Epoch;\npub use quorate_consensus::NodeId;\n";
-        let source = |path: &str, text| Source::new(&format!("{FOLDER}{path}"), text, false);
+        let source = |path: &str, text| Source::new(&format!("cluster/src/{path}"), text, false);
         check(&[source("lib.rs", root), source(path, text)]).iter().map(|it| it.line).collect()
     }
 
@@ -170,6 +193,14 @@ mod tests {
                     pub(crate) use super::super::wire;\n\
                     #[cfg(test)]\nmod tests {\n    use crate::Database;\n}\n";
         assert_eq!(lines("replica/member/log.rs", text), [0; 0]);
+    }
+
+    #[test]
+    fn each_crate_has_its_own_layers() {
+        let count = |path, text| check(&[Source::new(path, text, false)]).len();
+        assert_eq!(count("cli/src/cert.rs", "use crate::arguments::Arguments;"), 1);
+        assert_eq!(count("cli/src/arguments.rs", "use crate::cert::CertOptions;"), 0);
+        assert_eq!(count("cli/src/wire.rs", "fn f() {}"), 1);
     }
 
     #[test]
