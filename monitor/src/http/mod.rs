@@ -5,7 +5,7 @@
 //! once, or leaves a *question* of the type `Q`, which waits until the owner has the facts for
 //! [`Server::answer`].
 //!
-//! Invariant: at most [`CONNECTIONS_MAX`] connections are open, none beyond the site's time limit.
+//! Invariant: at most `CONNECTIONS_MAX` connections are open, none beyond the site's time limit.
 
 mod exchange;
 mod reply;
