@@ -9,8 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::failure::Failure;
-use super::stop::Stop;
-use quorate_coordination::ensemble::POLL;
+use super::stop::{POLL, Stop};
 
 const GUESTS_MAX: usize = 64;
 const WORD_LIMIT: Duration = Duration::from_secs(2);

@@ -29,9 +29,8 @@ use self::dialect::Source;
 use self::failure::Failure;
 use self::properties::Properties;
 use self::settings::Settings;
-use self::stop::Stop;
+use self::stop::{POLL, Stop};
 use crate::{FAILURE, SUCCESS, output};
-use quorate_coordination::ensemble::POLL;
 
 pub(crate) const HELP: &str = "\
 Examples:

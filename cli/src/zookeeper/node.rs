@@ -10,7 +10,7 @@ use quorate::{
     printable,
 };
 use quorate_coordination::ensemble::{
-    Discovery, EnsembleError, EnsembleOptions, Identity, POLL, Reconciler,
+    Discovery, EnsembleError, EnsembleOptions, Identity, Reconciler,
 };
 use quorate_coordination::{Coordination, Server, ServerOptions};
 use tracing::{info, warn};
@@ -19,7 +19,7 @@ use super::failure::Failure;
 use super::lobby::Lobby;
 use super::ports::Ports;
 use super::settings::Settings;
-use super::stop::Stop;
+use super::stop::{POLL, Stop};
 use super::{folder, migrate};
 
 /// How often a server without a stored identity checks its guess while it waits.
@@ -111,7 +111,9 @@ fn run_member(settings: &Settings, ensemble: &EnsembleOptions, stop: &Stop) -> R
     let monitor = settings.status_port.as_ref().and_then(|port| port.serve(&database));
     let tree = Coordination::attach(&database, settings.tree.clone())?;
     let cluster = database.cluster().ok_or(ClusterError::Alone)?;
-    let reconciler = Arc::new(Reconciler { tree, cluster, options: ensemble.clone() });
+    let told = stop.clone();
+    let pause = Box::new(move || told.pause().is_ok());
+    let reconciler = Arc::new(Reconciler { tree, cluster, options: ensemble.clone(), pause });
     let member = Member { settings, reconciler, ports, saved, complaint: String::new() };
     let served = member.run(&identity, lobby, &listener, stop);
     // Without `detach` the node keeps its rank, as a stopped ZooKeeper stays a member.

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
-
-use quorate_coordination::ensemble::POLL;
+use std::time::Duration;
 
 use super::failure::Failure;
+
+/// How often waiting threads look for a change.
+pub(super) const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stop(pub(super) Arc<AtomicBool>);

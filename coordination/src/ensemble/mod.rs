@@ -5,7 +5,7 @@
 //! [`DynamicConfig`] lists the servers and the node of each. `reconfig` changes that list, and the
 //! leader's [`Reconciler`] moves the cluster's votes and addresses towards it.
 //!
-//! This module reads no file and handles no signal: the command does.
+//! This module reads no file, handles no signal and never sleeps: the command does.
 
 mod config;
 mod error;
@@ -17,8 +17,6 @@ mod servers;
 mod tests;
 mod values;
 
-use std::time::Duration;
-
 use quorate::{ClusterParams, Credentials};
 
 pub use self::config::{DynamicConfig, dictionary};
@@ -27,9 +25,6 @@ pub use self::identity::{Discovery, Identity};
 pub use self::reconciler::Reconciler;
 pub use self::servers::{Endpoint, ServerId, ServerList, ServerSpec, WILDCARD};
 pub use self::values::{PREFIX, items, number, wrong_value};
-
-/// How often waiting threads look for a change.
-pub const POLL: Duration = Duration::from_millis(50);
 
 /// The settings of a server that has, or may get, other servers beside it.
 #[derive(Clone, Debug)]

@@ -1,6 +1,8 @@
 //! Keeps the cluster in line with the [`DynamicConfig`]. Every step can be repeated, so a new
 //! leader finishes a change that a crash has interrupted.
 
+use std::fmt;
+
 use quorate::{AdminError, Cluster, ClusterStatus, Freshness};
 use tracing::info;
 
@@ -10,11 +12,12 @@ use super::error::EnsembleError;
 use super::identity::Identity;
 use crate::coordination::Coordination;
 
-#[derive(Debug)]
 pub struct Reconciler {
     pub tree: Coordination,
     pub cluster: Cluster,
     pub options: EnsembleOptions,
+    /// Sleeps for a moment while `reconfig` waits. False if the server is ending.
+    pub pause: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl Reconciler {
@@ -133,5 +136,11 @@ impl Reconciler {
             }
         }
         Ok(true)
+    }
+}
+
+impl fmt::Debug for Reconciler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reconciler").field("options", &self.options).finish_non_exhaustive()
     }
 }

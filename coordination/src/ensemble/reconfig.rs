@@ -1,13 +1,11 @@
 //! The operation `reconfig`: it checks and stores the new list, and waits until the votes follow.
 
 use std::collections::BTreeMap;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::printable;
 use tracing::warn;
 
-use super::POLL;
 use super::config::DynamicConfig;
 use super::error::{EnsembleError, refuse};
 use super::reconciler::Reconciler;
@@ -48,7 +46,7 @@ impl Membership for Reconciler {
                 let busy = could_run.then_some(ErrorCode::ReconfigInProgress);
                 return Err(busy.unwrap_or(ErrorCode::NewConfigNoQuorum));
             }
-            thread::sleep(POLL);
+            (self.pause)().then_some(()).ok_or(ErrorCode::ConnectionLoss)?;
         }
     }
 }
@@ -68,7 +66,7 @@ impl Reconciler {
             if began.elapsed() > VOTES_LIMIT {
                 return Err(ErrorCode::OperationTimeout);
             }
-            thread::sleep(POLL);
+            (self.pause)().then_some(()).ok_or(ErrorCode::ConnectionLoss)?;
         }
         Ok(())
     }

@@ -78,7 +78,7 @@ fn an_identity_is_stored_with_the_released_keys() {
 /// Fails the test after a minute.
 fn pause(began: Instant) -> Result<(), EnsembleError> {
     assert!(began.elapsed() < Duration::from_secs(60), "the ensemble makes no progress");
-    thread::sleep(POLL);
+    thread::sleep(Duration::from_millis(20));
     Ok(())
 }
 
@@ -89,7 +89,8 @@ fn start(options: EnsembleOptions) -> (Reconciler, ListenerHandle) {
     let database = Database::open("zookeeper", dictionary(), cluster).unwrap();
     let listener = database.spawn_listener().unwrap();
     let tree = Coordination::attach(&database, TreeOptions::default()).unwrap();
-    let reconciler = Reconciler { tree, cluster: database.cluster().unwrap(), options };
+    let (cluster, wait) = (database.cluster().unwrap(), Box::new(|| pause(Instant::now()).is_ok()));
+    let reconciler = Reconciler { tree, cluster, options, pause: wait };
     while !reconciler.register(&identity).unwrap_or(false) {
         pause(began).unwrap();
     }
