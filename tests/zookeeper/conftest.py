@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from kit import pytest_runtest_logreport  # noqa: F401
 from servers import Ensemble, Kind
 
 

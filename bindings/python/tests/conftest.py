@@ -12,6 +12,7 @@ from time import tzset
 
 import pytest
 import quorate
+from kit import pytest_runtest_logreport  # noqa: F401
 from recipes_kit import Site, open_site
 from registry_rig import Rig
 

@@ -207,3 +207,11 @@ class Relay(ExitStack[None]):
                         time.sleep(0.01)  # the client must not hear of the server's close either
                     elif not self.is_cut:
                         (far if source is near else near).sendall(data)
+
+
+def pytest_runtest_logreport(report: Any) -> None:
+    """A hook of pytest that tells ``cargo xtask test`` of each skipped test, for its summary."""
+    path = os.environ.get("QUORATE_SKIPPED")
+    if path and report.skipped and not hasattr(report, "wasxfail"):
+        with open(path, "a", encoding="utf-8") as skipped:
+            print(f"{report.nodeid}: {report.longrepr[-1]}", file=skipped)
