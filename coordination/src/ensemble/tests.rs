@@ -1,6 +1,5 @@
 //! Tests of the lists of servers, and of an ensemble whose servers are threads.
 
-use std::net::TcpListener;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -99,9 +98,8 @@ fn start(options: EnsembleOptions) -> (Reconciler, ListenerHandle) {
 
 #[test]
 fn a_server_joins_without_a_vote_and_gets_one_from_reconfig() {
-    let free = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [five, nine] = free.map(|listener| listener.local_addr().unwrap());
-    let (five, nine) = (format!("server.5={five}:1"), format!("server.9={nine}:1"));
+    let free = quorate_kit::free_addresses(2);
+    let (five, nine) = (format!("server.5={}:1", free[0]), format!("server.9={}:1", free[1]));
     let (founder, _listener) = start(options(5, &five));
     let change = request([&nine, "", ""]);
     assert_eq!(founder.reconfigure(&change), Err(ErrorCode::NewConfigNoQuorum));
