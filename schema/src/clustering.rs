@@ -32,13 +32,15 @@ impl Dictionary {
     /// dictionaries that differ only in it are equal.
     ///
     /// ```
-    /// use quorate_schema::{ClassId, Dictionary};
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
+    /// use quorate::schema::ClassId;
     ///
     /// let text = "declare database d; class Tick { datetime at; clustered tree<at> by_time; };";
     /// let dictionary = Dictionary::parse(text)?;
     /// assert_eq!(dictionary.clustered_by(ClassId(0)).map(|index| &*index.name), Some("by_time"));
     /// assert_eq!(dictionary, Dictionary::parse(&text.replace("clustered", ""))?);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     #[inline]
     pub fn clustered_by(&self, class: ClassId) -> Option<&IndexDef> {

@@ -11,8 +11,8 @@
 //! * every reference by number (type of a field, field of an index) exists;
 //! * a replicated class refers to no local one.
 
+use crate::change::past::Past;
 use crate::clustering::Clustering;
-use crate::past::Past;
 use crate::{Layout, Value};
 
 /// The number of a class in its dictionary: its position in declaration order.

@@ -27,8 +27,8 @@ pub use self::short::{KeyForm, ShortKey};
 pub use self::values::{KeyPart, KeyValue, KeyValues};
 use crate::bytes::{Malformed, Reader};
 use crate::error::{Site, ValueError};
-use crate::layout::reference_patches;
-use crate::plain::{AUTOID_UNASSIGNED, DAY_NS, Plain, read_unsigned};
+use crate::record::layout::reference_patches;
+use crate::record::plain::{AUTOID_UNASSIGNED, DAY_NS, Plain, read_unsigned};
 use crate::{Dictionary, IndexDef, IndexPart, Patch, PatchWhat, RecordRef, Reference, Type, Value};
 
 const NULL: u8 = 0;

@@ -13,48 +13,32 @@
 //!
 //! Nothing here knows storage, transactions or nodes.
 
-mod arranged;
-mod branch;
 pub mod bytes;
-mod changed;
+mod change;
 mod clustering;
 mod convert;
 mod ddl;
 mod dictionary;
-mod diff;
-mod encode;
 mod error;
-mod evolution;
-mod indexes;
-mod item;
-mod joint;
-mod kept;
 mod key;
-mod layout;
-mod past;
-mod place;
-mod plain;
 mod record;
-mod reduced;
-mod slim;
 pub mod typed;
 mod value;
-mod words;
 
 pub use bytes::Malformed;
+pub use change::diff::{Effect, SchemaChange, SchemaDiff};
+pub use change::evolution::ClassEvolution;
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
 pub use dictionary::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
     IndexDef, IndexId, IndexKind, IndexPart, StructDef, StructId, Type,
 };
-pub use diff::{Effect, SchemaChange, SchemaDiff};
-pub use encode::EncodedRecord;
 pub use error::ValueError;
-pub use evolution::ClassEvolution;
 pub use key::{Key, KeyBuffer, KeyForm, KeyPart, KeyValue, KeyValues, ShortKey, prefix_end};
-pub use layout::{Layout, MAX_VARIABLE_BYTES, Patch, PatchWhat};
 pub use quorate_schema_derive::{Class, Enum, Struct, View};
-pub use record::RecordRef;
-pub use slim::Splice;
+pub use record::encode::EncodedRecord;
+pub use record::layout::{Layout, MAX_VARIABLE_BYTES, Patch, PatchWhat};
+pub use record::read::RecordRef;
+pub use record::slim::Splice;
 pub use typed::{Class, DictionaryBuilder, Ref, View};
 pub use value::{Reference, Value};

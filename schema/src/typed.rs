@@ -21,8 +21,8 @@ use std::marker::PhantomData;
 pub use self::builder::DictionaryBuilder;
 pub use self::generated::{literal, next_field, read_field, value_for};
 pub use self::view::{FieldView, View, place_of, read_at};
-pub use crate::arranged::{Arrange, StructField, struct_for_data, struct_from_data};
-pub use crate::place::FieldPlace;
+pub use crate::change::arranged::{Arrange, StructField, struct_for_data, struct_from_data};
+pub use crate::record::place::FieldPlace;
 use crate::{ClassDef, Dictionary, FieldId, RecordRef, Reference, Type, Value, ValueError};
 
 /// A Rust struct that is a class of the dictionary. Derive it.
@@ -63,24 +63,26 @@ use crate::{ClassDef, Dictionary, FieldId, RecordRef, Reference, Type, Value, Va
 /// # Example
 ///
 /// ```
-/// use quorate_schema::{Class, Dictionary, Enum, Ref, Struct};
+/// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+/// use quorate::{Class, Dictionary, Enum, Ref, Struct};
 ///
 /// #[derive(Enum)]
-/// #[class(crate = "quorate_schema")]
+/// # #[class(crate = "quorate_schema")]
 /// enum Surface {
 ///     Asphalt,
 ///     Grass,
 /// }
 ///
 /// #[derive(Struct)]
-/// #[class(crate = "quorate_schema")]
+/// # #[class(crate = "quorate_schema")]
 /// struct Position {
 ///     lat: f64,
 ///     lon: f64,
 /// }
 ///
 /// #[derive(Class)]
-/// #[class(crate = "quorate_schema", list)]
+/// #[class(list)]
+/// # #[class(crate = "quorate_schema")]
 /// #[class(index(unique, hash(icao)))]
 /// #[class(index(tree(position.lat, icao desc), name = "by_latitude"))]
 /// struct Airport {
@@ -118,8 +120,9 @@ use crate::{ClassDef, Dictionary, FieldId, RecordRef, Reference, Type, Value, Va
 /// A type that stands for none of the dictionary does not compile:
 ///
 /// ```compile_fail,E0277
-/// #[derive(quorate_schema::Class)]
-/// #[class(crate = "quorate_schema")]
+/// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+/// #[derive(quorate::Class)]
+/// # #[class(crate = "quorate_schema")]
 /// struct Airport {
 ///     elevation: usize,
 /// }

@@ -9,7 +9,7 @@ use super::error::Errors;
 use super::syntax::{Declarations, Name};
 use super::{MAX_DDL_BYTES, SchemaErrors, check, oids, parse, token};
 use crate::Dictionary;
-use crate::past::Scope;
+use crate::change::past::Scope;
 
 impl Dictionary {
     /// This dictionary plus the classes, structs and enums of `classes`: a schema text without
@@ -19,14 +19,15 @@ impl Dictionary {
     /// is there already, and equal, is passed over, so a text can be included twice.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let shop = Dictionary::parse("declare database shop; class Item { string name; list; };")?;
     /// let jobs = "class Job { unsigned<8> due; tree<due> by_due; };";
     /// let both = shop.including(jobs)?;
     /// assert_eq!(both.classes().len(), 2);
     /// assert_eq!(both.including(jobs)?, both);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     ///
     /// # Errors

@@ -5,7 +5,7 @@
 //! `oid;`, and `missing` has hints for words that eXtremeDB's language has and this lacks.
 //!
 //! `was` gives the name under which the data has a renamed declaration, and `drop` removes a
-//! declaration and its values from the data (see `crate::past`). Neither word is reserved: both
+//! declaration and its values from the data (see `crate::change::past`). Neither word is reserved: both
 //! stand where a name cannot.
 //!
 //! `token` makes tokens, `parse` declarations, `types`, `check` and `shape` the dictionary;
@@ -44,10 +44,11 @@ impl Dictionary {
     /// hundred errors).
     ///
     /// ```
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
     /// let text = "declare database air; class Airport { char<4> icao; hash<icao> by_icao; };";
-    /// let dictionary = quorate_schema::Dictionary::parse(text)?;
+    /// let dictionary = quorate::Dictionary::parse(text)?;
     /// assert_eq!(dictionary.classes()[0].name, "Airport");
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     ///
     /// `docs/schema.md` describes the schema language: types, indexes, defaults, the grammar. The

@@ -1,11 +1,11 @@
-//! Former names and dropped declarations: `was` and `drop`. The rules are in `crate::past`.
+//! Former names and dropped declarations: `was` and `drop`. The rules are in `crate::change::past`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::MAX_NAME_BYTES;
 use super::error::Errors;
 use super::syntax::{Declarations, Name};
-use crate::past::{Kind, Past, Place, Scope, later_name};
+use crate::change::past::{Kind, Past, Place, Scope, later_name};
 
 /// The most former names of one thing.
 const MAX_FORMER_NAMES: usize = 16;

@@ -4,9 +4,9 @@
 
 use std::fmt::Write as _;
 
+use crate::change::past::{Kind, Place, Scope};
+use crate::change::words::free_name;
 use crate::dictionary::{position_by, starts_with};
-use crate::past::{Kind, Place, Scope};
-use crate::words::free_name;
 use crate::{
     ClassDef, Dictionary, EventDef, EventKind, FieldDef, IndexDef, IndexKind, IndexPart,
     MAX_DDL_BYTES, Type, Value,

@@ -7,7 +7,7 @@ use super::error::{Errors, did_you_mean};
 use super::meant;
 use super::missing::{self, Place};
 use super::syntax::{ArgumentSyntax, Declarations, FieldSyntax, Literal, Name, TypeSyntax};
-use crate::plain::{DAY_NS, integer};
+use crate::record::plain::{DAY_NS, integer};
 use crate::{ClassId, EnumDef, EnumId, FieldDef, MAX_VARIABLE_BYTES, StructId, Type, Value};
 
 /// The most elements of an array.

@@ -8,9 +8,9 @@
 use std::ops::Deref;
 
 use super::{KeyBuffer, KeyPart, KeyValues};
-use crate::layout::{Layout, Place};
-use crate::place::Span;
-use crate::plain::{AUTOID_UNASSIGNED, read_unsigned};
+use crate::record::layout::{Layout, Place};
+use crate::record::place::Span;
+use crate::record::plain::{AUTOID_UNASSIGNED, read_unsigned};
 use crate::{Dictionary, IndexDef, IndexPart, Type, Value};
 
 const WORD_BYTES: usize = 8;

@@ -2,8 +2,8 @@
 //! arrays of other fields.
 
 use super::{Class, DictionaryBuilder, Field, FieldPlace, Item, NotNull, Ref, Shape, kind};
-use crate::arranged::items;
-use crate::place::Stored;
+use crate::change::arranged::items;
+use crate::record::place::Stored;
 use crate::{Dictionary, Reference, Type, Value};
 
 /// Reads a value of fixed size, if the field has exactly the type `$stored`.

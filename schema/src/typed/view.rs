@@ -23,8 +23,10 @@ use crate::{ClassDef, Dictionary, RecordRef, Type, Value, ValueError};
 /// class's fields; only `date`, `time` and `datetime` are needed for reading.
 ///
 /// ```
-/// #[derive(quorate_schema::View)]
-/// #[class(crate = "quorate_schema", name = "Airport")]
+/// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+/// #[derive(quorate::View)]
+/// #[class(name = "Airport")]
+/// # #[class(crate = "quorate_schema")]
 /// struct Names<'r> {
 ///     icao: &'r str,
 ///     iata: Option<&'r str>,
@@ -36,8 +38,9 @@ use crate::{ClassDef, Dictionary, RecordRef, Type, Value, ValueError};
 /// A view declares nothing, so it takes no index, default or former name:
 ///
 /// ```compile_fail
-/// #[derive(quorate_schema::View)]
-/// #[class(crate = "quorate_schema")]
+/// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+/// #[derive(quorate::View)]
+/// # #[class(crate = "quorate_schema")]
 /// struct Airport {
 ///     #[class(default = 3)]
 ///     runways: u32,

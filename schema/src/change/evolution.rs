@@ -6,7 +6,7 @@
 
 use std::mem::replace;
 
-use crate::layout::PatchWhat;
+use crate::record::layout::PatchWhat;
 use crate::{
     ClassDef, Dictionary, EnumId, FieldDef, IndexDef, IndexPart, RecordRef, StructId, Type, Value,
     ValueError,

@@ -11,11 +11,11 @@
 //! All dictionaries here are in the words of the data ([`Dictionary::in_words_of`]): declarations
 //! are the same if their names are, and indexes if they are of the same fields.
 
-use crate::changed::mark;
+use super::changed::mark;
+use super::diff::holds;
+use super::indexes::IndexPairs;
+use super::words::free_name;
 use crate::ddl::{MAX_EVENTS, event_text};
-use crate::diff::holds;
-use crate::indexes::IndexPairs;
-use crate::words::free_name;
 use crate::{
     ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, IndexDef, IndexKind, Type,
 };
@@ -25,7 +25,8 @@ impl Dictionary {
     /// classes, fields, indexes and lists here, and its values fit. Defaults may differ.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let parse = |members: &str| {
     ///     Dictionary::parse(&format!("declare database d; class A {{ signed<4> x; {members} }};"))
@@ -33,7 +34,7 @@ impl Dictionary {
     /// let (data, program) = (parse("date seen; unique tree<x> by_x;")?, parse("hash<x> by_x;")?);
     /// assert!(data.serves(&program));
     /// assert!(!program.serves(&data));
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn serves(&self, program: &Dictionary) -> bool {
         let enums = program.enums.iter().all(|wanted| {
@@ -81,13 +82,14 @@ impl Dictionary {
     /// classes and fields here.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let older = Dictionary::parse("declare database d; class A { string a; };")?;
     /// let data = Dictionary::parse("declare database d; class A { string a; date b = 1; };")?;
     /// assert_eq!(data.for_older(&older), Some(data.clone()));
     /// assert_eq!(older.for_older(&data), None);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn for_older(&self, program: &Dictionary) -> Option<Dictionary> {
         if self.diff(program).is_applicable() || !program.diff(self).is_applicable() {
@@ -106,7 +108,8 @@ impl Dictionary {
     /// to it, and which values are lost then.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let parse = |fields: &str| {
     ///     Dictionary::parse(&format!("declare database d; class A {{ {fields} }};"))
@@ -115,7 +118,7 @@ impl Dictionary {
     /// assert_eq!(data.for_program(&older), data);
     /// let newer = parse("string title was name; drop field day;")?;
     /// assert_eq!(data.for_program(&newer), newer);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn for_program(&self, program: &Dictionary) -> Dictionary {
         let data = self.as_stored();

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::layout::{Layout, MAX_VARIABLE_BYTES, Place};
+use super::layout::{Layout, MAX_VARIABLE_BYTES, Place};
 use crate::{FieldId, Type};
 
 /// Bytes of an older image that belong into a newer one: the offset of the newer image's byte

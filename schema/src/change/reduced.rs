@@ -7,9 +7,9 @@
 
 use std::collections::BTreeSet;
 
+use super::indexes::IndexPairs;
+use super::past::Scope;
 use crate::ddl::{GONE, event_text};
-use crate::indexes::IndexPairs;
-use crate::past::Scope;
 use crate::{
     ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, FieldId, IndexDef, IndexKind,
     Type, Value,

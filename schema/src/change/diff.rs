@@ -7,13 +7,11 @@
 //!
 //! This module compares declarations only; `evolution` looks at the records when it converts them.
 
-mod unsaid;
-
 use std::fmt;
 
+use super::past::{Kind, Place, Scope};
 use crate::ddl::event_text;
 use crate::dictionary::starts_with;
-use crate::past::{Kind, Place, Scope};
 use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
 
 /// How a newer dictionary differs from an older one. See [`Dictionary::diff`].
@@ -77,7 +75,8 @@ impl Dictionary {
     /// with more bytes for `unsigned`, `double` for `float`, `string` for `char`.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let old = "declare database air; class Airport { string name; };";
     /// let new = "declare database air; class Airport { char<9> name; nullable string city; };";
@@ -89,7 +88,7 @@ impl Dictionary {
     /// !         values of records may not fit; keep the type or take a wider one
     /// +     nullable string city;";
     /// assert_eq!(diff.to_string(), expected);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn diff(&self, newer: &Dictionary) -> SchemaDiff {
         let old = self.as_stored();
@@ -596,6 +595,47 @@ impl Comparison<'_> {
             self.note(Some(within), (None, Some(text.clone())), None);
         }
     }
+}
+
+/// Advice on a `was` that the newer dictionary leaves out.
+impl Comparison<'_> {
+    /// The advice for something that the data has, and the newer dictionary seems not to have.
+    fn unsaid(&self, old: Place, new_scope: Scope) -> Option<String> {
+        let (name, stored) = (self.written.0.name_of(old), self.old.name_of(old));
+        let is_there = name != stored && self.is_declared((new_scope, old.1), name, None);
+        is_there.then(|| advice(name, stored))
+    }
+
+    /// The advice for something that seems to be new: its values are taken for those of something
+    /// else, which has its former name now.
+    fn mistaken(&self, new: Place, old_scope: Scope) -> Option<String> {
+        if self.written.0.past.was.is_empty() {
+            return None;
+        }
+        let name = self.written.1.name_of(new);
+        let mut all = self.written.0.places();
+        let (old, _) = all
+            .find(|((scope, kind, _), now)| (*scope, *kind) == (old_scope, new.1) && now == name)?;
+        let stored = self.old.name_of(old);
+        let is_taken = self.is_declared((new.0, new.1), stored, Some(stored));
+        is_taken.then(|| advice(name, stored))
+    }
+
+    /// True if the newer dictionary has something of this name that says nothing of former ones;
+    /// where the data has it is asked, too, if that is given.
+    fn is_declared(&self, (scope, kind): (Scope, Kind), name: &str, stored: Option<&str>) -> bool {
+        let (new, written) = (self.new, self.written.1);
+        new.places().zip(written.places()).any(|((place, in_data), (_, now))| {
+            (place.0, place.1) == (scope, kind)
+                && now == name
+                && written.past.was(place).is_empty()
+                && stored.is_none_or(|stored| in_data == stored)
+        })
+    }
+}
+
+fn advice(name: &str, stored: &str) -> String {
+    format!("the data has it as `{stored}`: declare `{name} was {stored}`")
 }
 
 /// A field as its dictionary declares it.

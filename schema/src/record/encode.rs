@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use smallvec::{SmallVec, smallvec};
 
+use super::item;
+use super::layout::{Layout, MAX_VARIABLE_BYTES, Patch, Place, Slot};
+use super::plain::{AUTOID_UNASSIGNED, Plain};
 use crate::error::{Site, ValueError};
-use crate::item;
-use crate::layout::{Layout, MAX_VARIABLE_BYTES, Patch, Place, Slot};
-use crate::plain::{AUTOID_UNASSIGNED, Plain};
 use crate::{ClassDef, Dictionary, FieldDef, FieldId, Type, Value};
 
 /// A record image, and the patches that the applier has still to put into it.

@@ -6,9 +6,9 @@
 //! Items themselves are never null. Every item takes at least one byte, so a count from a peer is
 //! bounded by the bytes it came with.
 
+use super::plain::{Plain, fixed_bytes};
 use crate::bytes::{Malformed, Reader};
 use crate::error::{Site, ValueError};
-use crate::plain::{Plain, fixed_bytes};
 use crate::{Dictionary, FieldDef, Reference, Type, Value};
 
 /// Told of every reference on the way: its offset and value.

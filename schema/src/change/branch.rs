@@ -10,8 +10,8 @@
 //!
 //! All dictionaries here are in the words of the data.
 
-use crate::diff::holds;
-use crate::past::{Kind, Scope};
+use super::diff::holds;
+use super::past::{Kind, Scope};
 use crate::{ClassDef, Dictionary, EnumDef, FieldDef};
 
 impl Dictionary {
@@ -20,7 +20,8 @@ impl Dictionary {
     /// initial value, or the two contradict each other.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let parse = |members: &str| {
     ///     Dictionary::parse(&format!("declare database d; class A {{ signed<4> x; {members} }};"))
@@ -29,7 +30,7 @@ impl Dictionary {
     /// let both = parse("nullable date seen; tree<x> by_x;")?;
     /// assert_eq!(data.with_branch(&program), Some(both));
     /// assert_eq!(parse("date seen;")?.with_branch(&program), None);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn with_branch(&self, program: &Dictionary) -> Option<Dictionary> {
         let can_lack = |of: &Dictionary, other: &Dictionary| {
@@ -90,7 +91,8 @@ impl Dictionary {
     /// program lacks is newer than that release; any number of the indexes can be.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let parse = |members: &str| {
     ///     Dictionary::parse(&format!("declare database d; class A {{ signed<4> x; {members} }};"))
@@ -98,7 +100,7 @@ impl Dictionary {
     /// let data = parse("date seen = 0; hash<x> by_x;")?;
     /// let program = parse("date left = 0; hash<x> by_x;")?;
     /// assert!(program.common_with(&data).contains(&parse("")?));
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn common_with(&self, data: &Dictionary) -> Vec<Dictionary> {
         let mut before = data.clone();

@@ -27,9 +27,9 @@
 
 use std::ops::Range;
 
+use super::item;
+use super::plain::{AUTOID_UNASSIGNED, Plain, fixed_bytes};
 use crate::bytes::{Malformed, Reader};
-use crate::item;
-use crate::plain::{AUTOID_UNASSIGNED, Plain, fixed_bytes};
 use crate::{ClassDef, ClassId, Dictionary, FieldDef, FieldId, Reference, StructDef, Type};
 
 /// The most bytes the variable part of one record may have: 64 MiB.

@@ -1,9 +1,9 @@
 //! Reading record images: values by field, in place where the type allows it.
 
+use super::item;
+use super::layout::{Layout, Place, Slot};
+use super::plain::{AUTOID_UNASSIGNED, Plain, read_big, read_signed, read_unsigned};
 use crate::bytes::Reader;
-use crate::item;
-use crate::layout::{Layout, Place, Slot};
-use crate::plain::{AUTOID_UNASSIGNED, Plain, read_big, read_signed, read_unsigned};
 use crate::{ClassDef, Dictionary, FieldId, IndexPart, Reference, Type, Value};
 
 /// A record image with the means to read it.

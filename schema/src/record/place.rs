@@ -3,8 +3,8 @@
 //! A [`FieldPlace`] reads only a field of exactly the type asked for. For any other it gives
 //! nothing, and the caller reads a [`Value`](crate::Value), which converts or words the error.
 
-use crate::layout::Layout;
-use crate::plain::AUTOID_UNASSIGNED;
+use super::layout::Layout;
+use super::plain::AUTOID_UNASSIGNED;
 use crate::{FieldId, Type};
 
 /// Where the bytes of a variable field are.

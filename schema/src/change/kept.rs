@@ -13,14 +13,15 @@ impl Dictionary {
     /// [`Dictionary::as_stored`] if no former names are declared.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let program = "declare database d; class A { string title was name; };";
     /// let program = Dictionary::parse(program)?;
     /// let kept = program.to_kept_ddl();
     /// assert!(kept.starts_with(&program.as_stored().to_ddl()));
     /// assert_eq!(Dictionary::parse(&kept)?, program);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn to_kept_ddl(&self) -> String {
         let stored = self.as_stored().to_ddl();

@@ -8,10 +8,10 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::indexes::IndexPairs;
+use super::past::{Kind, Place, Scope};
 use crate::clustering::Clustering;
 use crate::dictionary::starts_with;
-use crate::indexes::IndexPairs;
-use crate::past::{Kind, Place, Scope};
 use crate::{Dictionary, IndexDef};
 
 impl Dictionary {
@@ -38,13 +38,14 @@ impl Dictionary {
     /// own words. Things that the data does not have get the name that they will have there.
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let data = Dictionary::parse("declare database d; class A { string name; };")?;
     /// let program = "declare database d; class A { string title was label was name; };";
     /// let program = Dictionary::parse(program)?;
     /// assert_eq!(*program.in_words_of(&data), data);
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     pub fn in_words_of(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
         if self.past.is_empty() {
@@ -65,14 +66,15 @@ impl Dictionary {
     /// are clustered as the program declares ([`Dictionary::clustered_by`]).
     ///
     /// ```
-    /// use quorate_schema::Dictionary;
+    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
+    /// use quorate::Dictionary;
     ///
     /// let data = Dictionary::parse("declare database d; class A { string name; date day; };")?;
     /// let program = "declare database d; class A { string title was name; };";
     /// let seen = data.seen_by(&Dictionary::parse(program)?);
     /// assert_eq!(seen.classes()[0].fields[0].name, "title");
     /// assert_eq!(seen.classes()[0].fields[1].name, "day");
-    /// # Ok::<(), quorate_schema::SchemaErrors>(())
+    /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
     #[must_use]
     pub fn seen_by(&self, program: &Dictionary) -> Dictionary {

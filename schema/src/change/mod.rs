@@ -1,0 +1,40 @@
+//! Schema changes: how one dictionary becomes another, and how several programs share one.
+//!
+//! Data outlives programs, and in a cluster older and newer programs run at the same time. So the
+//! data has a dictionary of its own, and each program sees it under the names that it knows.
+//!
+//! ```text
+//!   a program's dictionary -- in_words_of --> the names of the data -- joint, branch --+
+//!                                                                                      v
+//!   the program's names <---- seen_by ------- the data's dictionary <-- numbered -- wanted
+//!                                                       |                              ^
+//!                                                       +-- reduced; editor, changed --+
+//! ```
+//!
+//! * **Names.** The data keeps the first name of each thing for good (`past`), so a rename costs
+//!   nothing. `words` translates between those names and a program's, `indexes` pairs indexes by
+//!   their fields, and `kept` stores both sets of names in one text.
+//! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
+//!   what none needs. `changed` has the changes of an open database, such as SQL's. `numbered`
+//!   keeps the positions that running programs remember.
+//! * **Records.** `diff` decides whether they can be converted, and `evolution` converts them.
+//!   `arranged` finds the fields of a program's structs in those of the data.
+//!
+//! Invariants:
+//!
+//! * Nothing here edits schema text. Every new dictionary comes from the `editor`, and passes the
+//!   checks that a parsed one does.
+//! * Nodes of different releases apply `diff` and `numbered` to the same item of the log, and
+//!   compare digests of the results. The stored text of a result must never change.
+
+pub(crate) mod arranged;
+mod branch;
+mod changed;
+pub(crate) mod diff;
+pub(crate) mod evolution;
+mod indexes;
+mod joint;
+mod kept;
+pub(crate) mod past;
+mod reduced;
+pub(crate) mod words;
