@@ -135,7 +135,11 @@ impl FoundClass {
 }
 
 pub(crate) fn unknown_field(class: &ClassDef, name: &str) -> Error {
-    let known = class.fields.iter().map(|field| field.name.as_str());
+    let known = class
+        .fields
+        .iter()
+        .filter(|field| !field.is_placeholder())
+        .map(|field| field.name.as_str());
     let hint = nearest(name, known).map(str::to_owned);
     Error::UnknownField { class: class.name.clone(), name: name.to_owned(), hint }
 }

@@ -94,7 +94,7 @@ impl Shared {
         name: &str,
     ) -> Result<&'d ClassDef, Error> {
         let class = dictionary.class_by_name(name).ok_or_else(|| {
-            let known = dictionary.classes().iter().map(|class| class.name.as_str());
+            let known = dictionary.live_classes().map(|class| class.name.as_str());
             let hint = nearest(name, known).map(str::to_owned);
             Error::UnknownClass { name: name.to_owned(), hint }
         })?;

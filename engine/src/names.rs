@@ -9,7 +9,7 @@ pub(crate) fn nearest<'a>(
     let limit = (wrong.chars().count() / 3).clamp(1, 3);
     known
         .into_iter()
-        .map(|name| (distance(&wrong.to_lowercase(), &name.to_lowercase()), name))
+        .map(|name| (strsim::levenshtein(&wrong.to_lowercase(), &name.to_lowercase()), name))
         .filter(|(distance, _)| *distance <= limit)
         .min()
         .map(|(_, name)| name)
@@ -18,22 +18,6 @@ pub(crate) fn nearest<'a>(
 /// The end of an error message that names `hint`, or nothing.
 pub(crate) fn did_you_mean(hint: Option<&str>) -> String {
     hint.map(|name| format!("; did you mean {name}?")).unwrap_or_default()
-}
-
-/// Levenshtein distance in characters.
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let replaced = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]
