@@ -7,13 +7,15 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 use clap_complete::Shell;
 
+use crate::backup::has_node;
 use crate::backup::options::{self as backup, ActionOptions};
 use crate::cert::CertOptions;
 use crate::demo::DemoOptions;
 use crate::doctor::DoctorOptions;
 use crate::operator::{MemberOptions, RecoverOptions, StatusOptions};
 use crate::schema::SchemaOptions;
-use crate::shell::{self, options as data};
+use crate::shell::options as data;
+use crate::transfer::commands as transfer;
 use crate::{help, lock, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
@@ -48,14 +50,14 @@ pub(crate) enum Subcommand {
     #[command(after_help = data::QUERY_HELP)]
     Query(data::QueryOptions),
     /// Read a CSV or JSON file into a table
-    #[command(after_help = data::IMPORT_HELP)]
-    Import(Box<data::ImportCommand>),
+    #[command(after_help = transfer::IMPORT_HELP)]
+    Import(Box<transfer::ImportCommand>),
     /// Write a table as CSV or JSON
-    #[command(after_help = data::EXPORT_HELP)]
-    Export(data::ExportCommand),
+    #[command(after_help = transfer::EXPORT_HELP)]
+    Export(transfer::ExportCommand),
     /// Save, verify, inspect and restore backups (formerly snapshot)
-    #[command(after_help = data::BACKUP_HELP)]
-    Backup(data::BackupOptions),
+    #[command(after_help = backup::BACKUP_HELP)]
+    Backup(backup::BackupOptions),
     /// Show the status of a running cluster, as one of its nodes sees it
     #[command(after_help = help::STATUS)]
     #[command(after_long_help = help::whole(help::STATUS, help::STATUS_MORE))]
@@ -126,7 +128,7 @@ impl Arguments {
     fn parse_words(words: &[OsString]) -> Result<Self, clap::Error> {
         if words.get(1).is_some_and(|word| word == "backup")
             && let Ok(short) = Self::try_parse_from(words)
-            && matches!(&short.subcommand, Subcommand::Backup(options) if shell::has_node(options))
+            && matches!(&short.subcommand, Subcommand::Backup(options) if has_node(options))
         {
             return Ok(short);
         }

@@ -3,8 +3,11 @@
 use std::fmt::Display;
 use std::io;
 
-use crate::shell::{interrupt, screen};
-use crate::{FAILURE, SUCCESS, output};
+use crate::terminal::fitted;
+use crate::{FAILURE, SUCCESS, interrupt, output};
+
+/// The exit status for wrong arguments, as clap has it.
+pub(crate) const USAGE: u8 = 2;
 
 /// A commit may still happen.
 const IN_DOUBT: u8 = 3;
@@ -36,7 +39,7 @@ impl Failure {
         if self.is_closed_pipe {
             return SUCCESS;
         }
-        output::note(&screen::fitted(&format!("error: {}", self.message)));
+        output::note(&fitted(&format!("error: {}", self.message)));
         match self {
             Failure { is_in_doubt: true, .. } => IN_DOUBT,
             _ if interrupt::is_raised() => INTERRUPTED,
@@ -44,6 +47,11 @@ impl Failure {
             _ => FAILURE,
         }
     }
+}
+
+/// The exit status of a command. A failure is printed.
+pub(crate) fn status(done: Result<(), Failure>) -> u8 {
+    done.map_or_else(|failure| failure.show(), |()| SUCCESS)
 }
 
 /// An error of writing the output.

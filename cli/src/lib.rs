@@ -11,12 +11,16 @@ mod demo;
 mod doctor;
 mod failure;
 mod help;
+mod interrupt;
 mod lock;
+mod names;
 mod operator;
 mod output;
 mod report;
 mod schema;
 mod shell;
+mod source;
+mod terminal;
 mod transfer;
 mod whole_file;
 mod zookeeper;
@@ -54,9 +58,9 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Demo(options) => demo::run(&options, program),
         Subcommand::Shell(options) => shell::shell(&options),
         Subcommand::Query(options) => shell::query(&options),
-        Subcommand::Import(options) => shell::import(&options),
-        Subcommand::Export(options) => shell::export(&options),
-        Subcommand::Backup(options) => shell::backup(&options),
+        Subcommand::Import(options) => transfer::commands::import(&options),
+        Subcommand::Export(options) => transfer::commands::export(&options),
+        Subcommand::Backup(options) => backup::of_cluster(&options),
         Subcommand::Status(options) => operator::status(&options),
         Subcommand::Member(options) => operator::member(&options),
         Subcommand::Recover(options) => operator::recover(&options),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate::NewFile;
 
 use crate::failure::Failure;
-use crate::shell::interrupt;
+use crate::interrupt;
 
 /// A file being written. It is removed again unless [`WholeFile::keep`] is called.
 pub(crate) struct WholeFile {

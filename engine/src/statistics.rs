@@ -61,6 +61,8 @@ pub struct ClassStatistics {
     pub free_places: u64,
     /// True if its records stay on this node.
     pub local: bool,
+    /// True if it only holds the number of a dropped class.
+    pub is_placeholder: bool,
     /// In the order of the class's definition.
     pub indexes: Vec<IndexStatistics>,
 }
@@ -104,6 +106,7 @@ impl Counters {
         (subscribers, lags): (u64, u64),
     ) -> Statistics {
         let root = &version.meta;
+        let mut live = dictionary.live_classes().peekable();
         let classes = dictionary.classes().iter().map(|class| {
             let view = class_in(version, class);
             let indexes = class.indexes.iter().enumerate().map(|(position, index)| {
@@ -115,6 +118,7 @@ impl Counters {
                 records: view.records(),
                 free_places: view.free_places(),
                 local: class.local,
+                is_placeholder: live.next_if(|live| live.id == class.id).is_none(),
                 indexes: indexes.collect(),
             }
         });

@@ -47,7 +47,7 @@ pub(crate) fn whole(facts: &Facts) -> Value {
     document["own"] = node(own);
     document["latency"] = json!({"bounds_us": Latency::BOUNDS_US, "counts": own.latency.counts});
     document["members"] = cluster.iter().flat_map(|it| &it.members).map(member).collect();
-    let classes = statistics.classes.iter();
+    let classes = statistics.classes.iter().filter(|class| !class.is_placeholder);
     document["classes"] =
         classes.map(|it| json!({"name": it.name, "records": it.records})).collect();
     document

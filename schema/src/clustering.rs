@@ -50,6 +50,7 @@ impl Dictionary {
 
     /// True if `other`, which has the same classes and indexes, clusters each class by the same
     /// index. `==` does not compare that.
+    #[doc(hidden)]
     pub fn is_clustered_like(&self, other: &Dictionary) -> bool {
         self.clustering.0 == other.clustering.0
     }
@@ -59,17 +60,6 @@ impl Dictionary {
     pub(crate) fn cluster(&mut self, class: usize, position: usize) {
         if self.classes[class].indexes[position].kind == IndexKind::Tree {
             self.clustering.0[class] = Some(position);
-        }
-    }
-
-    /// Restores the clustering of `source`, from whose text this dictionary was parsed.
-    pub(crate) fn cluster_by_names_in(&mut self, source: &Dictionary) {
-        for class in &source.classes {
-            let Some(wanted) = source.clustered_by(class.id) else { continue };
-            let Some(own) = self.class_by_name(&class.name) else { continue };
-            if let Some(position) = own.indexes.iter().position(|index| index.name == wanted.name) {
-                self.cluster(own.id.0 as usize, position);
-            }
         }
     }
 }

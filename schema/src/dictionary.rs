@@ -6,13 +6,14 @@
 //! once, and never changes afterwards. Everything downstream may therefore rely on its invariants:
 //!
 //! * `classes[i].id == ClassId(i)`, and the same for enums, structs and (over all classes) indexes;
-//! * names are unique among classes, enums and structs together, and among the fields and indexes
-//!   of one class;
+//! * names are unique within their kind, and first names (`change::past`) among classes, enums and
+//!   structs together, and among the fields and indexes of one class;
 //! * every reference by number (type of a field, field of an index) exists;
 //! * a replicated class refers to no local one.
 
 use crate::change::past::Past;
 use crate::clustering::Clustering;
+use crate::ddl::spelled;
 use crate::{Layout, Value};
 
 /// The number of a class in its dictionary: its position in declaration order.
@@ -233,7 +234,7 @@ impl Dictionary {
         &self.name
     }
 
-    /// All classes, by id.
+    /// All classes, by id. [`Dictionary::live_classes`] leaves out the dropped ones.
     pub fn classes(&self) -> &[ClassDef] {
         &self.classes
     }
@@ -263,6 +264,12 @@ impl Dictionary {
     pub(crate) fn namesake(&self, other: &ClassDef) -> Option<&ClassDef> {
         let at = position_by(&self.classes, other.id.0 as usize, |own| own.name == other.name)?;
         Some(&self.classes[at])
+    }
+
+    /// True if an enum or struct has this name.
+    pub(crate) fn has_type_named(&self, name: &str) -> bool {
+        self.enums.iter().any(|declared| declared.name == name)
+            || self.structs.iter().any(|declared| declared.name == name)
     }
 
     /// The enum with this id.
@@ -389,7 +396,7 @@ impl Type {
             Type::DateTime => "datetime".to_owned(),
             Type::Enum(id) => dictionary.enums[id.0 as usize].name.clone(),
             Type::Struct(id) => dictionary.structs[id.0 as usize].name.clone(),
-            Type::Ref(id) => format!("ref<{}>", dictionary.classes[id.0 as usize].name),
+            Type::Ref(id) => format!("ref<{}>", spelled(&dictionary.classes[id.0 as usize].name)),
             Type::Autoid => "autoid".to_owned(),
             Type::Vector(item) => format!("vector<{}>", item.display(dictionary)),
             Type::Array(item, count) => format!("{}[{count}]", item.display(dictionary)),

@@ -104,6 +104,7 @@ impl Dictionary {
     /// # Panics
     ///
     /// As [`Dictionary::key`].
+    #[doc(hidden)]
     #[inline]
     pub fn push_key(&self, index: &IndexDef, record: RecordRef<'_>, keys: &mut Vec<Key>) {
         let integer = match &index.parts[..] {
@@ -152,6 +153,7 @@ impl Dictionary {
     /// # Panics
     ///
     /// If `record` is not of the index's class.
+    #[doc(hidden)]
     #[inline]
     pub fn put_key(&self, index: &IndexDef, record: RecordRef<'_>, to: &mut Vec<u8>) {
         assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
@@ -168,6 +170,7 @@ impl Dictionary {
     /// # Panics
     ///
     /// If `record` is not of the index's class.
+    #[doc(hidden)]
     pub fn has_key(&self, index: &IndexDef, record: RecordRef<'_>, key: &[u8]) -> bool {
         assert_eq!(record.class().id, index.class, "index {} of another class", index.name);
         let parts = short::forms(record.layout(), index);
@@ -206,6 +209,7 @@ impl Dictionary {
 
     /// Appends the bytes of [`Dictionary::key_from_values`]. After an error, the appended bytes
     /// mean nothing.
+    #[doc(hidden)]
     pub fn put_key_from_values(
         &self,
         index: &IndexDef,
@@ -217,6 +221,7 @@ impl Dictionary {
 
     /// [`Dictionary::put_key_from_values`] of values that may be borrowed. They are copied only to
     /// word an error.
+    #[doc(hidden)]
     pub fn put_key_from(
         &self,
         index: &IndexDef,
@@ -253,6 +258,7 @@ impl Dictionary {
 
     /// The keys of `index` with the given leading values whose next part is text that starts with
     /// `prefix`: from the first bytes on, up to but without the second if there are any.
+    #[doc(hidden)]
     pub fn text_prefix(
         &self,
         index: &IndexDef,
@@ -306,6 +312,7 @@ impl Dictionary {
     }
 
     /// The type of a key part, and whether null may stand anywhere on the way to it.
+    #[doc(hidden)]
     pub fn part_type(&self, index: &IndexDef, part: &IndexPart) -> (&Type, bool) {
         let mut fields = &self.classes[index.class.0 as usize].fields;
         let mut nullable = false;

@@ -7,13 +7,15 @@
 //!   is the order of their values.
 //! * [`Class`], derived, makes a Rust struct a class; [`Dictionary::builder`] makes a dictionary of
 //!   such structs. [`View`], derived, reads some fields of a class without a copy.
-//! * [`Dictionary::diff`] lists the differences that a schema change makes; [`ClassEvolution`]
-//!   converts the records.
+//! * [`Dictionary::edit`] makes a changed dictionary, [`Dictionary::diff`] lists the differences,
+//!   and [`ClassEvolution`] converts the records.
 //! * [`bytes`] reads and writes the byte forms of everything else.
 //!
 //! Nothing here knows storage, transactions or nodes.
 
 pub mod bytes;
+#[doc(hidden)]
+pub mod calendar;
 mod change;
 mod clustering;
 mod convert;
@@ -27,6 +29,7 @@ mod value;
 
 pub use bytes::Malformed;
 pub use change::diff::{Effect, SchemaChange, SchemaDiff};
+pub use change::editor::{EditError, Editor, NewIndex};
 pub use change::evolution::ClassEvolution;
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
 pub use dictionary::{

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
+use quorate::schema::calendar::{date_text, time_text};
 use quorate::schema::{FieldDef, FieldId, RecordRef, Type};
 use quorate::{Dictionary, Reference, Value};
 
@@ -41,8 +42,8 @@ pub fn to_sql<'a>(dictionary: &'a Dictionary, ty: &Type, value: &'a Value) -> Sq
         Value::Double(number) => real(*number),
         Value::Text(text) => text.as_str().into(),
         Value::Bytes(bytes) => bytes.as_slice().into(),
-        Value::Date(days) => calendar::date_text(*days).into(),
-        Value::Time(time_ns) => calendar::time_text(*time_ns).into(),
+        Value::Date(days) => date_text(*days).into(),
+        Value::Time(time_ns) => time_text(*time_ns).into(),
         Value::DateTime(time_ns) => calendar::datetime_text(*time_ns).into(),
         Value::Enum(number) => member(dictionary, ty, *number),
         Value::Ref(reference) => reference_text(*reference).into(),

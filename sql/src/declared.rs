@@ -2,11 +2,10 @@
 //!
 //! A constraint that the engine cannot keep is refused here, or named in a warning.
 
-use quorate::schema::{FieldDef, Type};
+use quorate::schema::{FieldDef, NewIndex, Type};
 use quorate::{Dictionary, Value};
 
 use crate::convert::{convert, misfit};
-use crate::edit::{checked_name, field_line};
 use crate::guard::Guarded;
 use crate::numeric::{self, Marks};
 use crate::shape::Reader;
@@ -94,6 +93,16 @@ pub(crate) fn field_type(declared: &str) -> Option<Type> {
     })
 }
 
+/// The schema language has no infinity, and only text for bytes.
+fn can_be_default(value: &Value) -> bool {
+    match value {
+        Value::Float(number) => number.is_finite(),
+        Value::Double(number) => number.is_finite(),
+        Value::Bytes(bytes) => std::str::from_utf8(bytes).is_ok(),
+        _ => true,
+    }
+}
+
 impl Scratch<'_> {
     pub(crate) fn columns(&self, table: &str) -> Result<Vec<DeclaredColumn>, Error> {
         let sql = "SELECT name, type, \"notnull\", dflt_value, pk, hidden \
@@ -116,36 +125,40 @@ impl Scratch<'_> {
         table: &str,
         has_autoid: bool,
         marks: &mut Marks,
-    ) -> Result<Vec<String>, Error> {
+    ) -> Result<(Vec<FieldDef>, Vec<NewIndex>), Error> {
         let columns = self.columns(table)?;
-        let line = |column: &DeclaredColumn| match has_autoid && column.in_key > 0 {
-            true => Ok(format!("autoid {};", checked_name(&column.name)?)),
-            false => self.field_line(column, marks),
+        let autoid = |name| FieldDef { name, ty: Type::Autoid, nullable: false, default: None };
+        let field = |column: &DeclaredColumn| match has_autoid && column.in_key > 0 {
+            true => Ok(autoid(column.name.clone())),
+            false => self.field(column, marks),
         };
-        let mut members: Vec<String> = columns.iter().map(line).collect::<Result<_, _>>()?;
+        let fields = columns.iter().map(field).collect::<Result<_, _>>()?;
         let sql = "SELECT name FROM pragma_index_list(?, 'main') WHERE origin = 'pk'";
         let key = match self.select(sql, table, |row| row.get::<_, String>(0))?.first() {
             Some(index) => Some(self.parts(index, str::to_owned)?),
             // SQLite has no index for an INTEGER PRIMARY KEY.
-            None => columns.iter().find(|column| column.in_key > 0).map(|key| key.name.clone()),
+            None => columns
+                .iter()
+                .find(|column| column.in_key > 0)
+                .map(|key| vec![(key.name.clone(), false)]),
         };
-        members.extend(key.map(|parts| format!("unique tree<{parts}> {PRIMARY_KEY};")));
+        let mut indexes = Vec::from_iter(key.map(|parts| NewIndex::new(PRIMARY_KEY, parts, true)));
         let sql =
             "SELECT name FROM pragma_index_list(?, 'main') WHERE origin = 'u' ORDER BY seq DESC";
         let unique: Vec<String> = self.select(sql, table, |row| row.get(0))?;
         for (number, index) in (1..).zip(unique) {
             let parts = self.parts(&index, str::to_owned)?;
-            members.push(format!("unique tree<{parts}> {UNIQUE_PREFIX}{number};"));
+            indexes.push(NewIndex::new(format!("{UNIQUE_PREFIX}{number}"), parts, true));
         }
-        Ok(members)
+        Ok((fields, indexes))
     }
 
-    pub(crate) fn field_line(
+    pub(crate) fn field(
         &self,
         column: &DeclaredColumn,
         marks: &mut Marks,
-    ) -> Result<String, Error> {
-        let name = checked_name(&column.name)?.to_owned();
+    ) -> Result<FieldDef, Error> {
+        let name = column.name.clone();
         if column.is_generated {
             let message =
                 format!("{name}: the engine keeps no generated columns; nothing was changed");
@@ -171,25 +184,24 @@ impl Scratch<'_> {
             if numeric::is_declared(&column.ty) {
                 numeric::expect_exact(&value, &converted).map_err(wrong)?;
             }
-            default = Some(converted);
+            default = Some(Some(converted).filter(can_be_default).ok_or_else(not_constant)?);
         }
         if ty == Type::Double && numeric::is_declared(&column.ty) {
             marks.add(&name);
         }
         let nullable = !column.is_not_null && column.in_key == 0;
         let default = default.filter(|value| *value != Value::Null);
-        field_line(self.dictionary, &FieldDef { name: name.clone(), ty, nullable, default })
-            .ok_or_else(not_constant)
+        Ok(FieldDef { name, ty, nullable, default })
     }
 
-    /// The line of a new index. `field` gives the name of a column's field.
-    pub(crate) fn index_line(
+    /// A new index. `field` gives the name of a column's field.
+    pub(crate) fn index(
         &self,
         table: &str,
         index: &str,
         field: impl Fn(&str) -> String,
-    ) -> Result<String, Error> {
-        if checked_name(index)? == PRIMARY_KEY || index.starts_with(UNIQUE_PREFIX) {
+    ) -> Result<NewIndex, Error> {
+        if index == PRIMARY_KEY || index.starts_with(UNIQUE_PREFIX) {
             return Err(Error::refused(format!(
                 "the name {index} is kept for a table's constraints"
             )));
@@ -201,19 +213,21 @@ impl Scratch<'_> {
                 "an index has all rows; nothing was changed, leave WHERE out",
             ));
         };
-        let unique = if is_unique { "unique " } else { "" };
-        Ok(format!("{unique}tree<{}> {index};", self.parts(index, field)?))
+        Ok(NewIndex::new(index, self.parts(index, field)?, is_unique))
     }
 
-    fn parts(&self, index: &str, field: impl Fn(&str) -> String) -> Result<String, Error> {
+    fn parts(
+        &self,
+        index: &str,
+        field: impl Fn(&str) -> String,
+    ) -> Result<Vec<(String, bool)>, Error> {
         let sql = "SELECT name, \"desc\" FROM pragma_index_xinfo(?, 'main') WHERE key";
         let parts: Vec<(Option<String>, bool)> = self.select(sql, index, |row| row.try_into())?;
-        let part = |(name, is_descending): (Option<String>, bool)| {
-            Some(format!("{}{}", field(&name?), if is_descending { " desc" } else { "" }))
-        };
-        let parts: Option<Vec<String>> = parts.into_iter().map(part).collect();
+        let part =
+            |(name, is_descending): (Option<String>, bool)| Some((field(&name?), is_descending));
+        let parts: Option<Vec<_>> = parts.into_iter().map(part).collect();
         let message = "an index has columns, not expressions; nothing was changed";
-        parts.map(|parts| parts.join(", ")).ok_or_else(|| Error::refused(message))
+        parts.ok_or_else(|| Error::refused(message))
     }
 
     /// The value of a default; none if it calls a function or reads the clock.

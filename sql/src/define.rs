@@ -12,7 +12,7 @@ use quorate::{Dictionary, EvolveError, Isolation, SchemaChangeError, Value};
 use crate::change::OwnedRow;
 use crate::convert::misfit;
 use crate::declared::{Scratch, check_words, field_type, warnings};
-use crate::edit::{Edit, checked_name, field_line};
+use crate::edit::{Edit, Step};
 use crate::guard::Definition;
 use crate::numeric::{self, Marks};
 use crate::shape::{self, Reader};
@@ -63,7 +63,7 @@ impl Session {
             let Some(edit) = edit_of(self, from)? else { return Ok(false) };
             self.expect_no_snapshot()?;
             let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
-            match database.change_schema(from, &edited(&edit, from)?) {
+            match database.change_schema(from, &edit.apply(from)?) {
                 Ok(index) => {
                     if let Some(explicit) = &mut self.explicit {
                         explicit.made.extend(made);
@@ -117,40 +117,42 @@ impl Session {
             .step()
             .map_err(|error| error.instead_of(ErrorKind::Value, ErrorKind::Statement))?;
         let scratch = Scratch { catalog: &catalog, dictionary };
-        Ok(Some(match definition {
+        let (class, step) = match definition {
             Definition::CreateTable(name) => {
                 let has_autoid = tokens.iter().any(|token| token.is("AUTOINCREMENT"));
                 let (class, mut marks) = (new_name(&name)?, Marks::new(None));
-                let mut members = scratch.members(&name, has_autoid, &mut marks)?;
+                let (fields, indexes) = scratch.members(&name, has_autoid, &mut marks)?;
                 *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
-                members.extend(marks.lines);
-                Edit::AddClass { class, members }
+                (class, Step::Create { fields, indexes, numeric: marks.fields })
             }
             Definition::DropTable(name) => {
-                Edit::DropClass { class: self.changeable(&name)?.class().name.clone() }
+                (self.changeable(&name)?.class().name.clone(), Step::Drop)
             }
             Definition::AlterTable(name) => {
                 let table = self.changeable(&name)?;
                 let mut marks = Marks::new(Some(table.class()));
-                let edit = alteration(&scratch, table, &mut marks)?;
+                let step = alteration(&scratch, table, tokens, &mut marks)?;
                 *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
-                edit
+                let Some(step) = step else { return Ok(None) };
+                (table.class().name.clone(), step)
             }
             Definition::CreateIndex { table, index } => {
                 let table = self.changeable(&table)?;
                 let field = |name: &str| {
                     table.column(name).map_or(name, |at| &table.field(at).name).to_owned()
                 };
-                let line = scratch.index_line(&table.name, &index, field)?;
-                Edit::AddMember { class: table.class().name.clone(), name: index, line }
+                let index = scratch.index(&table.name, &index, field)?;
+                (table.class().name.clone(), Step::AddIndex(index))
             }
             Definition::DropIndex { table, index } => {
                 let table = self.changeable(&table)?;
                 let position = table.indexes.iter().position(|known| known.name == index);
                 let position = position.expect("the catalog has the indexes of the tables");
-                Edit::DropIndex { class: table.class().name.clone(), position }
+                let name = table.class().indexes[position].name.clone();
+                (table.class().name.clone(), Step::DropIndex { name })
             }
-        }))
+        };
+        Ok(Some(Edit { class, step }))
     }
 
     fn changeable(&self, name: &str) -> Result<&Table, Error> {
@@ -185,10 +187,9 @@ impl Session {
         let mut marks = Marks::new(None);
         let (fields, rows) = typed(database.dictionary(), &columns, rows, &mut marks, told)?;
         told.extend(marks.warnings(&class));
-        let is_made = self.change_schema(|session, from| {
-            let members = fields.iter().filter_map(|field| field_line(from, field));
-            let members = members.chain(marks.lines.iter().cloned()).collect();
-            Ok(name(session)?.map(|class| Edit::AddClass { class, members }))
+        let step = Step::Create { fields: fields.clone(), indexes: vec![], numeric: marks.fields };
+        let is_made = self.change_schema(|session, _| {
+            Ok(name(session)?.map(|class| Edit { class, step: step.clone() }))
         })?;
         if is_made {
             self.fill(&class, &fields, &rows)?;
@@ -226,43 +227,40 @@ impl Session {
     }
 }
 
-/// The dictionary after an edit.
-pub(crate) fn edited(edit: &Edit, from: &Dictionary) -> Result<Dictionary, Error> {
-    Ok(match edit {
-        Edit::DropField { .. } => {
-            let to = edit.apply(from)?;
-            numeric::without_stale_marks(&to).unwrap_or(to)
-        }
-        // A node of an earlier release drops a column and leaves its mark.
-        Edit::AddMember { .. } => {
-            edit.apply(numeric::without_stale_marks(from).as_ref().unwrap_or(from))?
-        }
-        _ => edit.apply(from)?,
-    })
-}
-
 fn new_name(name: &str) -> Result<String, Error> {
-    if is_internal(name) { Err(internal_name(name)) } else { checked_name(name).map(str::to_owned) }
+    if is_internal(name) { Err(internal_name(name)) } else { Ok(name.to_owned()) }
 }
 
 fn internal_name(name: &str) -> Error {
     Error::refused(format!("{name:?} is an internal table, and SQL only reads it"))
 }
 
-fn alteration(scratch: &Scratch<'_>, table: &Table, marks: &mut Marks) -> Result<Edit, Error> {
-    let (now, class) = (scratch.columns(&table.name)?, table.class().name.clone());
+/// The difference that `ALTER TABLE` has made in the catalog; none for a rename to the same name.
+fn alteration(
+    scratch: &Scratch<'_>,
+    table: &Table,
+    tokens: &[Token<'_>],
+    marks: &mut Marks,
+) -> Result<Option<Step>, Error> {
+    let now = scratch.columns(&table.name)?;
+    let is_rename = |token: &Token<'_>| token.is("RENAME");
+    if let Some(new) = tokens.last().and_then(Token::name).filter(|_| now.is_empty()) {
+        return Ok(Some(Step::Rename { new: new_name(&new)? }));
+    }
     if let Some(added) = now.get(table.visible) {
-        let line = scratch.field_line(added, marks)? + &marks.lines.concat();
-        return Ok(Edit::AddMember { class, name: added.name.clone(), line });
+        let field = scratch.field(added, marks)?;
+        return Ok(Some(Step::AddField { field, numeric: marks.fields.clone() }));
     }
     let is_gone = |at: &usize| now.iter().all(|column| column.name != table.columns[*at].name);
-    match (0..table.visible).find(is_gone) {
-        Some(at) if now.len() + 1 == table.visible && !now.is_empty() => {
-            Ok(Edit::DropField { class, position: table.columns[at].field() })
+    match (0..table.visible).find(is_gone).map(|at| (at, table.field(at).name.clone())) {
+        Some((_, name)) if now.len() < table.visible => Ok(Some(Step::DropField { name })),
+        Some((at, name)) => Ok(Some(Step::RenameField { name, new: now[at].name.clone() })),
+        None if tokens.iter().any(is_rename) && !tokens[1..].iter().any(|it| it.is("ALTER")) => {
+            Ok(None)
         }
-        _ => Err(Error::refused(
-            "ALTER TABLE only adds and drops columns; nothing was changed, rename with `was` in \
-             the program's schema, or copy the rows to a new table",
+        None => Err(Error::refused(
+            "ALTER TABLE only adds, drops and renames; nothing was changed, copy the rows to a \
+             new table",
         )),
     }
 }
@@ -277,10 +275,10 @@ fn typed(
 ) -> Result<(Vec<FieldDef>, Vec<Vec<Value>>), Error> {
     let mut fields: Vec<FieldDef> = Vec::new();
     for (at, column) in columns.iter().enumerate() {
-        let named = |error: Error| error.with_note("AS gives a column another name");
-        let name = checked_name(&column.name).map_err(named)?.to_owned();
+        let name = column.name.clone();
         if fields.iter().any(|field| field.name.eq_ignore_ascii_case(&name)) {
-            return Err(named(Error::refused(format!("two columns have the name {name}"))));
+            let error = Error::refused(format!("two columns have the name {name}"));
+            return Err(error.with_note("AS gives a column another name"));
         }
         let declared = match &column.field_type {
             Some(Type::Autoid) => Some(Type::Unsigned(8)),

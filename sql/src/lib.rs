@@ -71,7 +71,7 @@ pub use convert::declared_type;
 pub use convert::{to_sql, to_value};
 pub use error::{Error, ErrorKind};
 pub use interrupt::InterruptHandle;
-pub use numeric::{expect_exact, is_marked as is_numeric};
+pub use numeric::expect_exact;
 pub use prepare::{Description, StatementKind};
 pub use rowid::AwaitedRow;
 pub use rows::{Column, Row, Rows};

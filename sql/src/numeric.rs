@@ -1,19 +1,16 @@
 //! Columns that were declared `NUMERIC` or `DECIMAL`.
 //!
-//! Such a column is a `double`, and an event `numeric__NAME` in its class tells it from a `REAL`
-//! one. Nodes that do not know the mark keep it and see a `double`. As in SQLite, a whole number
-//! reads as an integer. A number that a `double` would round is refused.
+//! Such a column is a `double<numeric>`: a `double` with a mark. Nodes that do not know the mark
+//! keep it and see a `double`. As in SQLite, a whole number reads as an integer. A number that a
+//! `double` would round is refused.
 
-use quorate::schema::{ClassDef, Type};
-use quorate::{Dictionary, Value};
+use quorate::Value;
+use quorate::schema::ClassDef;
 
 use crate::SqlValue;
 
-const MARK: &str = "numeric__";
 /// A class has at most 256 events, and each index and added column takes one.
 const MARKS_MAX: usize = 160;
-/// The longest name of the schema language.
-const NAME_BYTES_MAX: usize = 255;
 
 /// True for a SQL type that promises to keep whole numbers.
 pub(crate) fn is_declared(declared: &str) -> bool {
@@ -21,15 +18,11 @@ pub(crate) fn is_declared(declared: &str) -> bool {
     ["NUMERIC", "DECIMAL"].iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// True if this `double` field of the class was declared `NUMERIC` or `DECIMAL`.
-pub fn is_marked(class: &ClassDef, field: &str) -> bool {
-    class.events.iter().any(|event| event.name.strip_prefix(MARK) == Some(field))
-}
-
 /// The marks that one change of the schema adds to a class.
 pub(crate) struct Marks {
     room: usize,
-    pub(crate) lines: Vec<String>,
+    /// The fields that get one.
+    pub(crate) fields: Vec<String>,
     /// The columns that get none, and so are plain `REAL` ones.
     left_out: Vec<String>,
 }
@@ -38,18 +31,17 @@ impl Marks {
     /// For a class that exists, or a new one.
     pub(crate) fn new(class: Option<&ClassDef>) -> Marks {
         // A program's schema replaces the events of its own classes each time that it is opened.
-        let is_of_sql = |class: &ClassDef| class.events.iter().any(|event| event.name == "kept__");
         let room = match class {
             None => MARKS_MAX,
-            Some(class) if is_of_sql(class) => MARKS_MAX.saturating_sub(class.events.len()),
+            Some(class) if class.keeps("") => MARKS_MAX.saturating_sub(class.events.len()),
             Some(_) => 0,
         };
-        Marks { room, lines: Vec::new(), left_out: Vec::new() }
+        Marks { room, fields: Vec::new(), left_out: Vec::new() }
     }
 
     pub(crate) fn add(&mut self, field: &str) {
-        match self.lines.len() < self.room && MARK.len() + field.len() <= NAME_BYTES_MAX {
-            true => self.lines.push(format!("event <new> {MARK}{field};")),
+        match self.fields.len() < self.room {
+            true => self.fields.push(field.to_owned()),
             false => self.left_out.push(field.to_owned()),
         }
     }
@@ -63,24 +55,6 @@ impl Marks {
         };
         self.left_out.iter().map(warning).collect()
     }
-}
-
-/// The dictionary without the marks of dropped columns, which a new column must not inherit. None
-/// if it has no such marks.
-pub(crate) fn without_stale_marks(dictionary: &Dictionary) -> Option<Dictionary> {
-    let (text, mut class) = (dictionary.to_ddl(), None);
-    let is_kept = |line: &&str| {
-        if let Some(head) = line.trim_start_matches("local ").strip_prefix("class ") {
-            class = head.split(' ').next().and_then(|name| dictionary.class_by_name(name));
-        }
-        let event = line.trim().strip_prefix("event <new> ");
-        let field = event.and_then(|name| name.strip_prefix(MARK)?.strip_suffix(';'));
-        field.zip(class).is_none_or(|(field, class)| {
-            class.field(field).is_some_and(|(_, field)| field.ty == Type::Double)
-        })
-    };
-    let kept: Vec<&str> = text.lines().filter(is_kept).collect();
-    if kept.len() == text.lines().count() { None } else { Dictionary::parse(&kept.join("\n")).ok() }
 }
 
 /// A value of such a column as SQL reads it.

@@ -112,14 +112,16 @@ pub(crate) struct TableIndex {
     pub(crate) parts: Vec<(usize, bool)>,
 }
 
-/// Names that SQL can tell apart: it ignores case, and the schema language does not.
+/// Names that SQL can tell apart: it ignores the case of A to Z, and the schema does not.
 #[derive(Default)]
 struct Names(HashSet<String>);
 
 impl Names {
     fn take(&mut self, wanted: &str) -> String {
         let mut names = (1..).map(|n| if n == 1 { wanted.into() } else { format!("{wanted}_{n}") });
-        names.find(|name: &String| self.0.insert(name.to_lowercase())).expect("numbers never end")
+        names
+            .find(|name: &String| self.0.insert(name.to_ascii_lowercase()))
+            .expect("numbers never end")
     }
 }
 
@@ -127,26 +129,25 @@ impl Tables {
     /// The result is useless after a schema change.
     pub(crate) fn new(database: &Database, dictionary: &Dictionary) -> Tables {
         let copy = Rc::new(dictionary.clone());
-        let classes: Vec<&ClassDef> =
-            copy.classes().iter().filter(|c| !c.is_placeholder()).collect();
+        let classes: Vec<&ClassDef> = copy.live_classes().collect();
         let mut names = Names::default();
         let table_names: Vec<String> =
             classes.iter().map(|class| names.take(&class.name)).collect();
         let mut uses: HashMap<String, usize> = HashMap::new();
         let indexes = classes.iter().flat_map(|class| &class.indexes).map(|index| &index.name);
         for name in indexes.chain(&table_names) {
-            *uses.entry(name.to_lowercase()).or_default() += 1;
+            *uses.entry(name.to_ascii_lowercase()).or_default() += 1;
         }
         let mut all = Vec::new();
         for (class, name) in classes.into_iter().zip(table_names) {
             // SQL has one name space for all tables and indexes, the engine one for each class.
-            let index_name = |index: &IndexDef| match uses[&index.name.to_lowercase()] {
+            let index_name = |index: &IndexDef| match uses[&index.name.to_ascii_lowercase()] {
                 1 => names.take(&index.name),
                 _ => names.take(&format!("{}_{}", class.name, index.name)),
             };
             all.push(Rc::new(Table::new(database, &copy, class, name, index_name)));
         }
-        let by_name = all.iter().map(|table| (table.name.to_lowercase(), Rc::clone(table)));
+        let by_name = all.iter().map(|table| (table.name.to_ascii_lowercase(), Rc::clone(table)));
         Tables { address: address(dictionary), by_name: by_name.collect(), all }
     }
 
@@ -177,9 +178,8 @@ impl Table {
         mut index_name: impl FnMut(&IndexDef) -> String,
     ) -> Table {
         let mut names = Names::default();
-        let fields = (0..).map(FieldId).zip(&class.fields).filter(|(_, f)| !f.is_placeholder());
         let column = |(id, _)| TableColumn::new(dictionary, class, &[id], &mut names);
-        let mut columns: Vec<TableColumn> = fields.map(column).collect();
+        let mut columns: Vec<TableColumn> = dictionary.live_fields(class).map(column).collect();
         let visible = columns.len();
         let mut indexes = Vec::new();
         for index in &class.indexes {
@@ -342,7 +342,7 @@ impl Table {
     fn part_text(&self, (column, is_descending): (usize, bool)) -> String {
         let order = if is_descending { " DESC" } else { "" };
         let name = &self.columns[column].name;
-        match name.split_once('.') {
+        match name.split_once('.').filter(|_| column >= self.visible) {
             Some((outer, path)) => format!("{} ->> '$.{path}'{order}", quote_name(outer)),
             None => format!("{}{order}", quote_name(name)),
         }
@@ -372,7 +372,7 @@ impl TableColumn {
             path: path.to_vec(),
             ty: steps.last().expect("a path has a field").ty.clone(),
             is_nullable: steps.iter().any(|field| field.accepts_null()),
-            is_numeric: steps[0].ty == Type::Double && numeric::is_marked(class, &steps[0].name),
+            is_numeric: dictionary.is_numeric(class, path[0]),
         }
     }
 

@@ -1,8 +1,9 @@
 //! Undoing the changes of the schema that a transaction has made.
 //!
 //! The engine commits a change of the schema by itself. A new table, column or index can be dropped
-//! again, so a rollback does that. Dropped rows cannot be brought back, so `DROP` is refused inside
-//! a transaction. Other sessions see the new thing at once; if they have written to it, it stays.
+//! again, and a new name be taken back, so a rollback does that. Dropped rows cannot be brought
+//! back, so `DROP` is refused inside a transaction. Other sessions see the new thing at once; if
+//! they have written to it, it stays.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -10,8 +11,7 @@ use std::time::Duration;
 use quorate::schema::ClassDef;
 use quorate::{Access, Isolation, SchemaChangeError, Transaction, Value};
 
-use crate::define::edited;
-use crate::edit::Edit;
+use crate::edit::{Edit, Step};
 use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session};
 
@@ -21,20 +21,42 @@ const WRITES_MAX: u32 = 8;
 /// A thing that a transaction has added to the schema.
 pub(crate) enum Made {
     /// With the fingerprint of the rows that it was made with.
-    Table { class: String, rows: u64 },
-    /// A column or an index.
-    Member { class: String, name: String },
+    Table {
+        class: String,
+        rows: u64,
+    },
+    Field {
+        class: String,
+        name: String,
+    },
+    Index {
+        class: String,
+        name: String,
+    },
+    /// A new name, with the edit that gives the former one back.
+    Name {
+        class: String,
+        name: String,
+        back: Step,
+    },
 }
 
 impl Made {
     /// Refuses an edit that could not be undone.
     pub(crate) fn by(edit: &Edit) -> Result<Made, Error> {
-        match edit {
-            Edit::AddClass { class, .. } => Ok(Made::Table { class: class.clone(), rows: 0 }),
-            Edit::AddMember { class, name, .. } => {
-                Ok(Made::Member { class: class.clone(), name: name.clone() })
+        let class = edit.class.clone();
+        match edit.step.clone() {
+            Step::Create { .. } => Ok(Made::Table { class, rows: 0 }),
+            Step::AddField { field, .. } => Ok(Made::Field { class, name: field.name }),
+            Step::AddIndex(index) => Ok(Made::Index { class, name: index.name }),
+            Step::Rename { new } => {
+                Ok(Made::Name { class: new.clone(), name: new, back: Step::Rename { new: class } })
             }
-            _ => Err(Error::refused(
+            Step::RenameField { name, new } => {
+                let back = Step::RenameField { name: new.clone(), new: name };
+                Ok(Made::Name { class, name: new, back })
+            }
+            Step::Drop | Step::DropField { .. } | Step::DropIndex { .. } => Err(Error::refused(
                 "ROLLBACK could not undo a DROP, so it cannot be part of a transaction; nothing \
                  was changed, COMMIT or ROLLBACK first",
             )),
@@ -42,7 +64,10 @@ impl Made {
     }
 
     fn class(&self) -> &str {
-        let (Made::Table { class, .. } | Made::Member { class, .. }) = self;
+        let (Made::Table { class, .. }
+        | Made::Field { class, .. }
+        | Made::Index { class, .. }
+        | Made::Name { class, .. }) = self;
         class
     }
 }
@@ -68,7 +93,10 @@ impl Session {
             let Err(why) = self.drop_again(thing) else { continue };
             stay.push(match thing {
                 Made::Table { class, .. } => format!("the new table {class} stays ({why})"),
-                Made::Member { class, name } => format!("the new {class}.{name} stays ({why})"),
+                Made::Field { class, name } | Made::Index { class, name } => {
+                    format!("the new {class}.{name} stays ({why})")
+                }
+                Made::Name { name, .. } => format!("the new name {name} stays ({why})"),
             });
         }
         if stay.is_empty() {
@@ -90,10 +118,10 @@ impl Session {
                 connection.begin(Access::ReadWrite, Isolation::Snapshot).map_err(engine)?;
             let from = reader.dictionary();
             let Some(class) = from.class_by_name(made.class()) else { return Ok(()) };
-            let Some(edit) = inverse(made, class, &reader)? else { return Ok(()) };
-            let to = edited(&edit, from)?;
-            let changed = match edit {
-                Edit::DropIndex { .. } => database.change_schema(from, &to),
+            let Some(step) = inverse(made, class, &reader)? else { return Ok(()) };
+            let to = Edit { class: class.name.clone(), step }.apply(from)?;
+            let changed = match made {
+                Made::Index { .. } | Made::Name { .. } => database.change_schema(from, &to),
                 _ => database.change_schema_if_unwritten(&reader, class.id, &to),
             };
             match changed {
@@ -116,27 +144,27 @@ impl Session {
     }
 }
 
-/// The edit that drops the thing; none if another session has dropped it.
-fn inverse(made: &Made, found: &ClassDef, reader: &Transaction<'_>) -> Result<Option<Edit>, Error> {
-    let class = found.name.clone();
-    let mut rows = reader.scan(&class)?.map(|(_, record)| record.view().values());
-    let (edit, is_untouched) = match made {
+/// The step that takes the thing away; none if another session has dropped it.
+fn inverse(made: &Made, class: &ClassDef, reader: &Transaction<'_>) -> Result<Option<Step>, Error> {
+    let mut rows = reader.scan(&class.name)?.map(|(_, record)| record.view().values());
+    let (step, is_untouched) = match made {
         Made::Table { rows: expected, .. } => {
             let fingerprint = rows.fold(0, |fingerprint, row| with_row(fingerprint, &row));
-            (Edit::DropClass { class }, fingerprint == *expected)
+            (Step::Drop, fingerprint == *expected)
         }
-        Made::Member { name, .. } => {
-            if let Some(position) = found.indexes.iter().position(|index| index.name == *name) {
-                return Ok(Some(Edit::DropIndex { class, position }));
-            }
-            let Some((id, field)) = found.field(name) else { return Ok(None) };
-            let (position, initial) = (id.0 as usize, reader.dictionary().initial_value(field));
-            let is_untouched = rows.all(|row| row.get(position) == Some(&initial));
-            (Edit::DropField { class, position }, is_untouched)
+        Made::Field { name, .. } => {
+            let Some((id, field)) = class.field(name) else { return Ok(None) };
+            let initial = reader.dictionary().initial_value(field);
+            let is_untouched = rows.all(|row| row.get(id.0 as usize) == Some(&initial));
+            (Step::DropField { name: name.clone() }, is_untouched)
         }
+        Made::Index { name, .. } => {
+            return Ok(class.index(name).map(|_| Step::DropIndex { name: name.clone() }));
+        }
+        Made::Name { back, .. } => (back.clone(), true),
     };
     match is_untouched {
-        true => Ok(Some(edit)),
+        true => Ok(Some(step)),
         false => Err(Error::new(ErrorKind::Schema, "another session has written to it")),
     }
 }

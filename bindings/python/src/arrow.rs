@@ -37,6 +37,8 @@ const FITS: &str = "the column was made for this type";
 /// Records of one class on their way into columns.
 pub(crate) struct Batches {
     schema: SchemaRef,
+    /// The field of each column.
+    ids: Vec<FieldId>,
     columns: Vec<Column>,
     /// How many records are in `columns`.
     records: usize,
@@ -45,14 +47,14 @@ pub(crate) struct Batches {
 
 impl Batches {
     pub(crate) fn new(dictionary: &Dictionary, class: &ClassDef) -> Batches {
-        let schema = Arc::new(arrow_schema::Schema::new(fields(dictionary, &class.fields)));
-        let columns = columns(dictionary, &class.fields);
-        Batches { schema, columns, records: 0, full: Vec::new() }
+        let (ids, live): (Vec<FieldId>, Vec<FieldDef>) =
+            dictionary.live_fields(class).map(|(id, field)| (id, field.clone())).unzip();
+        let schema = Arc::new(arrow_schema::Schema::new(fields(dictionary, &live)));
+        Batches { schema, ids, columns: columns(dictionary, &live), records: 0, full: Vec::new() }
     }
 
     pub(crate) fn push(&mut self, record: &RecordRef<'_>) {
-        for (position, column) in self.columns.iter_mut().enumerate() {
-            let field = FieldId(position as u32);
+        for (&field, column) in self.ids.iter().zip(&mut self.columns) {
             match column {
                 // Most data is text and bytes, so avoid copying these twice.
                 Column::Text(texts) => texts.append_option(record.text(field)),

@@ -258,7 +258,7 @@ impl Database {
         told.set_item("conflicts", statistics.conflicts)?;
         told.set_item("failures", statistics.failures)?;
         let records = PyDict::new(py);
-        for class in &statistics.classes {
+        for class in statistics.classes.iter().filter(|class| !class.is_placeholder) {
             records.set_item(&class.name, class.records)?;
         }
         told.set_item("records", records)?;

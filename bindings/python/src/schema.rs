@@ -40,16 +40,15 @@ impl Dictionary {
     /// Every class: its name, fields and indexes.
     fn describe<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         let classes = PyList::empty(py);
-        for class in self.schema.classes() {
+        for class in self.schema.live_classes() {
             let described = PyDict::new(py);
             described.set_item("name", &class.name)?;
             described.set_item("local", class.local)?;
             let autoid = class.autoid.map(|field| &class.fields[field.0 as usize].name);
             described.set_item("autoid", autoid)?;
-            let fields = class
-                .fields
-                .iter()
-                .map(|field| (&field.name, field.ty.display(&self.schema), field.accepts_null()));
+            let fields = self.schema.live_fields(class).map(|(_, field)| {
+                (&field.name, field.ty.display(&self.schema), field.accepts_null())
+            });
             described.set_item("fields", fields.collect::<Vec<_>>())?;
             let indexes = class.indexes.iter().map(|index| {
                 let kind = if index.kind == IndexKind::Tree { "tree" } else { "hash" };
@@ -57,7 +56,7 @@ impl Dictionary {
                 (&index.name, kind, index.unique, parts.collect::<Vec<_>>())
             });
             described.set_item("indexes", indexes.collect::<Vec<_>>())?;
-            let events = class.events.iter().map(|event| {
+            let events = self.schema.declared_events(class).map(|event| {
                 let kind = match event.kind {
                     EventKind::New => "insert".to_owned(),
                     EventKind::Update => "update".to_owned(),

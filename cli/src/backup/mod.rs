@@ -1,6 +1,4 @@
-//! The subcommands of `quorate backup`: save, verify, inspect and restore.
-//!
-//! The backup of a running cluster is made in [`shell::backup`].
+//! `quorate backup`: of a running cluster, and the subcommands save, verify, inspect and restore.
 
 pub(crate) mod options;
 
@@ -14,9 +12,12 @@ use quorate::{
     StoppedNode,
 };
 
-use self::options::{Action, ActionOptions};
+use self::options::{Action, ActionOptions, BackupOptions};
+use crate::failure::{Failure, status};
 use crate::report::{self, Done, at};
-use crate::shell::{self, options::BackupOptions};
+use crate::source::{self, of_node, unnamed};
+use crate::whole_file::WholeFile;
+use crate::{interrupt, output};
 
 /// Runs a subcommand of `quorate backup`.
 pub(crate) fn run(options: &ActionOptions) -> u8 {
@@ -28,13 +29,37 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
         }
         Action::Save { folder: None, file, cluster, .. } => {
             let (file, node) = (file.clone(), cluster.clone());
-            return shell::backup(&BackupOptions { file, force: false, node });
+            return of_cluster(&BackupOptions { file, force: false, node });
         }
         Action::Verify { files } => verify(files, params),
         Action::Inspect { file } => inspect(file),
         Action::Restore { files, into, to } => restore(files, into, to.map(Index), params),
     };
     report::finish(done)
+}
+
+/// Whether `--node` or its environment variable names a node.
+pub(crate) fn has_node(options: &BackupOptions) -> bool {
+    source::address(&options.node).is_some()
+}
+
+/// Runs `quorate backup --node`.
+pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
+    let Some(address) = source::address(&options.node) else { return unnamed("--node ADDR") };
+    let save = || {
+        // Tried first, so that a wrong name is told before all data is fetched.
+        drop(WholeFile::create(&options.file, options.force)?);
+        let database = source::visit(&address, &options.node, &[], true)?;
+        interrupt::catch(false);
+        let mut file = WholeFile::create(&options.file, options.force)?;
+        let info = database.backup(&mut file).map_err(|error| {
+            Failure::new(format!("{} was not written: {error}", options.file.display()))
+        })?;
+        file.keep()?;
+        output::line(&told(&info));
+        Ok(())
+    };
+    status(save())
 }
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,
@@ -49,7 +74,7 @@ fn read_folder(folder: &Path, params: DatabaseParams) -> Result<Database, Box<dy
         return Ok(node.ok_or_else(|| of_node(folder))?.database);
     }
     let text = fs::read_to_string(&schema).map_err(|error| at(&schema, &error))?;
-    let dictionary = Dictionary::parse(&text).map_err(|error| at(&schema, &error))?;
+    let dictionary = Dictionary::parse_kept(&text).map_err(|error| at(&schema, &error))?;
     let name = dictionary.name().to_owned();
     Ok(Database::open_read_only(&name, dictionary, params, folder)?)
 }
@@ -74,7 +99,7 @@ fn verify(files: &[PathBuf], params: DatabaseParams) -> Done {
 
 fn inspect(file: &Path) -> Done {
     let backup = read(&[file.to_owned()])?;
-    Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_ddl().trim_end()))
+    Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_declared_ddl().trim_end()))
 }
 
 fn restore(files: &[PathBuf], into: &Path, to: Option<Index>, params: DatabaseParams) -> Done {
@@ -103,16 +128,7 @@ fn read(files: &[PathBuf]) -> Result<Backup<'static>, Box<dyn Error>> {
     Ok(backup)
 }
 
-/// The refusal of a node's folder, with the commands that reach its data.
-pub(crate) fn of_node(folder: &Path) -> String {
-    format!(
-        "the folder {} is that of a cluster's node, not of a database alone; no data was changed. \
-         While the node runs, use quorate shell --node ADDR or quorate backup --node ADDR FILE",
-        folder.display()
-    )
-}
-
-pub(crate) fn told(info: &BackupInfo) -> String {
+fn told(info: &BackupInfo) -> String {
     let BackupInfo { name, since, index, state_hash, .. } = info;
     let what = match since {
         None => "full backup".to_owned(),

@@ -13,10 +13,24 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches as _};
 
-use crate::shell::options::Node;
+use crate::source::Node;
 
 const USAGE: &str = "quorate backup <COMMAND>\n       \
     quorate backup [OPTIONS] --node <ADDR> <FILE>";
+
+/// Options of the short form of `quorate backup`, for a running cluster.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BackupOptions {
+    /// The file for the backup of a running cluster; only its owner can read it
+    pub(crate) file: PathBuf,
+
+    /// Replace the file if it exists
+    #[arg(long)]
+    pub(crate) force: bool,
+
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
 
 /// Options of the subcommands of `quorate backup`.
 #[derive(Args, Clone, Debug)]
@@ -107,3 +121,17 @@ pub(crate) fn action(
     };
     Err(backup.error(ErrorKind::ArgumentConflict, message))
 }
+
+pub(crate) const BACKUP_HELP: &str = "\
+Examples:
+  quorate backup --node 127.0.0.1:7000 shop.backup
+  quorate backup save data/shop shop.backup
+  quorate backup restore shop.backup --into data/copy
+
+A cluster goes on working during its backup. quorate shell FILE looks into a backup.
+
+Exit status:
+  0    done; a saved backup is complete and on disk
+  1    not done, or the backup is damaged; no backup was made or changed
+  2    wrong arguments
+  130  interrupted";

@@ -4,16 +4,22 @@
 //! keeps these numbers. Among other rows they may be taken, so there the shell asks for new ones,
 //! with a warning. Statements outside of the comments are never changed.
 
-use quorate::schema::Type;
+use quorate::schema::{Type, is_name_char};
 use quorate_sql::quote_name;
 
 use super::console::Console;
-use super::screen::fitted;
 use crate::failure::Failure;
+use crate::terminal::fitted;
 use crate::{output, transfer};
 
 /// The start of both comments. It goes on with `begin TABLE` or `end`.
 pub(super) const MARK: &str = "-- quorate autoids:";
+
+/// The name of a table in the comment. Any but a plain one is JSON text, which has no line ends.
+pub(super) fn spelled(table: &str) -> String {
+    let is_plain = !table.is_empty() && table.chars().all(is_name_char);
+    if is_plain { table.to_owned() } else { serde_json::Value::from(table).to_string() }
+}
 
 /// The inserts of one table.
 pub(super) struct Inserts {
@@ -28,8 +34,9 @@ impl Inserts {
     /// Obeys the words behind [`MARK`]. None if the next statements run as they are.
     pub(super) fn after(console: &mut Console<'_>, words: &str) -> Option<Inserts> {
         let name = words.trim().strip_prefix("begin ")?;
+        let name = &serde_json::from_str(name).unwrap_or_else(|_| name.to_owned());
         // If the table is missing, the first insert says so.
-        let table = console.sql.tables(&[name.to_owned()]).ok()?.pop()?;
+        let table = console.sql.tables(std::slice::from_ref(name)).ok()?.pop()?;
         let (column, _) = table.columns.iter().find(|(_, field)| field.ty == Type::Autoid)?;
         let start = format!("INSERT INTO {} ({}", quote_name(name), quote_name(column));
         let mut inserts = Inserts { table: table.name, start, is_renumbered: false };

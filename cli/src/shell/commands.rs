@@ -8,10 +8,10 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, ValueEnum};
 
 use super::console::Console;
 use super::options::Mode;
-use super::screen::Look;
 use super::{dump, script};
 use crate::failure::Failure;
 use crate::output;
+use crate::terminal::Look;
 use crate::transfer::datum::Datum;
 use crate::transfer::export;
 use crate::transfer::options::{ExportOptions, ImportOptions};
@@ -95,7 +95,11 @@ pub(super) fn run(console: &mut Console<'_>, line: &str) -> Result<(), Failure> 
                 return Err(Failure::new("standard input is the terminal here; name a file"));
             }
             options.file = at_home(&options.file);
-            super::import_and_tell(console.database, &options, !console.has_prompt)?;
+            crate::transfer::commands::import_and_tell(
+                console.database,
+                &options,
+                !console.has_prompt,
+            )?;
         }
         Command::Export(mut options) => {
             console.expect_no_transaction(".export")?;

@@ -5,7 +5,6 @@
 //! `CREATE` statements behind it, which a guest could not run. A value that SQL cannot spell ends
 //! the dump with an error; it must never be changed silently.
 
-use std::collections::HashSet;
 use std::io::Write;
 use std::path::Path;
 
@@ -13,9 +12,10 @@ use quorate::schema::{ClassDef, FieldId, Type};
 use quorate::{Access, Dictionary, Handle, Isolation, Record, Transaction, Value};
 use quorate_sql::{SqlValue, TableInfo, quote_name, to_sql};
 
+use super::autoids;
 use super::console::Console;
-use super::{autoids, interrupt};
 use crate::failure::Failure;
+use crate::interrupt;
 use crate::transfer::datum::hexadecimal;
 use crate::transfer::values::portable_key;
 use crate::whole_file::WholeFile;
@@ -29,44 +29,8 @@ const TRANSACTION_BYTES: usize = 2 << 20;
 
 /// The classes of these tables in the schema language, with the types and classes that they use.
 pub(super) fn schema(dictionary: &Dictionary, tables: &[TableInfo]) -> String {
-    let mut wanted: HashSet<&str> = tables.iter().map(|table| table.class.as_str()).collect();
-    let mut types: Vec<&Type> = tables.iter().flat_map(|t| &t.columns).map(|c| &c.1.ty).collect();
-    while let Some(ty) = types.pop() {
-        let (name, fields) = match ty {
-            Type::Vector(item) | Type::Array(item, _) => {
-                types.push(item);
-                continue;
-            }
-            Type::Enum(id) => (&dictionary.enums()[id.0 as usize].name, &[][..]),
-            Type::Struct(id) => {
-                let declared = &dictionary.structs()[id.0 as usize];
-                (&declared.name, &declared.fields[..])
-            }
-            Type::Ref(id) => {
-                let declared = &dictionary.classes()[id.0 as usize];
-                (&declared.name, &declared.fields[..])
-            }
-            _ => continue,
-        };
-        if wanted.insert(name) {
-            types.extend(fields.iter().map(|field| &field.ty));
-        }
-    }
-    let is_wanted = |declaration: &&str| {
-        let name = declaration.trim_start_matches("local ").split(' ').nth(1);
-        name.is_some_and(|name| wanted.contains(name)) && declaration.ends_with("};")
-    };
-    // An empty line stands before each declaration and nowhere else.
-    let all = dictionary.to_ddl();
-    let chosen = all.trim_end().split("\n\n").filter(is_wanted).collect::<Vec<_>>().join("\n\n");
-    chosen.lines().filter(|line| !is_bookkeeping(line)).collect::<Vec<_>>().join("\n")
-}
-
-/// Whether a line of a class is a trace of changes at run time, which no user wrote.
-fn is_bookkeeping(line: &str) -> bool {
-    line.starts_with("    event <new> kept__")
-        || line.starts_with("    drop field ")
-        || (line.starts_with("    nullable boolean ") && line.contains("__gone"))
+    let classes = tables.iter().filter_map(|table| dictionary.class_by_name(&table.class));
+    dictionary.declarations_for(classes.map(|class| class.id))
 }
 
 /// Obeys the comment of a dump, unless all of its classes exist.
@@ -79,7 +43,7 @@ pub(super) fn declare(console: &Console<'_>, classes: &str) -> Result<(), Failur
     }
     console.opened.expect_writable()?;
     console.expect_no_transaction("a dump")?;
-    transfer::declare(console.database, classes).map_err(Failure::new)
+    transfer::change_schema(console.database, |editor| editor.add_all(&alone)).map_err(Failure::new)
 }
 
 /// Whether a statement has the form of those that repeat the comment of a dump for SQLite.
@@ -162,7 +126,7 @@ impl<'a> Dump<'a> {
         let mut records = self.records(table)?.peekable();
         let is_marked = autoid.is_some() && records.peek().is_some();
         if is_marked {
-            writeln!(self.out, "{} begin {}", autoids::MARK, table.name)?;
+            writeln!(self.out, "{} begin {}", autoids::MARK, autoids::spelled(&table.name))?;
         }
         for record in records {
             let values = given.iter().map(|at| self.literal(table, &record, *at));

@@ -87,7 +87,7 @@ fn talk(console: &mut Console<'_>) -> Result<(), ReadlineError> {
 /// `shop> `, in a transaction `shop*> `, and inside a statement ` ...> ` or ` ...'> `.
 fn prompt(console: &Console<'_>, splitter: &Splitter) -> String {
     let star = if console.is_in_transaction() { "*" } else { "" };
-    let name = format!("{}{star}", super::table::front(console.dictionary().name(), 16));
+    let name = format!("{}{star}", crate::terminal::front(console.dictionary().name(), 16));
     if splitter.is_idle() {
         return format!("{name}> ");
     }
@@ -120,7 +120,7 @@ impl Words<'_> {
         let is_word = |char: char| char.is_ascii_alphanumeric() || char == '_';
         let before = line[..cursor].trim_end_matches(is_word);
         let typed = &line[before.len()..cursor];
-        let classes = self.dictionary.classes().iter().filter(|class| !class.is_placeholder());
+        let classes = self.dictionary.live_classes();
         let tables = || classes.clone().map(|class| class.name.clone());
         let statement = format!("{} {line}", self.above);
         let words: Vec<&str> = statement.split(|c| !is_word(c)).filter(|w| !w.is_empty()).collect();
@@ -132,7 +132,7 @@ impl Words<'_> {
             used = classes.clone().collect();
         }
         let fields = |used: &[&quorate::schema::ClassDef]| -> Vec<String> {
-            let all = used.iter().flat_map(|class| crate::transfer::fields(class));
+            let all = used.iter().flat_map(|class| self.dictionary.live_fields(class));
             all.map(|(_, field)| field.name.clone()).collect()
         };
         let mut all: Vec<String> = if self.above.is_empty() && before.trim_start().starts_with('.')

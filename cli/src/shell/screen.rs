@@ -1,37 +1,10 @@
-//! Standard output for results: its width, its colours, and a pager for more than a screenful.
+//! Standard output for results, with a pager for more than a screenful.
 
 use std::env;
-use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write};
+use std::io::{self, BufWriter, Stdout, Write};
 use std::process::{Child, Command, Stdio};
 
-pub(super) const BOLD: &str = "\x1b[1m";
-pub(super) const DIM: &str = "\x1b[2m";
-
 const BUFFER_BYTES: usize = 16 << 10;
-
-/// The abilities of standard output.
-#[derive(Clone, Copy)]
-pub(super) struct Look {
-    /// In columns; None if it is no terminal.
-    pub(super) width: Option<usize>,
-    pub(super) has_colour: bool,
-}
-
-impl Look {
-    /// Asked before each result, because a window can be resized.
-    pub(super) fn now() -> Look {
-        let is_terminal = io::stdout().is_terminal();
-        let width = || comfy_table::Table::new().width().filter(|width| *width > 0).unwrap_or(80);
-        let is_plain = env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
-            || env::var_os("TERM").is_none_or(|name| name == "dumb");
-        Look { width: is_terminal.then(|| width().into()), has_colour: is_terminal && !is_plain }
-    }
-
-    pub(super) fn paint(self, style: &str, text: &str) -> String {
-        let is_styled = self.has_colour && !style.is_empty();
-        if is_styled { format!("{style}{text}\x1b[0m") } else { text.to_owned() }
-    }
-}
 
 /// The output of one statement. Dropping it waits until the user has left the pager.
 pub(super) enum Screen {
@@ -112,11 +85,4 @@ fn pager() -> Option<Child> {
     // Quit after a short text, pass colours, and leave the text on the screen.
     let flags = env::var("LESS").map_or_else(|_| "FRX".to_owned(), |own| own + " -R");
     command.args(&words[1..]).env("LESS", flags).stdin(Stdio::piped()).spawn().ok()
-}
-
-/// A message whose lines break between words if it goes to a terminal.
-pub(crate) fn fitted(message: &str) -> String {
-    let Some(width) = Look::now().width else { return message.to_owned() };
-    let shown = crate::output::shown(message);
-    shown.lines().flat_map(|line| super::table::wrapped(line, width)).collect::<Vec<_>>().join("\n")
 }

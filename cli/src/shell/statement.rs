@@ -5,11 +5,12 @@ use quorate_sql::{Error, ErrorKind, Session, SqlValue, StatementKind, TableInfo}
 use unicode_width::UnicodeWidthStr as _;
 
 use super::console::Printer;
-use super::screen::{Look, fitted};
-use super::source::Opened;
-use super::{interrupt, table};
+use super::table;
 use crate::failure::Failure;
+use crate::interrupt;
 use crate::output;
+use crate::source::Opened;
+use crate::terminal::{Look, fitted};
 use crate::transfer::datum::Datum;
 
 /// The SQL session of a console.
@@ -122,8 +123,8 @@ fn caret(text: &str, offset: usize) -> Option<String> {
     let behind = shown(behind.lines().next().unwrap_or_default());
     let left = room - behind.width().min(room / 3);
     let backwards: String = before.chars().rev().take(4 * left).collect();
-    let kept = &before[before.len() - table::front(&backwards, left).len()..];
-    let rest = table::front(&behind, room.saturating_sub(kept.width()));
+    let kept = &before[before.len() - crate::terminal::front(&backwards, left).len()..];
+    let rest = crate::terminal::front(&behind, room.saturating_sub(kept.width()));
     let start = if kept.len() < before.len() { " …" } else { "  " };
     let end = if rest.len() < behind.len() { "…" } else { "" };
     Some(format!("\n{start}{kept}{rest}{end}\n  {}^", " ".repeat(kept.width())))

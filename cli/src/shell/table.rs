@@ -5,9 +5,9 @@
 
 use std::io::{self, Write};
 
-use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
+use unicode_width::UnicodeWidthStr as _;
 
-use super::screen::{BOLD, DIM, Look};
+use crate::terminal::{BOLD, DIM, Look, front, wrapped};
 use crate::transfer::datum::Datum;
 use crate::transfer::rows;
 
@@ -211,33 +211,6 @@ fn fit(columns: &mut Vec<Column>, width: usize) {
         let narrowable = columns.iter_mut().filter(|column| column.width > column.least);
         let Some(widest) = narrowable.max_by_key(|column| column.width) else { break };
         widest.width -= 1;
-    }
-}
-
-/// The longest start of a text that has at most this width.
-pub(super) fn front(text: &str, width: usize) -> &str {
-    let mut used = 0;
-    let beyond = text.char_indices().find(|(_, char)| {
-        // This selector makes the character before it an emoji of two columns.
-        used += if *char == '\u{fe0f}' { 1 } else { char.width().unwrap_or(0) };
-        used > width
-    });
-    &text[..beyond.map_or(text.len(), |(at, _)| at)]
-}
-
-/// Lines of at most this width, broken behind spaces where there are any.
-pub(super) fn wrapped(mut text: &str, width: usize) -> Vec<&str> {
-    let mut lines = Vec::new();
-    loop {
-        let fitting = front(text, width.max(2));
-        if fitting.len() == text.len() {
-            lines.push(text);
-            return lines;
-        }
-        let end = fitting.rfind(' ').map_or(fitting.len(), |space| space + 1);
-        let (line, rest) = text.split_at(end.max(text.chars().next().map_or(0, char::len_utf8)));
-        lines.push(line);
-        text = rest;
     }
 }
 

@@ -6,7 +6,8 @@
 use super::datum::{Datum, NULL_CELL, cited};
 use super::options::ImportOptions;
 use super::text::{Input, Text};
-use super::{CELLS_MAX, ROW_BYTES_MAX, Row, dates, names, numbers, values};
+use super::{CELLS_MAX, ROW_BYTES_MAX, Row, dates, numbers, values};
+use crate::names;
 
 /// The separator of a file with one column: a character that Unicode never assigns.
 pub(super) const NO_SEPARATOR: char = '\u{ffff}';

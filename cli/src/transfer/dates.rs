@@ -1,5 +1,7 @@
 //! Dates and times: read as people write them, and written as ISO 8601 has them.
 
+use quorate::schema::calendar::{self, DAY_NS, SECOND_NS};
+
 /// The order of the numbers in a date that does not begin with a year of four digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Order {
@@ -28,13 +30,10 @@ pub(super) struct Moment {
     pub(super) offset_s: Option<i64>,
 }
 
-const SECOND_NS: u64 = 1_000_000_000;
-const DAY_NS: i64 = 86_400 * SECOND_NS as i64;
-
 impl Moment {
     /// Nanoseconds since 1970 in UTC, if 64 bits hold them.
     pub(super) fn utc_ns(self, default_offset_s: i64) -> Option<i64> {
-        let offset_ns = self.offset_s.unwrap_or(default_offset_s) * SECOND_NS as i64;
+        let offset_ns = self.offset_s.unwrap_or(default_offset_s) * SECOND_NS;
         let within = i128::from(self.time_ns.unwrap_or(0)) - i128::from(offset_ns);
         (i128::from(self.days) * i128::from(DAY_NS) + within).try_into().ok()
     }
@@ -111,7 +110,7 @@ pub(super) fn time(text: &str) -> Option<u64> {
         return None;
     }
     let seconds = 3600 * hours + 60 * below(minutes, 60)? + below(seconds, 60)?;
-    Some(seconds as u64 * SECOND_NS + below(&format!("{fraction:0<9}"), i64::MAX)? as u64)
+    Some((seconds * SECOND_NS + below(&format!("{fraction:0<9}"), i64::MAX)?) as u64)
 }
 
 fn day(text: &str, reading: Reading) -> Option<i64> {
@@ -122,7 +121,7 @@ fn day(text: &str, reading: Reading) -> Option<i64> {
         let [year, month, day] = rest.split('-').collect::<Vec<_>>()[..] else { return None };
         let sign = if text.starts_with('-') { -1 } else { 1 };
         let year = below(year, 10_000_000).filter(|_| year.len() >= 4)?;
-        return days(sign * year, below(month, 13)?, day);
+        return calendar::days(sign * year, below(month, 13)?, below(day, 32)?);
     }
     let parts = text.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty());
     let (year, month, day) = match parts.collect::<Vec<_>>()[..] {
@@ -141,7 +140,7 @@ fn day(text: &str, reading: Reading) -> Option<i64> {
         (2, year) if reading.is_chosen => year + if year < 69 { 2000 } else { 1900 },
         _ => return None,
     };
-    days(year, month_named(month).or_else(|| below(month, 13))?, day)
+    calendar::days(year, month_named(month).or_else(|| below(month, 13))?, below(day, 32)?)
 }
 
 fn month_named(text: &str) -> Option<i64> {
@@ -159,43 +158,15 @@ fn below(digits: &str, limit: i64) -> Option<i64> {
     number.filter(|number| *number < limit)
 }
 
-/// Days since 1970 of a date that exists. Years begin in March here, so that the leap day is last,
-/// and 400 years have 146 097 days.
-fn days(year: i64, month: i64, day: &str) -> Option<i64> {
-    let day = below(day, 32)?;
-    let from_march = year - i64::from(month <= 2);
-    let (era, years) = (from_march.div_euclid(400), from_march.rem_euclid(400));
-    let in_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let days = era * 146_097 + years * 365 + years / 4 - years / 100 + in_year - 719_468;
-    (civil(days) == (year, month, day)).then_some(days)
-}
-
-/// Year, month and day: the inverse of [`days`].
-fn civil(days: i64) -> (i64, i64, i64) {
-    let (era, rest) = ((days + 719_468).div_euclid(146_097), (days + 719_468).rem_euclid(146_097));
-    let years = (rest - rest / 1460 + rest / 36_524 - rest / 146_096) / 365;
-    let in_year = rest - (365 * years + years / 4 - years / 100);
-    let from_march = (5 * in_year + 2) / 153;
-    let month = (from_march + 2) % 12 + 1;
-    (era * 400 + years + i64::from(month <= 2), month, in_year - (153 * from_march + 2) / 5 + 1)
-}
-
-pub(super) fn date_text(days: i64) -> String {
-    match civil(days) {
-        (year @ 0..=9999, month, day) => format!("{year:04}-{month:02}-{day:02}"),
-        (year, month, day) => format!("{year:+05}-{month:02}-{day:02}"),
-    }
-}
-
+/// `13:05:00.25`, with as few digits as it needs.
 pub(super) fn time_text(time_ns: u64) -> String {
-    let (seconds, fraction) = (time_ns / SECOND_NS, format!(".{:09}", time_ns % SECOND_NS));
-    let fraction = fraction.trim_end_matches('0').trim_end_matches('.');
-    format!("{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+    let text = calendar::time_text(time_ns);
+    if text.contains('.') { text.trim_end_matches('0').to_owned() } else { text }
 }
 
 pub(super) fn datetime_text(utc_ns: i64) -> String {
     let (days, time_ns) = (utc_ns.div_euclid(DAY_NS), utc_ns.rem_euclid(DAY_NS));
-    format!("{}T{}Z", date_text(days), time_text(time_ns as u64))
+    format!("{}T{}Z", calendar::date_text(days as i32), time_text(time_ns as u64))
 }
 
 #[cfg(test)]

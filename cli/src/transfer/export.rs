@@ -8,10 +8,11 @@ use quorate::{Access, Database, Isolation, Transaction};
 
 use super::datum::{Datum, csv_row, json_object};
 use super::options::{ExportOptions, Format};
-use super::{fields, formulas, names, progress, rows, values};
+use super::{formulas, progress, rows, values};
 use crate::failure::Failure;
+use crate::interrupt;
+use crate::names;
 use crate::output;
-use crate::shell::interrupt;
 use crate::whole_file::WholeFile;
 
 /// Writes rows as CSV or JSON, each as it comes.
@@ -124,14 +125,16 @@ fn write(
     if options.bom {
         write!(out, "\u{feff}")?;
     }
-    let names: Vec<String> = fields(class).map(|(_, field)| field.name.clone()).collect();
+    let fields = transaction.dictionary().live_fields(class);
+    let names: Vec<String> = fields.clone().map(|(_, field)| field.name.clone()).collect();
     let is_guarded = options.guard || (options.bom && !options.no_guard);
     let mut writer = Writer::begin_guarded(out, shape, &names, is_shown, is_guarded)?;
     let is_piped = options.file.as_deref().is_none_or(|path| path == Path::new("-"));
     let bar = progress("writing", records, options.quiet || is_piped);
     for (_, record) in scan {
         interrupt::check().map_err(Failure::new)?;
-        let row = fields(class)
+        let row = fields
+            .clone()
             .map(|(id, field)| values::datum(transaction, &field.ty, record.view().value(id)));
         writer.row(out, &row.collect::<Vec<_>>())?;
         bar.inc(1);

@@ -7,9 +7,10 @@ use indicatif::ProgressBar;
 use super::datum::{Datum, cited};
 use super::options::{Format, ImportOptions};
 use super::text::Input;
-use super::{CELLS_MAX, Row, csv, formulas, json, names, progress};
+use super::{CELLS_MAX, Row, csv, formulas, json, progress};
+use crate::interrupt;
+use crate::names;
 use crate::output;
-use crate::shell::interrupt;
 
 /// A file whose columns are known.
 pub(super) struct File<'o> {

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use quorate::schema::{ClassDef, IndexDef, Type};
+use quorate::schema::{ClassDef, FieldDef, IndexDef, Type};
 use quorate::{Database, Dictionary};
 
 use super::datum::cited;
@@ -13,11 +13,12 @@ use super::load::{Load, Target};
 use super::options::ImportOptions;
 use super::survey::{self, Column, Size};
 use super::values::Style;
-use super::{class_named, fields, is_empty, listed, names, numbered, rows};
+use super::{class_named, is_empty, listed, numbered, rows};
 use crate::failure::Failure;
+use crate::names;
 
 /// The columns to import, each with its type in a new table.
-type Planned = Vec<(Target, &'static str)>;
+type Planned = Vec<(Target, Type)>;
 
 /// The result of an import.
 #[derive(Debug)]
@@ -33,14 +34,17 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let is_piped = options.file == Path::new("-");
     let name = if is_piped { "standard input".into() } else { options.file.to_string_lossy() };
     let refused = |why: String| Failure::new(format!("{name}: {why}\nNothing was written."));
-    let table = table_name(database.dictionary(), options).map_err(refused)?;
-    let class = class_named(database.dictionary(), &table);
-    let fields: Vec<&str> = class.into_iter().flat_map(fields).map(|f| &*f.1.name).collect();
+    let dictionary = database.dictionary();
+    let table = table_name(dictionary, options).map_err(refused)?;
+    let class = class_named(dictionary, &table);
+    let declared = class.into_iter().flat_map(|class| dictionary.live_fields(class));
+    let declared: Vec<&FieldDef> = declared.map(|(_, field)| field).collect();
+    let fields: Vec<&str> = declared.iter().map(|field| &*field.name).collect();
     let mut notes = Vec::new();
     let file = File::open(options, &fields, &mut notes).map_err(refused)?;
     let keeps_autoids = class.is_some_and(|class| keeps_autoids(database, class, options));
     let (planned, size) =
-        plan(&file, class, keeps_autoids, options, &mut notes).map_err(refused)?;
+        plan(&file, class, &declared, keeps_autoids, options, &mut notes).map_err(refused)?;
     let mut summary = String::new();
     if class.is_none() {
         summary = create(database, &table, &planned).map_err(refused)?;
@@ -61,16 +65,11 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
 }
 
 fn table_name(dictionary: &Dictionary, options: &ImportOptions) -> Result<String, String> {
-    let stem = options.file.file_stem().and_then(|stem| names::identifier(&stem.to_string_lossy()));
-    let name = options.table.clone().or(stem).ok_or("name the table behind the file")?;
-    match class_named(dictionary, &name) {
-        Some(class) => Ok(class.name.clone()),
-        None if names::identifier(&name).as_ref() == Some(&name) => Ok(name),
-        None => Err(format!(
-            "{} cannot name a table: use letters A to Z, digits and _, and no digit first",
-            cited(&name)
-        )),
-    }
+    let stem = options.file.file_stem().map(|stem| stem.to_string_lossy());
+    let known = stem.as_deref().and_then(|stem| class_named(dictionary, stem));
+    let of_file = known.map(|class| class.name.clone()).or_else(|| names::identifier(&stem?));
+    let name = options.table.clone().or(of_file).ok_or("name the table behind the file")?;
+    Ok(class_named(dictionary, &name).map_or(name, |class| class.name.clone()))
 }
 
 /// True if the rows keep the autoids of the file, which other tables may name. Rows that are added
@@ -87,15 +86,15 @@ fn keeps_autoids(database: &Database, class: &ClassDef, options: &ImportOptions)
 fn plan(
     file: &File<'_>,
     class: Option<&ClassDef>,
+    declared: &[&FieldDef],
     keeps_autoids: bool,
     options: &ImportOptions,
     notes: &mut Vec<String>,
 ) -> Result<(Planned, Size), String> {
     let mut wanted: Vec<Option<String>> = file.header.iter().cloned().map(Some).collect();
-    if let Some(class) = class.filter(|_| options.no_header) {
-        let has_all = wanted.len() >= fields(class).count();
-        let fields = fields(class).map(|(_, field)| field);
-        let given = fields.filter(|field| has_all || field.ty != Type::Autoid);
+    if options.no_header {
+        let has_all = wanted.len() >= declared.len();
+        let given = declared.iter().filter(|field| has_all || field.ty != Type::Autoid);
         wanted.iter_mut().zip(given).for_each(|(name, field)| *name = Some(field.name.clone()));
     }
     for (column, field) in &options.rename {
@@ -106,7 +105,7 @@ fn plan(
     }
     let mut columns: Vec<_> = wanted.iter().map(|name| name.as_deref().map(Column::new)).collect();
     if let Some(class) = class {
-        match_fields(class, keeps_autoids, &mut wanted, &mut columns, notes)?;
+        match_fields(class, declared, keeps_autoids, &mut wanted, &mut columns, notes)?;
     } else {
         for name in &options.text {
             columns[file.column(name)?].iter_mut().for_each(|c| c.known = Some(Type::String));
@@ -138,12 +137,12 @@ fn plan(
 /// Replaces each header by the name of its field, and gives its column the field's type.
 fn match_fields(
     class: &ClassDef,
+    declared: &[&FieldDef],
     keeps_autoids: bool,
     wanted: &mut [Option<String>],
     columns: &mut [Option<Column>],
     notes: &mut Vec<String>,
 ) -> Result<(), String> {
-    let declared: Vec<_> = fields(class).map(|(_, field)| field).collect();
     let fields: Vec<&str> = declared.iter().map(|field| field.name.as_str()).collect();
     let (table, mut sources) = (&class.name, vec![None; fields.len()]);
     for (at, (name, column)) in wanted.iter_mut().zip(columns).enumerate() {
@@ -186,7 +185,7 @@ fn match_fields(
 
 fn targets(
     wanted: Vec<Option<String>>,
-    found: Vec<Option<(Style, &'static str)>>,
+    found: Vec<Option<(Style, Type)>>,
     is_new: bool,
     notes: &mut Vec<String>,
 ) -> Planned {
@@ -210,11 +209,19 @@ fn targets(
 }
 
 /// Adds the table to the schema, and gives a line that describes it.
-fn create(database: &Database, table: &str, fields: &[(Target, &str)]) -> Result<String, String> {
-    let declared = fields.iter().map(|(target, ty)| format!("nullable {ty} {};", target.field));
-    let text = format!("class {table} {{ {} }};", declared.collect::<String>());
-    super::declare(database, &text)
+fn create(database: &Database, table: &str, planned: &Planned) -> Result<String, String> {
+    let field = |(target, ty): &(Target, Type)| FieldDef {
+        name: target.field.clone(),
+        ty: ty.clone(),
+        nullable: true,
+        default: None,
+    };
+    let fields: Vec<FieldDef> = planned.iter().map(field).collect();
+    super::change_schema(database, |editor| editor.add_class(table, &fields))
         .map_err(|why| format!("the table {table} is missing and cannot be created: {why}"))?;
-    let described = fields.iter().map(|(target, ty)| format!("{} {ty}", target.field));
+    let described = fields.iter().map(|field| match &field.ty {
+        Type::Signed(8) => format!("{} int8", field.name),
+        ty => format!("{} {}", field.name, ty.display(database.dictionary())),
+    });
     Ok(format!("created the table {table} ({})\n", described.collect::<Vec<_>>().join(", ")))
 }

@@ -101,9 +101,9 @@ impl Load<'_> {
         let class = dictionary.class_by_name(self.table).ok_or(changed)?;
         let mut fields = [Vec::new(), Vec::new()];
         for target in &self.targets {
-            let (_, field) = class.field(&target.field).ok_or(changed)?;
+            let (id, field) = class.field(&target.field).ok_or(changed)?;
             let is_link = values::refers_to(dictionary, &field.ty, class.id);
-            let is_exact = field.ty == Type::Double && quorate_sql::is_numeric(class, &field.name);
+            let is_exact = dictionary.is_numeric(class, id);
             fields[usize::from(is_link)].push(Bound { target, field, is_exact });
         }
         Ok(fields)

@@ -5,6 +5,7 @@
 //! readings open, the import stops and names the option that decides; it must never choose
 //! silently. Records go to the engine directly, so that every type of the schema keeps its value.
 
+pub(crate) mod commands;
 mod csv;
 mod dates;
 pub(crate) mod datum;
@@ -14,7 +15,6 @@ mod formulas;
 pub(crate) mod import;
 pub(crate) mod json;
 mod load;
-pub(crate) mod names;
 mod numbers;
 pub(crate) mod options;
 mod spelling;
@@ -27,7 +27,7 @@ pub(crate) mod values;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate::schema::{ClassDef, FieldDef, FieldId, IndexDef, IndexKind, Type};
+use quorate::schema::{ClassDef, Editor, FieldDef, IndexDef, IndexKind, Type};
 use quorate::{Access, Database, Dictionary, Isolation};
 
 use datum::Datum;
@@ -54,14 +54,9 @@ impl Row {
 
 /// The class that a user means: SQL ignores the case of names.
 pub(crate) fn class_named<'d>(dictionary: &'d Dictionary, name: &str) -> Option<&'d ClassDef> {
-    let classes = || dictionary.classes().iter().filter(|class| !class.is_placeholder());
+    let classes = || dictionary.live_classes();
     let alike = || classes().find(|class| class.name.eq_ignore_ascii_case(name));
     classes().find(|class| class.name == name).or_else(alike)
-}
-
-/// The fields of a class, without the placeholders of dropped ones.
-pub(crate) fn fields(class: &ClassDef) -> impl Iterator<Item = (FieldId, &FieldDef)> + Clone {
-    (0..).map(FieldId).zip(&class.fields).filter(|(_, field)| !field.is_placeholder())
 }
 
 /// The index and the field of SQL's `INTEGER PRIMARY KEY`, which numbers rows that have no key.
@@ -79,28 +74,19 @@ pub(crate) fn is_empty(database: &Database, class: &str) -> Option<bool> {
     Some(transaction.scan(class).ok()?.next().is_none())
 }
 
-/// Adds the declarations of a schema text to the database.
-pub(crate) fn declare(database: &Database, text: &str) -> Result<(), Box<dyn std::error::Error>> {
+/// Changes the schema of the database.
+pub(crate) fn change_schema(
+    database: &Database,
+    change: impl FnOnce(Editor<'_>) -> Editor<'_>,
+) -> Result<(), Box<dyn std::error::Error>> {
     let from = database.dictionary();
-    // A dropped class keeps its name in the schema until a new class takes that name.
-    let is_replaced = |declaration: &&str| {
-        let (start, rest) = declaration.split_once(" class ").unwrap_or_default();
-        let name = rest.split([' ', ';']).next().unwrap_or_default();
-        let is_dropped =
-            start == "drop" || from.class_by_name(name).is_some_and(ClassDef::is_placeholder);
-        is_dropped && text.contains(&format!("class {name} {{"))
-    };
-    let own = from.to_ddl();
-    let kept: Vec<&str> = own.split("\n\n").filter(|one| !is_replaced(one)).collect();
-    let to = Dictionary::parse(&kept.join("\n"))?.including(text)?;
-    Ok(database.change_schema(from, &to).map(drop)?)
+    Ok(database.change_schema(from, &change(from.edit()).finish()?).map(drop)?)
 }
 
 /// [`class_named`], with a message that lists the tables.
 pub(crate) fn table<'d>(dictionary: &'d Dictionary, name: &str) -> Result<&'d ClassDef, String> {
     class_named(dictionary, name).ok_or_else(|| {
-        let names = dictionary.classes().iter().filter(|class| !class.is_placeholder());
-        let names = names.map(|class| class.name.as_str());
+        let names = dictionary.live_classes().map(|class| class.name.as_str());
         format!("there is no table {}; the database has {}", datum::cited(name), listed(names))
     })
 }

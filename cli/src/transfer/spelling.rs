@@ -6,8 +6,8 @@
 
 use std::collections::HashMap;
 
-use super::names;
 use super::survey::{Witness, witness};
+use crate::names;
 
 /// A column with more values than these holds amounts, even if two differ only in their zeros.
 const LABELS_MAX: usize = 10_000;

@@ -327,7 +327,7 @@ pub(super) fn conclude(
     columns: &[Option<Column>],
     options: &ImportOptions,
     notes: &mut Vec<String>,
-) -> Result<Vec<Option<(Style, &'static str)>>, String> {
+) -> Result<Vec<Option<(Style, Type)>>, String> {
     let of = |kind| columns.iter().flatten().filter(move |column| column.kind().0 == kind);
     let common_sign = Choice::common(of(Kind::Number).map(|column| &column.decimal));
     let common_order = Choice::common(of(Kind::Date).map(|column| &column.order));
@@ -378,20 +378,20 @@ pub(super) fn conclude(
             },
             offset_s: options.utc_offset.unwrap_or(0),
         };
-        Ok::<_, String>((style, type_name(kind, column.has_fraction[sign], column.has_time)))
+        Ok::<_, String>((style, new_type(kind, column.has_fraction[sign], column.has_time)))
     };
     let all = columns.iter().enumerate();
     all.map(|(at, column)| column.as_ref().map(|column| conclude(at, column)).transpose()).collect()
 }
 
-fn type_name(kind: Kind, has_fraction: bool, has_time: bool) -> &'static str {
+fn new_type(kind: Kind, has_fraction: bool, has_time: bool) -> Type {
     match kind {
-        Kind::Boolean => "boolean",
-        Kind::Number if has_fraction => "double",
-        Kind::Number => "int8",
-        Kind::Date if has_time => "datetime",
-        Kind::Date => "date",
-        Kind::Time => "time",
-        Kind::Text => "string",
+        Kind::Boolean => Type::Boolean,
+        Kind::Number if has_fraction => Type::Double,
+        Kind::Number => Type::Signed(8),
+        Kind::Date if has_time => Type::DateTime,
+        Kind::Date => Type::Date,
+        Kind::Time => Type::Time,
+        Kind::Text => Type::String,
     }
 }

@@ -3,14 +3,15 @@
 //! A reference is written as the unique key of its record, because the place of a record means
 //! nothing in another database.
 
-use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, Type};
+use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, Type, calendar};
 use quorate::{Dictionary, Handle, Reference, Transaction, Value};
 use quorate_sql::SqlValue;
 
 use super::dates::{self, Order, Reading};
 use super::datum::{Datum, cited};
 use super::numbers::{self, Decimal};
-use super::{json, listed, names};
+use super::{json, listed};
+use crate::names;
 
 /// The way in which a column spells its values.
 #[derive(Clone, Copy)]
@@ -325,7 +326,7 @@ pub(super) fn datum(transaction: &Transaction<'_>, ty: &Type, value: Value) -> D
         (Value::Double(number), _) => Datum::real(number),
         (Value::Text(text), _) => Datum::Text(text),
         (Value::Bytes(bytes), _) => Datum::bytes(&bytes),
-        (Value::Date(days), _) => Datum::Text(dates::date_text(days.into())),
+        (Value::Date(days), _) => Datum::Text(calendar::date_text(days)),
         (Value::Time(time_ns), _) => Datum::Text(dates::time_text(time_ns)),
         (Value::DateTime(utc_ns), _) => Datum::Text(dates::datetime_text(utc_ns)),
         (Value::Enum(number), Type::Enum(id)) => {

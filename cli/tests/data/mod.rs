@@ -248,3 +248,30 @@ fn chosen_classes_are_asked_and_the_others_are_refused() {
     assert_eq!(place.good(&query(".tables")), "table,rows,columns\nA,0,x\n");
     assert!(place.bad(&query("SELECT * FROM B")).contains("does not hold"));
 }
+
+#[test]
+fn odd_names_travel_and_bookkeeping_stays_out_of_sight() {
+    let place = Place::new();
+    let script = "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, b INT, n NUMERIC);
+        CREATE TABLE old (a INT); DROP TABLE old; ALTER TABLE t DROP COLUMN b;
+        ALTER TABLE t RENAME n TO [Unit Price]; ALTER TABLE t RENAME TO [größe 1];
+        INSERT INTO [größe 1] VALUES (4, 5.5)";
+    place.good(&["query", "--db", "a", script]);
+    place.good(&["backup", "save", "a", "a.backup"]);
+    let dump = place.good(&["query", "--db", "a", ".dump"]);
+    let schema = place.good(&["query", "--db", "a", ".schema"]);
+    for shown in [&dump, &schema, &place.good(&["backup", "inspect", "a.backup"])] {
+        assert!(shown.contains("nullable double<numeric> `Unit Price`;"), "{shown}");
+        assert!(["__", "gone", "old", " was "].iter().all(|mark| !shown.contains(mark)), "{shown}");
+    }
+    place.write("a.sql", &dump);
+    place.good(&["query", "--db", "b", ".read a.sql"]);
+    place.good(&["backup", "restore", "a.backup", "--into", "c"]);
+    for folder in ["b", "c"] {
+        assert_eq!(place.good(&["query", "--db", folder, ".dump"]), dump);
+    }
+    place.good(&["export", "--db", "b", "größe 1", "event.csv"]);
+    place.good(&["import", "--db", "b", "event.csv"]);
+    let rows = place.good(&["query", "--db", "b", "--csv", "SELECT * FROM event"]);
+    assert_eq!(rows.lines().collect::<Vec<_>>(), ["id,Unit_Price", "4,5.5"]);
+}

@@ -31,7 +31,8 @@ impl Database {
     ///
     /// `from` is [`dictionary`](Database::dictionary) as the caller saw it. The new schema `to`
     /// may add classes, fields and indexes, leave out indexes, and `drop` classes and fields: see
-    /// [`Dictionary::diff`]. The change stays when programs open the database with their own
+    /// [`Dictionary::diff`]. [`Dictionary::edit`] makes it, and can also rename classes and fields.
+    /// The change stays when programs open the database with their own
     /// schemas. On disk and in a cluster it cannot remove the parts of those schemas.
     ///
     /// The call blocks while indexes are built and records are converted, and commits go on
@@ -98,6 +99,11 @@ impl Database {
             let reason = format!("{name} comes from a program's schema; drop it there");
             return Err(SchemaChangeError::Unsupported { reason });
         }
+        if let Some(name) = from.declared_rename(&wanted).filter(|_| outlives) {
+            let reason =
+                format!("{name} comes from a program's schema; rename it there, with `was`");
+            return Err(SchemaChangeError::Unsupported { reason });
+        }
         // Connections go on, and remember classes and fields by their numbers.
         let numbered = wanted.numbered_like(&from.as_stored()).ok_or_else(too_long)?;
         if let Ok(node) = self.node() {
@@ -120,12 +126,12 @@ fn marked(from: &Dictionary, to: &Dictionary) -> Result<Dictionary, SchemaChange
         return Err(EvolveError::Refused(diff).into());
     }
     let wanted = from.changed_to(to, stamp).ok_or_else(too_long)?;
-    // The data keeps the original names; only a program's own schema can rename.
+    // The data keeps the original names; only a program's own schema or the editor can rename.
     let seen = wanted.seen_by(from);
-    for class in to.classes() {
+    for class in to.live_classes() {
         let found = seen.class_by_name(&class.name);
         let has = |name: &str| found.is_some_and(|found| found.field(name).is_some());
-        if let Some(field) = class.fields.iter().find(|field| !has(&field.name)) {
+        if let Some((_, field)) = to.live_fields(class).find(|(_, field)| !has(&field.name)) {
             let name = if found.is_some() { &field.name } else { &class.name };
             return Err(SchemaChangeError::Unsupported {
                 reason: format!("the name {name} needs `was` or `drop` in each program's schema"),

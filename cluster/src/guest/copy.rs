@@ -31,7 +31,7 @@ enum Stage {
 /// Parses the schema that a node sent.
 pub(super) fn parse(ddl: &str) -> io::Result<Dictionary> {
     let unreadable = "this program cannot read the cluster's schema, and may be too old";
-    Dictionary::parse(ddl).map_err(|_| io::Error::other(unreadable))
+    Dictionary::parse_kept(ddl).map_err(|_| io::Error::other(unreadable))
 }
 
 impl Copy {

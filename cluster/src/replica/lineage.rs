@@ -66,7 +66,7 @@ impl Lineage {
     /// must decide this alike, including those of the first release.
     pub(super) fn next(&self, wanted: &Dictionary) -> Option<(Self, Dictionary)> {
         let diff = self.dictionary.diff(wanted);
-        if self.was_taken(wanted) || diff.changes().is_empty() || !diff.is_applicable() {
+        if self.was_taken(wanted) || diff.is_empty() || !diff.is_applicable() {
             return None;
         }
         let dropping = wanted.numbered_like(&self.dictionary)?;
@@ -103,7 +103,7 @@ impl Lineage {
         };
         let wanted = wanted.filter(|wanted| data.diff(wanted).is_applicable());
         match wanted {
-            Some(wanted) if data.diff(&wanted).changes().is_empty() => Verdict::Fits,
+            Some(wanted) if data.diff(&wanted).is_empty() => Verdict::Fits,
             Some(wanted) => self
                 .not_taken(program, wanted)
                 .map_or(Verdict::Refused(diff), |new| Verdict::Wants(Box::new(new))),
@@ -138,7 +138,7 @@ impl Lineage {
     /// text is preferred, because the program is then recognized from there on.
     fn not_taken(&self, program: &Dictionary, wanted: Dictionary) -> Option<Dictionary> {
         let own = program.as_stored();
-        let is_same = wanted.is_as_stored() && own.diff(&wanted).changes().is_empty();
+        let is_same = wanted.is_as_stored() && own.diff(&wanted).is_empty();
         if is_same && !self.was_taken(&own) {
             return Some(own.into_owned());
         }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorate_schema::{ClassDef, ClassEvolution, ClassId, Dictionary, IndexDef, Type};
+use quorate_schema::{ClassDef, ClassEvolution, ClassId, Dictionary, IndexDef};
 
 use crate::dictionaries::Dictionaries;
 use crate::{EvolveError, dictionary_digest, keys, store};
@@ -136,9 +136,8 @@ impl Schemas {
                 return evolution.filter(|_| has_replicated);
             }
             // Each dropped class leaves a placeholder, and `keeps_local` compares whole schemas.
-            let is_placeholder = class.is_placeholder() && class.fields[0].ty == Type::Unsigned(1);
             match evolution {
-                Some(found) if is_placeholder && found.old_class() == class => Some(found),
+                Some(found) if class.is_placeholder() && found.old_class() == class => Some(found),
                 _ if old.keeps_local(seen, &class.name) => ClassEvolution::new(old, seen, class),
                 _ => None,
             }

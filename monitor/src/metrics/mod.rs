@@ -94,7 +94,7 @@ fn memory(text: &mut Text, facts: &Facts) {
     text.gauge("memory_retired_bytes", "The memory that only old snapshots still need.");
     text.value(statistics.retired_bytes);
     text.gauge("records", "Records of each class.");
-    for class in &statistics.classes {
+    for class in statistics.classes.iter().filter(|class| !class.is_placeholder) {
         text.labelled("class", &class.name, class.records);
     }
 }

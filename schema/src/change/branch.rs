@@ -12,7 +12,7 @@
 
 use super::diff::holds;
 use super::past::{Kind, Scope};
-use crate::{ClassDef, Dictionary, EnumDef, FieldDef};
+use crate::{ClassDef, Dictionary, FieldDef};
 
 impl Dictionary {
     /// This dictionary with all that a program declares which is neither newer nor older. None if
@@ -32,6 +32,7 @@ impl Dictionary {
     /// assert_eq!(parse("date seen;")?.with_branch(&program), None);
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn with_branch(&self, program: &Dictionary) -> Option<Dictionary> {
         let can_lack = |of: &Dictionary, other: &Dictionary| {
             of.owners_in(other)
@@ -56,13 +57,14 @@ impl Dictionary {
         };
         let has_only_added =
             |owner: Owner<'_>| owner.left_out(program).all(|field| is_added(&owner, field));
-        self.enums.iter().any(EnumDef::is_mark)
+        self.is_changed()
             && self.classes_without(program).all(|class| class.keeps(""))
             && self.owners_in(program).all(has_only_added)
     }
 
     /// True if a declaration that only the program has may be a renamed form of one that only this
     /// dictionary has.
+    #[doc(hidden)]
     pub fn may_be_renamed_in(&self, program: &Dictionary) -> bool {
         let is_field = program.owners_in(self).any(|owner| {
             let same = self.owners_in(program).find(|own| own.name == owner.name);
@@ -102,6 +104,7 @@ impl Dictionary {
     /// assert!(program.common_with(&data).contains(&parse("")?));
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn common_with(&self, data: &Dictionary) -> Vec<Dictionary> {
         let mut before = data.clone();
         let mut newer = Vec::new();

@@ -1,55 +1,38 @@
 //! Dictionaries that were changed while the database was open, as by SQL's `CREATE TABLE`.
 //!
 //! No program declares the results of such a change, and an index that no program declares is
-//! dropped (`reduced`). So the change leaves marks, in words that every release reads:
-//!
-//! * an event `kept__NAME` in a class keeps its index or field `NAME`, and `kept__` the class. They
-//!   hold also against a program's `drop` of an earlier thing of that name;
-//! * the enum `Changed__` says that there was such a change. Its one member is new each time,
-//!   because a cluster never takes the same text twice.
+//! dropped (`reduced`). So the change marks its additions as *kept*, which holds also against a
+//! program's `drop` of an earlier thing of that name, and leaves a *stamp* (`ddl::marks`).
 
-use crate::ddl::GONE;
-use crate::{ClassDef, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef};
-
-const KEPT: &str = "kept__";
-const CHANGED: &str = "Changed__";
+use super::past::{Kind, Place, Scope};
+use crate::ddl::marks::{self, Mark};
+use crate::{ClassDef, Dictionary, EventDef};
 
 impl Dictionary {
     /// `to` in the words of this dictionary's data, with the marks that keep its additions.
     /// `stamp` must differ from that of earlier changes. None if the marks make a name, a class or
     /// the text too long.
+    #[doc(hidden)]
     pub fn changed_to(&self, to: &Dictionary, stamp: u64) -> Option<Dictionary> {
         let data = self.as_stored();
-        let mut changed = to.in_words_of(&data).into_owned();
-        for class in &mut changed.classes {
-            let before = data.namesake(class);
-            let before = before.filter(|old| !old.is_placeholder());
-            let is_kept = |name: &&str| match before {
-                Some(old) => old.keeps(name) || !name.is_empty() && !old.has_member(name),
-                // The fields of a new class stay with the class.
-                None => class.field(name).is_none(),
-            };
-            let fields = class.fields.iter().filter(|field| !field.is_placeholder());
-            let names = fields.map(|field| &*field.name);
-            let names = names.chain(class.indexes.iter().map(|index| &*index.name)).chain([""]);
-            let names = names.filter(|_| !class.is_placeholder()).filter(is_kept);
-            let marks: Vec<EventDef> = names.map(mark).collect();
-            class.events.retain(|event| !event.name.starts_with(KEPT));
-            class.events.extend(marks);
+        let words = to.in_words_of(&data);
+        let mut editor = words.edit();
+        let schema = &mut editor.schema;
+        for (class, written) in words.classes.iter().zip(&mut schema.classes) {
+            let events = marked_events(class, data.namesake(class));
+            written.events = events.iter().map(|event| event.syntax(&class.fields)).collect();
         }
-        let members = vec![(format!("at_{stamp:x}"), 0)];
-        match changed.enums.iter_mut().find(|declared| declared.is_mark()) {
-            Some(mark) => mark.members = members,
-            None => {
-                let id = EnumId(u32::try_from(changed.enums.len()).ok()?);
-                changed.enums.push(EnumDef { id, name: CHANGED.to_owned(), members });
-            }
+        let stamp = marks::stamp(stamp, |name| schema.uses(name)).syntax();
+        match words.enums.iter().position(|declared| declared.is_mark()) {
+            Some(at) => schema.enums[at].members = stamp.members,
+            None => schema.enums.push(stamp),
         }
-        Dictionary::parse(&changed.to_ddl()).ok()
+        editor.finish().ok()
     }
 
     /// The name of a class, field or index that `changed` lacks, and that came from a program's
     /// schema rather than from such a change. That program still needs it.
+    #[doc(hidden)]
     pub fn declared_loss(&self, changed: &Dictionary) -> Option<String> {
         let data = self.as_stored();
         let mut classes = data.classes.iter().filter(|old| !old.is_placeholder() && !old.keeps(""));
@@ -65,11 +48,64 @@ impl Dictionary {
         })
     }
 
+    /// The name of a class or field that `changed` renames, and that came from a program's schema.
+    #[doc(hidden)]
+    pub fn declared_rename(&self, changed: &Dictionary) -> Option<String> {
+        let data = self.as_stored();
+        let place = data.renamed_in(changed).into_iter().find(|place| !data.is_kept(*place))?;
+        Some(match place.0 {
+            Scope::Class(at) => format!("{}.{}", self.classes[at].name, self.name_of(place)),
+            _ => self.name_of(place).clone(),
+        })
+    }
+
+    /// True if `changed` renames something of this data that `program` declares. A copy of the
+    /// data's dictionary declares nothing.
+    #[doc(hidden)]
+    pub fn renames_part_of(&self, changed: &Dictionary, program: &Dictionary) -> bool {
+        let renamed = self.renamed_in(changed);
+        !renamed.is_empty()
+            && !program.is_changed()
+            && self.twins(&program.in_words_of(self)).iter().any(|(_, own)| renamed.contains(own))
+    }
+
+    /// True if this data has the thing from a change while it was open.
+    pub(super) fn is_kept(&self, place: Place) -> bool {
+        match place {
+            (Scope::Top, Kind::Class, at) => self.classes[at].keeps(""),
+            (Scope::Class(at), ..) => {
+                self.classes[at].keeps("") || self.classes[at].keeps(self.name_of(place))
+            }
+            _ => false,
+        }
+    }
+
+    /// The things here to which `changed` gives another label.
+    fn renamed_in(&self, changed: &Dictionary) -> Vec<Place> {
+        let (before, mut labels) = (self.labels(), changed.labels());
+        labels.retain(|key, label| before.get(key) != Some(label));
+        if labels.is_empty() {
+            return Vec::new();
+        }
+        let is_live = |place: &Place| match *place {
+            (Scope::Top, Kind::Class, at) | (Scope::Class(at), ..) => {
+                !self.classes[at].is_placeholder()
+            }
+            _ => false,
+        };
+        let is_renamed =
+            |place: &Place| self.label_key(*place).is_some_and(|key| labels.contains_key(&key));
+        self.places().map(|(place, _)| place).filter(is_live).filter(is_renamed).collect()
+    }
+
     /// The dictionary with which the only program opens data that was changed while it was open:
     /// the program's own changes are made, and nothing else is lost. None for other data, and if
     /// the two contradict each other.
+    #[doc(hidden)]
     pub fn beside_changes(&self, program: &Dictionary) -> Option<Dictionary> {
-        self.enums.iter().find(|declared| declared.is_mark())?;
+        if !self.is_changed() {
+            return None;
+        }
         let data = self.as_stored();
         let words = program.in_words_of(&data);
         let joined = data.with_only(&words).filter(|joined| joined.serves(&words))?;
@@ -80,46 +116,30 @@ impl Dictionary {
     }
 }
 
-/// The event that keeps the index or field of this name.
-pub(crate) fn mark(name: &str) -> EventDef {
-    EventDef { name: format!("{KEPT}{name}"), kind: EventKind::New }
-}
-
-impl EnumDef {
-    /// True for the enum `Changed__`. A program may have copied it, and needs none of its members.
-    pub(crate) fn is_mark(&self) -> bool {
-        self.name == CHANGED
-    }
+/// The events of a class after a change, with a mark for each part that this or an earlier change
+/// added.
+fn marked_events(class: &ClassDef, before: Option<&ClassDef>) -> Vec<EventDef> {
+    let before = before.filter(|old| !old.is_placeholder());
+    let is_kept = |name: &&str| match before {
+        Some(old) => old.keeps(name) || !name.is_empty() && !old.has_member(name),
+        // The fields of a new class stay with the class.
+        None => class.field(name).is_none(),
+    };
+    let fields = class.fields.iter().filter(|field| !field.is_placeholder());
+    let names = fields.map(|field| &*field.name);
+    let names = names.chain(class.indexes.iter().map(|index| &*index.name)).chain([""]);
+    let names = names.filter(|_| !class.is_placeholder()).filter(is_kept);
+    // An event that only looks like a mark names no part, and stays.
+    let is_part = |name: &str| {
+        name.is_empty() || class.has_member(name) || before.is_some_and(|old| old.has_member(name))
+    };
+    let is_mark = |event| matches!(Mark::of(event), Some(Mark::Kept(name)) if is_part(name));
+    let others = class.events.iter().filter(|event| !is_mark(event)).cloned();
+    others.chain(names.map(|name| Mark::Kept(name).event())).collect()
 }
 
 impl ClassDef {
-    /// The events that keep it, and its indexes and fields.
-    pub(crate) fn marks(&self) -> impl Iterator<Item = &EventDef> {
-        self.events.iter().filter(|event| event.name.starts_with(KEPT))
-    }
-
-    /// True if the index or field of this name stays although no program declares it. The empty
-    /// name stands for the class.
-    pub(crate) fn keeps(&self, name: &str) -> bool {
-        self.marks().any(|event| event.name.strip_prefix(KEPT) == Some(name))
-    }
-
     fn has_member(&self, name: &str) -> bool {
         self.field(name).is_some() || self.index(name).is_some()
-    }
-
-    /// True if it only holds the number of a class that was dropped while programs ran.
-    pub fn is_placeholder(&self) -> bool {
-        Dictionary::is_placeholder(self)
-    }
-}
-
-impl FieldDef {
-    /// True if it only holds the position of a field that was dropped while programs ran.
-    pub fn is_placeholder(&self) -> bool {
-        self.name
-            .trim_end_matches(|c: char| c.is_ascii_digit())
-            .trim_end_matches('_')
-            .ends_with(GONE)
     }
 }

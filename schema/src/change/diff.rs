@@ -10,7 +10,6 @@
 use std::fmt;
 
 use super::past::{Kind, Place, Scope};
-use crate::ddl::event_text;
 use crate::dictionary::starts_with;
 use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
 
@@ -21,6 +20,8 @@ use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDiff {
     changes: Vec<SchemaChange>,
+    /// True if their bookkeeping differs, which `changes` leaves out.
+    has_other_marks: bool,
     is_reordered: bool,
 }
 
@@ -99,12 +100,13 @@ impl Dictionary {
         comparison.enums(&stored);
         comparison.structs(&stored);
         comparison.classes();
-        let changes = comparison.changes;
-        SchemaDiff { is_reordered: changes.is_empty() && self.to_ddl() != newer.to_ddl(), changes }
+        let diff = comparison.finish();
+        SchemaDiff { is_reordered: diff.is_empty() && self.to_ddl() != newer.to_ddl(), ..diff }
     }
 
     /// True if a field has a default or may be null, so that an older record or an older program
     /// needs no value for it.
+    #[doc(hidden)]
     pub fn has_initial_value(&self, field: &FieldDef) -> bool {
         match &field.ty {
             _ if field.default.is_some() || field.accepts_null() => true,
@@ -119,6 +121,7 @@ impl Dictionary {
 
     /// True if `newer`, which has this class, can convert its records where it is local in both.
     /// `diff` does not check that, as it covers only data that outlives a process.
+    #[doc(hidden)]
     pub fn keeps_local(&self, newer: &Dictionary, class: &str) -> bool {
         let old_words = self.as_stored();
         let new_words = newer.in_words_of(&old_words);
@@ -134,7 +137,7 @@ impl Dictionary {
         comparison.structs(&stored);
         let scopes = (Scope::Class(old.id.0 as usize), Scope::Class(new.id.0 as usize));
         comparison.fields(class, scopes, (&old.fields, &new.fields), true);
-        SchemaDiff { changes: comparison.changes, is_reordered: false }.is_applicable()
+        comparison.finish().is_applicable()
     }
 }
 
@@ -142,6 +145,11 @@ impl SchemaDiff {
     /// All changes: first those of the older dictionary's declarations, then the new declarations.
     pub fn changes(&self) -> &[SchemaChange] {
         &self.changes
+    }
+
+    /// True if there are no changes, not even in the bookkeeping of earlier schema changes.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty() && !self.has_other_marks
     }
 
     /// True if nothing is refused: records can be taken over, if those are unique that must be.
@@ -249,6 +257,8 @@ struct Comparison<'d> {
     /// Both as they are written.
     written: (&'d Dictionary, &'d Dictionary),
     changes: Vec<SchemaChange>,
+    /// The changes of marks, which no user wrote.
+    of_marks: Vec<SchemaChange>,
 }
 
 impl<'d> Comparison<'d> {
@@ -256,7 +266,27 @@ impl<'d> Comparison<'d> {
         (old, new): (&'d Dictionary, &'d Dictionary),
         written: (&'d Dictionary, &'d Dictionary),
     ) -> Self {
-        Comparison { old, new, written, changes: Vec::new() }
+        Comparison { old, new, written, changes: Vec::new(), of_marks: Vec::new() }
+    }
+
+    /// The change of a mark is told only if it is the one reason for a refusal.
+    fn finish(self) -> SchemaDiff {
+        let has_other_marks = !self.of_marks.is_empty();
+        let mut diff = SchemaDiff { changes: self.changes, has_other_marks, is_reordered: false };
+        if diff.is_applicable() {
+            let is_refused = |change: &SchemaChange| matches!(change.effect, Effect::Refused(_));
+            diff.changes.extend(self.of_marks.into_iter().filter(is_refused));
+        }
+        diff
+    }
+
+    /// Compares something, and sets its changes aside if it is a mark.
+    fn aside_if(&mut self, is_mark: bool, compare: impl FnOnce(&mut Self)) {
+        let start = self.changes.len();
+        compare(self);
+        if is_mark {
+            self.of_marks.extend(self.changes.drain(start..));
+        }
     }
 }
 
@@ -295,15 +325,21 @@ impl Comparison<'_> {
     fn heads(&self, kind: Kind, old: Option<usize>, new: Option<usize>) -> [Option<String>; 2] {
         let head = |dictionary: &Dictionary, at: usize| {
             let place = (Scope::Top, kind, at);
-            let (word, name) = match kind {
-                Kind::Enum => ("enum", &dictionary.enums[at].name),
-                Kind::Struct => ("struct", &dictionary.structs[at].name),
-                _ if dictionary.classes[at].local => ("local class", &dictionary.classes[at].name),
-                _ => ("class", &dictionary.classes[at].name),
+            let word = match kind {
+                Kind::Enum => "enum",
+                Kind::Struct => "struct",
+                _ if dictionary.classes[at].local => "local class",
+                _ => "class",
             };
-            format!("{word} {}", dictionary.name_text(place, name))
+            format!("{word} {}", dictionary.name_text(place))
         };
         [old.map(|at| head(self.written.0, at)), new.map(|at| head(self.written.1, at))]
+    }
+
+    /// Notes a class, enum or struct that only one of the two has.
+    fn note_alone(&mut self, kind: Kind, old: Option<usize>, new: Option<usize>) {
+        let [old, new] = self.heads(kind, old, new);
+        self.note(None, (old, new), None);
     }
 
     /// Notes a renamed declaration, and gives the name under which its parts are told.
@@ -330,22 +366,19 @@ impl Comparison<'_> {
     fn enums(&mut self, stored: &Stored) {
         let (old_enums, new_enums) = (&self.old.enums, &self.new.enums);
         for (at, old) in old_enums.iter().enumerate() {
-            match new_enums.iter().position(|new| new.name == old.name) {
+            let found = new_enums.iter().position(|new| new.name == old.name);
+            self.aside_if(old.is_mark(), |this| match found {
                 Some(new_at) => {
-                    let within = self.within(Kind::Enum, at, new_at);
-                    self.members(&within, (at, new_at), stored.enums[at]);
+                    let within = this.within(Kind::Enum, at, new_at);
+                    this.members(&within, (at, new_at), stored.enums[at]);
                 }
-                None => {
-                    // Fields that had it are of another type now: that is judged there.
-                    let [old, new] = self.heads(Kind::Enum, Some(at), None);
-                    self.note(None, (old, new), None);
-                }
-            }
+                // Fields that had it are of another type now: that is judged there.
+                None => this.note_alone(Kind::Enum, Some(at), None),
+            });
         }
         for (at, new) in new_enums.iter().enumerate() {
             if !old_enums.iter().any(|old| old.name == new.name) {
-                let [old, new] = self.heads(Kind::Enum, None, Some(at));
-                self.note(None, (old, new), None);
+                self.aside_if(new.is_mark(), |this| this.note_alone(Kind::Enum, None, Some(at)));
             }
         }
     }
@@ -353,9 +386,8 @@ impl Comparison<'_> {
     fn members(&mut self, within: &str, (old_at, new_at): (usize, usize), is_stored: bool) {
         let (old, new) = (&self.old.enums[old_at], &self.new.enums[new_at]);
         let text = |dictionary: &Dictionary, declared: usize, at: usize| {
-            let (name, number) = &dictionary.enums[declared].members[at];
-            let name = dictionary.name_text((Scope::Enum(declared), Kind::Member, at), name);
-            format!("{name} = {number}")
+            let name = dictionary.name_text((Scope::Enum(declared), Kind::Member, at));
+            format!("{name} = {}", dictionary.enums[declared].members[at].1)
         };
         for (at, (name, number)) in old.members.iter().enumerate() {
             let now = new.members.iter().position(|(now, _)| now == name);
@@ -386,23 +418,20 @@ impl Comparison<'_> {
     fn structs(&mut self, stored: &Stored) {
         let (old_structs, new_structs) = (&self.old.structs, &self.new.structs);
         for (at, old) in old_structs.iter().enumerate() {
-            match new_structs.iter().position(|new| new.name == old.name) {
+            let found = new_structs.iter().position(|new| new.name == old.name);
+            self.aside_if(old.is_mark(), |this| match found {
                 Some(new_at) => {
-                    let within = self.within(Kind::Struct, at, new_at);
+                    let within = this.within(Kind::Struct, at, new_at);
                     let scopes = (Scope::Struct(at), Scope::Struct(new_at));
                     let fields = (&*old.fields, &*new_structs[new_at].fields);
-                    self.fields(&within, scopes, fields, stored.structs[at]);
+                    this.fields(&within, scopes, fields, stored.structs[at]);
                 }
-                None => {
-                    let [old, new] = self.heads(Kind::Struct, Some(at), None);
-                    self.note(None, (old, new), None);
-                }
-            }
+                None => this.note_alone(Kind::Struct, Some(at), None),
+            });
         }
         for (at, new) in new_structs.iter().enumerate() {
             if !old_structs.iter().any(|old| old.name == new.name) {
-                let [old, new] = self.heads(Kind::Struct, None, Some(at));
-                self.note(None, (old, new), None);
+                self.aside_if(new.is_mark(), |this| this.note_alone(Kind::Struct, None, Some(at)));
             }
         }
     }
@@ -416,7 +445,8 @@ impl Comparison<'_> {
             let Some(new_at) = found.filter(|_| !is_dropped) else {
                 let [head, _] = self.heads(Kind::Class, Some(at), None);
                 if old.local {
-                    self.note(None, (head, None), None);
+                    let is_mark = self.written.0.is_dropped_class(&self.written.0.classes[at]);
+                    self.aside_if(is_mark, |this| this.note(None, (head, None), None));
                 } else {
                     let place = (Scope::Top, Kind::Class, at);
                     self.note_gone(None, (place, head.unwrap_or_default()), Scope::Top);
@@ -441,8 +471,8 @@ impl Comparison<'_> {
         }
         for (at, new) in new_classes.iter().enumerate() {
             if self.old.namesake(new).is_none() {
-                let [old, new] = self.heads(Kind::Class, None, Some(at));
-                self.note(None, (old, new), None);
+                let is_mark = self.written.1.is_dropped_class(&self.written.1.classes[at]);
+                self.aside_if(is_mark, |this| this.note_alone(Kind::Class, None, Some(at)));
             }
         }
     }
@@ -479,17 +509,17 @@ impl Comparison<'_> {
         is_stored: bool,
     ) {
         for (at, before) in old.iter().enumerate() {
-            let text = written_field(self.written.0, old_scope, at);
+            let text = self.written.0.field_text(old_scope, at);
             let Some(now_at) = new.iter().position(|now| now.name == before.name) else {
-                if is_stored {
-                    let place = (old_scope, Kind::Field, at);
-                    self.note_gone(Some(within), (place, text), new_scope);
-                } else {
-                    self.note(Some(within), (Some(text), None), None);
-                }
+                let place = (old_scope, Kind::Field, at);
+                let is_mark = self.written.0.is_dropped_field(old_scope, at, before);
+                self.aside_if(is_mark, |this| match is_stored {
+                    true => this.note_gone(Some(within), (place, text), new_scope),
+                    false => this.note(Some(within), (Some(text), None), None),
+                });
                 continue;
             };
-            let new_text = written_field(self.written.1, new_scope, now_at);
+            let new_text = self.written.1.field_text(new_scope, now_at);
             let why = self.misfit(before, &new[now_at]).filter(|_| is_stored);
             // An enum may have become a struct of the same name.
             if text != new_text || why.is_some() {
@@ -508,8 +538,11 @@ impl Comparison<'_> {
                 (None, Type::Autoid) => Some(NO_NUMBER.to_owned()),
                 (None, _) => Some(NO_VALUE.to_owned()),
             };
-            let text = written_field(self.written.1, new_scope, at);
-            self.note(Some(within), (None, Some(text)), why.as_deref());
+            let text = self.written.1.field_text(new_scope, at);
+            let is_mark = self.written.1.is_dropped_field(new_scope, at, now);
+            self.aside_if(is_mark, |this| {
+                this.note(Some(within), (None, Some(text)), why.as_deref())
+            });
         }
     }
 
@@ -552,7 +585,7 @@ impl Comparison<'_> {
 
     fn indexes(&mut self, within: &str, (old, new): (&ClassDef, &ClassDef), is_stored: bool) {
         let texts = |dictionary: &Dictionary, class: &ClassDef| -> Vec<String> {
-            class.indexes.iter().map(|index| dictionary.index_text(index)).collect()
+            (0..class.indexes.len()).map(|at| dictionary.index_text(class, at)).collect()
         };
         let (old_texts, new_texts) = (texts(self.old, old), texts(self.new, new));
         let (old_written, new_written) = (&self.written.0.classes, &self.written.1.classes);
@@ -581,18 +614,26 @@ impl Comparison<'_> {
 
     /// Compares the declarations that do not affect records.
     fn rest(&mut self, within: &str, (old, new): (usize, usize)) {
-        let texts = |class: &ClassDef| {
-            let list = class.list.then(|| "list;".to_owned());
-            let events = class.events.iter().map(|event| event_text(class, event));
-            list.into_iter().chain(events).collect::<Vec<String>>()
+        // Each text, and whether it is that of a mark.
+        let texts = |dictionary: &Dictionary, at: usize| -> Vec<(String, bool)> {
+            let class = &dictionary.classes[at];
+            let declared: Vec<_> = dictionary.declared_events(class).collect();
+            let text = |event| (dictionary.event_text(class, event), !declared.contains(&event));
+            let list = class.list.then(|| ("list;".to_owned(), false));
+            list.into_iter().chain(class.events.iter().map(text)).collect()
         };
+        let lacks = |all: &[(String, bool)], text: &String| all.iter().all(|own| own.0 != *text);
         // In the words of the data, an event of a renamed field is the same.
-        let (old, new) = (texts(&self.old.classes[old]), texts(&self.new.classes[new]));
-        for text in old.iter().filter(|text| !new.contains(text)) {
-            self.note(Some(within), (Some(text.clone()), None), None);
+        let (old, new) = (texts(self.old, old), texts(self.new, new));
+        for (text, is_mark) in old.iter().filter(|(text, _)| lacks(&new, text)) {
+            self.aside_if(*is_mark, |this| {
+                this.note(Some(within), (Some(text.clone()), None), None)
+            });
         }
-        for text in new.iter().filter(|text| !old.contains(text)) {
-            self.note(Some(within), (None, Some(text.clone())), None);
+        for (text, is_mark) in new.iter().filter(|(text, _)| lacks(&old, text)) {
+            self.aside_if(*is_mark, |this| {
+                this.note(Some(within), (None, Some(text.clone())), None)
+            });
         }
     }
 }
@@ -636,16 +677,6 @@ impl Comparison<'_> {
 
 fn advice(name: &str, stored: &str) -> String {
     format!("the data has it as `{stored}`: declare `{name} was {stored}`")
-}
-
-/// A field as its dictionary declares it.
-fn written_field(dictionary: &Dictionary, scope: Scope, at: usize) -> String {
-    let fields = match scope {
-        Scope::Class(class) => &dictionary.classes[class].fields,
-        Scope::Struct(structure) => &dictionary.structs[structure].fields,
-        Scope::Top | Scope::Enum(_) => unreachable!("they have no fields"),
-    };
-    dictionary.field_text(scope, at, &fields[at])
 }
 
 /// True if a field of `data` can hold every value that one of `program` can.

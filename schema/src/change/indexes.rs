@@ -18,7 +18,7 @@ pub(crate) struct IndexPairs<'d> {
 /// An index and its key: the fields, and which of them are descending.
 struct Indexed<'d> {
     index: &'d IndexDef,
-    paths: Vec<String>,
+    paths: Vec<Vec<&'d str>>,
     descending: Vec<bool>,
 }
 
@@ -76,7 +76,8 @@ impl<'d> IndexPairs<'d> {
 
 impl<'d> Indexed<'d> {
     fn new(dictionary: &'d Dictionary, class: &'d ClassDef, index: &'d IndexDef) -> Indexed<'d> {
-        let paths = index.parts.iter().map(|part| dictionary.path_text(class, part)).collect();
+        let paths =
+            index.parts.iter().map(|part| dictionary.path_names(class, part).collect()).collect();
         let descending = index.parts.iter().map(|part| part.descending).collect();
         Indexed { index, paths, descending }
     }

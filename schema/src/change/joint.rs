@@ -11,11 +11,13 @@
 //! All dictionaries here are in the words of the data ([`Dictionary::in_words_of`]): declarations
 //! are the same if their names are, and indexes if they are of the same fields.
 
-use super::changed::mark;
 use super::diff::holds;
+use super::editor::Editor;
 use super::indexes::IndexPairs;
-use super::words::free_name;
-use crate::ddl::{MAX_EVENTS, event_text};
+use crate::ddl::MAX_EVENTS;
+use crate::ddl::marks::Mark;
+use crate::ddl::names::free_name;
+use crate::ddl::syntax::{ClassSyntax, Declarations, FieldSyntax, IndexSyntax, Name, StructSyntax};
 use crate::{
     ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, IndexDef, IndexKind, Type,
 };
@@ -36,6 +38,7 @@ impl Dictionary {
     /// assert!(!program.serves(&data));
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn serves(&self, program: &Dictionary) -> bool {
         let enums = program.enums.iter().all(|wanted| {
             let found = self.enums.iter().find(|declared| declared.name == wanted.name);
@@ -61,6 +64,7 @@ impl Dictionary {
     /// the two say different things of a field, the program counts, unless only the data's type
     /// holds the values of both. An index serves the needs of both. None if no dictionary can have
     /// all that.
+    #[doc(hidden)]
     pub fn with_newer(&self, program: &Dictionary) -> Option<Dictionary> {
         Join { data: self, program, is_newer: true, is_alone: false }.dictionary()
     }
@@ -72,6 +76,7 @@ impl Dictionary {
 
     /// This dictionary, with the declarations of an older program that it lacks: indexes that were
     /// dropped, for example.
+    #[doc(hidden)]
     pub fn with_older(&self, program: &Dictionary) -> Option<Dictionary> {
         Join { data: self, program, is_newer: false, is_alone: false }.dictionary()
     }
@@ -91,6 +96,7 @@ impl Dictionary {
     /// assert_eq!(older.for_older(&data), None);
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn for_older(&self, program: &Dictionary) -> Option<Dictionary> {
         if self.diff(program).is_applicable() || !program.diff(self).is_applicable() {
             return None;
@@ -120,6 +126,7 @@ impl Dictionary {
     /// assert_eq!(data.for_program(&newer), newer);
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn for_program(&self, program: &Dictionary) -> Dictionary {
         let data = self.as_stored();
         let words = program.in_words_of(&data);
@@ -132,6 +139,7 @@ impl Dictionary {
     /// This dictionary with one event more, of a name that is free: it says the same to every
     /// program, as nothing is looked for by the name of an event, and has another text. None if its
     /// first class has all the events that it can have.
+    #[doc(hidden)]
     pub fn with_another_event(&self) -> Option<Dictionary> {
         let mut other = self.clone();
         let events = &mut other.classes.first_mut()?.events;
@@ -170,59 +178,56 @@ struct Join<'d> {
 impl Join<'_> {
     fn dictionary(&self) -> Option<Dictionary> {
         let (data, program) = (self.data, self.program);
-        let mut text = format!("declare database {};", program.name);
+        let databases = vec![Name::new(&program.name)];
+        let mut joined = Declarations { databases, ..Declarations::default() };
         for (found, wanted) in pairs(&data.enums, &program.enums, |declared| &declared.name) {
-            let name = &found.or(wanted)?.name;
-            text += &format!("enum {name} {{ {} }};", self.members(found, wanted).join(", "));
+            let members = self.members(found, wanted);
+            joined.enums.push(EnumDef { members, ..found.or(wanted)?.clone() }.syntax());
         }
         for (found, wanted) in pairs(&data.structs, &program.structs, |declared| &declared.name) {
-            let name = &found.or(wanted)?.name;
+            let wanted = wanted.filter(|wanted| found.is_none() || !wanted.is_mark());
             let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
             let fields = self.fields(fields, &[]);
-            text += &format!("struct {name} {{ {} }};", fields.join(" "));
+            joined.structs.push(StructSyntax::new(&found.or(wanted)?.name, fields));
         }
         for (found, wanted) in pairs(&data.classes, &program.classes, |class| &class.name) {
-            text += &self.class(found, wanted)?;
+            joined.classes.push(self.class(found, wanted)?);
         }
-        Dictionary::parse(&text).ok()
+        Editor::new(data, joined).finish().ok()
     }
 
-    fn members(&self, found: Option<&EnumDef>, wanted: Option<&EnumDef>) -> Vec<String> {
+    fn members(&self, found: Option<&EnumDef>, wanted: Option<&EnumDef>) -> Vec<(String, i32)> {
         let members = |of: Option<&EnumDef>| of.map_or(Vec::new(), |of| of.members.clone());
         let wanted = wanted.filter(|wanted| found.is_none() || !wanted.is_mark());
         let (found, wanted) = (members(found), members(wanted));
         let all = pairs(&found, &wanted, |(name, _)| name).filter_map(|(found, wanted)| {
             if self.is_newer { wanted.or(found) } else { found.or(wanted) }
         });
-        all.map(|(name, number)| format!("{name} = {number}")).collect()
+        all.cloned().collect()
     }
 
-    fn class(&self, found: Option<&ClassDef>, wanted: Option<&ClassDef>) -> Option<String> {
+    fn class(&self, found: Option<&ClassDef>, wanted: Option<&ClassDef>) -> Option<ClassSyntax> {
         let are_local = [found, wanted].into_iter().flatten().all(|class| class.local);
         let says_nothing = |class: &ClassDef| {
             if are_local {
-                self.is_alone && class.marks().next().is_none()
+                self.is_alone && class.kept_marks().next().is_none()
             } else {
-                Dictionary::is_placeholder(class)
+                class.is_placeholder()
             }
         };
         let found = found.filter(|class| wanted.is_none() || !says_nothing(class));
         let class = if self.is_newer { wanted.or(found)? } else { found.or(wanted)? };
         let unique = unique_fields(found).chain(unique_fields(wanted)).collect::<Vec<_>>();
         let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
-        let mut members = self.fields(fields, &unique);
-        let is_field =
-            |name: &str| [found, wanted].into_iter().flatten().any(|one| one.field(name).is_some());
-        members.extend(self.indexes(found, wanted, is_field));
-        if [found, wanted].into_iter().flatten().any(|class| class.list) {
-            members.push("list;".to_owned());
-        }
+        let mut joined = ClassSyntax::new(Name::new(&class.name), class.local);
+        joined.fields = self.fields(fields, &unique);
+        self.add_indexes(&mut joined, found, wanted);
+        joined.list = [found, wanted].into_iter().flatten().any(|class| class.list);
         // Events are not looked up by name, so no program misses one.
-        let marks = found.into_iter().flat_map(ClassDef::marks);
-        let marks = marks.filter(|mark| !class.events.contains(mark));
-        members.extend(class.events.iter().chain(marks).map(|event| event_text(class, event)));
-        let local = if class.local { "local " } else { "" };
-        Some(format!("{local}class {} {{ {} }};", class.name, members.join(" ")))
+        let marks = found.into_iter().flat_map(ClassDef::kept_marks);
+        let events = class.events.iter().chain(marks.filter(|mark| !class.events.contains(mark)));
+        joined.events.extend(events.map(|event| event.syntax(&class.fields)));
+        Some(joined)
     }
 
     /// The fields of a class or struct, which one of the two may lack.
@@ -230,14 +235,14 @@ impl Join<'_> {
         &self,
         (found, wanted): (Option<&[FieldDef]>, Option<&[FieldDef]>),
         unique: &[String],
-    ) -> Vec<String> {
+    ) -> Vec<FieldSyntax> {
         let (Some(found), Some(wanted)) = (found, wanted) else {
             // The other makes no values of it, so no field needs an initial value for its sake.
             let owner = if found.is_some() { self.data } else { self.program };
             let fields = found.or(wanted).unwrap_or_default();
-            return fields.iter().map(|field| owner.plain_field_text(field)).collect();
+            return fields.iter().map(|field| owner.field_syntax(field)).collect();
         };
-        let text = |pair: (Option<&FieldDef>, Option<&FieldDef>)| match pair {
+        let joined = |pair: (Option<&FieldDef>, Option<&FieldDef>)| match pair {
             (Some(found), Some(wanted)) => {
                 let (data, program) = ((self.data, found), (self.program, wanted));
                 let is_programs = match (holds(data, program), holds(program, data)) {
@@ -246,24 +251,24 @@ impl Join<'_> {
                     _ => self.is_newer,
                 };
                 let (dictionary, field) = if is_programs { program } else { data };
-                dictionary.plain_field_text(field)
+                dictionary.field_syntax(field)
             }
             // The program inserts records without it.
             (Some(found), None) => with_initial_value(self.data, found, unique),
-            (None, Some(wanted)) if self.is_newer => self.program.plain_field_text(wanted),
+            (None, Some(wanted)) if self.is_newer => self.program.field_syntax(wanted),
             (None, Some(wanted)) => with_initial_value(self.program, wanted, unique),
-            (None, None) => String::new(),
+            (None, None) => unreachable!("each pair has a field"),
         };
-        pairs(found, wanted, |field| &field.name).map(text).collect()
+        pairs(found, wanted, |field| &field.name).map(joined).collect()
     }
 
     /// The indexes of both, under the names that the data has where they are free.
-    fn indexes(
+    fn add_indexes(
         &self,
+        joined: &mut ClassSyntax,
         found: Option<&ClassDef>,
         wanted: Option<&ClassDef>,
-        is_field: impl Fn(&str) -> bool,
-    ) -> Vec<String> {
+    ) {
         let indexes =
             |class: Option<&ClassDef>| class.map_or(vec![], |class| class.indexes.clone());
         let (found_indexes, wanted_indexes) = (indexes(found), indexes(wanted));
@@ -271,38 +276,32 @@ impl Join<'_> {
             IndexPairs::new((self.data, found), (self.program, wanted)).all().collect::<Vec<_>>()
         });
         let pairs = pairs.unwrap_or_default();
-        let mut taken: Vec<String> = Vec::new();
-        let mut free = |name: &str| {
-            let is_taken = |name: &str| is_field(name) || taken.iter().any(|taken| taken == name);
-            let name = free_name(name, is_taken);
-            taken.push(name.clone());
-            name
-        };
-        let mut texts = Vec::new();
         for (at, index) in found_indexes.iter().enumerate() {
             let same = pairs.iter().find(|(_, found)| *found == at);
             let wanted = same.map(|(wanted, _)| &wanted_indexes[*wanted]);
-            let name = free(&index.name);
+            let name = free_name(&index.name, |name| joined.uses(name));
             // An index that gives its name up to a field must not lose the mark that keeps it.
-            let kept = found.filter(|class| class.keeps(&index.name) && !class.keeps(&name));
-            texts.extend(kept.map(|class| event_text(class, &mark(&name))));
-            texts.push(self.index(index, wanted, name));
+            if found.is_some_and(|class| class.keeps(&index.name) && !class.keeps(&name)) {
+                joined.events.push(Mark::Kept(&name).event().syntax(&[]));
+            }
+            joined
+                .indexes
+                .push(IndexSyntax { name: Name::new(&name), ..self.index(index, wanted) });
         }
         for (at, index) in wanted_indexes.iter().enumerate() {
             if !pairs.iter().any(|(wanted, _)| *wanted == at) {
-                let index = IndexDef { name: free(&index.name), ..index.clone() };
-                texts.push(self.program.index_text(&index));
+                let name = Name::new(&free_name(&index.name, |name| joined.uses(name)));
+                joined.indexes.push(IndexSyntax { name, ..self.program.index_syntax(index) });
             }
         }
-        texts
     }
 
     /// An index of the data, unique and in order if the data or the program wants it so.
-    fn index(&self, found: &IndexDef, wanted: Option<&IndexDef>, name: String) -> String {
+    fn index(&self, found: &IndexDef, wanted: Option<&IndexDef>) -> IndexSyntax {
         let unique = found.unique || wanted.is_some_and(|wanted| wanted.unique);
         match wanted.filter(|wanted| wanted.kind == IndexKind::Tree) {
-            Some(wanted) => self.program.index_text(&IndexDef { name, unique, ..wanted.clone() }),
-            None => self.data.index_text(&IndexDef { name, unique, ..found.clone() }),
+            Some(wanted) => IndexSyntax { unique, ..self.program.index_syntax(wanted) },
+            None => IndexSyntax { unique, ..self.data.index_syntax(found) },
         }
     }
 }
@@ -317,11 +316,11 @@ fn unique_fields(class: Option<&ClassDef>) -> impl Iterator<Item = String> {
     })
 }
 
-/// A field as DDL, so that records can be inserted without it: with the zero of its type as
+/// A field, declared so that records can be inserted without it: with the zero of its type as
 /// default, or nullable, where that cannot be said or would be the same key twice.
-fn with_initial_value(dictionary: &Dictionary, field: &FieldDef, unique: &[String]) -> String {
+fn with_initial_value(dictionary: &Dictionary, field: &FieldDef, unique: &[String]) -> FieldSyntax {
     if dictionary.has_initial_value(field) || field.ty == Type::Autoid {
-        return dictionary.plain_field_text(field);
+        return dictionary.field_syntax(field);
     }
     let mut field = field.clone();
     if matches!(field.ty, Type::Struct(_) | Type::Array(..)) || unique.contains(&field.name) {
@@ -329,7 +328,7 @@ fn with_initial_value(dictionary: &Dictionary, field: &FieldDef, unique: &[Strin
     } else {
         field.default = Some(dictionary.initial_value(&field));
     }
-    dictionary.plain_field_text(&field)
+    dictionary.field_syntax(&field)
 }
 
 /// Pairs the items of both lists by name: first those of the older list, then those that only the

@@ -16,7 +16,7 @@
 //!   their fields, and `kept` stores both sets of names in one text.
 //! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
 //!   what none needs. `changed` has the changes of an open database, such as SQL's. `numbered`
-//!   keeps the positions that running programs remember.
+//!   keeps the positions that running programs remember, and `include` adds a library's classes.
 //! * **Records.** `diff` decides whether they can be converted, and `evolution` converts them.
 //!   `arranged` finds the fields of a program's structs in those of the data.
 //!
@@ -31,10 +31,13 @@ pub(crate) mod arranged;
 mod branch;
 mod changed;
 pub(crate) mod diff;
+pub(crate) mod editor;
 pub(crate) mod evolution;
+mod include;
 mod indexes;
 mod joint;
 mod kept;
+mod numbered;
 pub(crate) mod past;
 mod reduced;
 pub(crate) mod words;

@@ -5,16 +5,19 @@
 //! gives that name with `was`, and removes a declaration from the data with `drop`. Both may stay
 //! in a schema for ever: they mean nothing if the data has no such declaration.
 //!
+//! A name that an open database gave, as by SQL's `RENAME`, is a *label*. The data keeps it in a
+//! mark, so that all programs see it without a `was` of their own.
+//!
 //! Invariants, checked when the dictionary is made:
 //!
 //! * The first names of all things of a scope differ, and none is dropped. A thing that takes the
 //!   name of another has a first name of its own: `name__2` ([`later_name`]).
 //! * No things have each other's first names. If two fields did, an older program could not be told
-//!   from a newer one that leaves `was` out.
+//!   from a newer one that leaves `was` out. Things with labels may.
 
 use std::collections::BTreeMap;
 
-use crate::{ClassDef, Dictionary, EnumDef, StructDef};
+use crate::{ClassDef, Dictionary, EnumDef, FieldDef, StructDef};
 
 /// A part of the schema in which no name stands twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,6 +108,19 @@ impl Dictionary {
             (Scope::Top, Kind::Enum) => &self.enums[at].name,
             (Scope::Top, Kind::Struct) => &self.structs[at].name,
             (Scope::Top, _) => &self.classes[at].name,
+        }
+    }
+
+    /// The name under which new data has the thing.
+    pub(crate) fn first_name(&self, place: Place) -> &str {
+        self.past.was(place).last().unwrap_or(self.name_of(place))
+    }
+
+    pub(crate) fn fields_of(&self, scope: Scope) -> &[FieldDef] {
+        match scope {
+            Scope::Class(at) => &self.classes[at].fields,
+            Scope::Struct(at) => &self.structs[at].fields,
+            Scope::Top | Scope::Enum(_) => &[],
         }
     }
 

@@ -7,13 +7,11 @@
 
 use std::collections::BTreeSet;
 
+use super::editor::Editor;
 use super::indexes::IndexPairs;
 use super::past::Scope;
-use crate::ddl::{GONE, event_text};
-use crate::{
-    ClassDef, Dictionary, EnumDef, EventDef, EventKind, FieldDef, FieldId, IndexDef, IndexKind,
-    Type, Value,
-};
+use crate::ddl::syntax::{ClassSyntax, EventKindSyntax, FieldSyntax, IndexSyntax, Name};
+use crate::{ClassDef, Dictionary, EnumDef, FieldDef, IndexDef, IndexKind, Type, Value};
 
 impl Dictionary {
     /// This dictionary without the declarations that none of these programs needs: indexes and
@@ -23,21 +21,18 @@ impl Dictionary {
     ///
     /// All dictionaries use the names of this one, which is the data's. The result drops each
     /// removed declaration, so [`Dictionary::diff`] allows the schema change.
+    #[doc(hidden)]
     pub fn reduced_to(&self, programs: &[&Dictionary]) -> Option<Dictionary> {
-        let reduction = Reduction::new(self, programs);
-        let text = reduction.text();
-        let reduced = Dictionary::parse(&text).ok()?;
-        (reduced != *self).then_some(reduced)
+        Reduction::new(self, programs).dictionary().filter(|reduced| reduced != self)
     }
-}
 
-impl Dictionary {
     /// True if there is something here that `program` does not declare, and that could go one day:
     /// [`Dictionary::reduced_to`] is worth a question then.
+    #[doc(hidden)]
     pub fn exceeds(&self, program: &Dictionary) -> bool {
         let has_more = |fields: &[FieldDef], declared: &[FieldDef]| {
             let is_declared = |field: &&FieldDef| declared.iter().any(|one| one.name == field.name);
-            let is_left = |field: &&FieldDef| !field.name.ends_with(GONE);
+            let is_left = |field: &&FieldDef| !field.is_placeholder();
             fields.iter().filter(is_left).any(|field| !is_declared(&field))
         };
         let classes = self.classes.iter().any(|class| match program.class_by_name(&class.name) {
@@ -99,28 +94,23 @@ impl<'d> Reduction<'d> {
         })
     }
 
-    fn text(&self) -> String {
-        let mut text = format!("declare database {};", self.data.name);
-        for declared in &self.data.enums {
-            text += &self.enumeration(declared);
+    fn dictionary(&self) -> Option<Dictionary> {
+        let (data, mut schema) = (self.data, self.data.syntax());
+        for (declared, written) in data.enums.iter().zip(&mut schema.enums) {
+            let gone =
+                written.members.extract_if(.., |(name, _)| !self.has_member(declared, &name.text));
+            written.dropped = gone.map(|(name, _)| name).collect();
         }
-        for declared in &self.data.structs {
-            let fields = self.fields(false, &declared.name, &declared.fields);
-            text += &format!("struct {} {{ {} }};", declared.name, fields.join(" "));
+        for (declared, written) in data.structs.iter().zip(&mut schema.structs) {
+            (written.fields, written.dropped) =
+                self.fields(false, &declared.name, &declared.fields);
         }
-        for class in &self.data.classes {
-            text += &self.class(class);
+        for (class, written) in data.classes.iter().zip(&mut schema.classes) {
+            self.reduce(class, written);
         }
-        text
-    }
-
-    fn enumeration(&self, declared: &EnumDef) -> String {
-        let member = |(name, number): &(String, i32)| {
-            let is_kept = self.has_member(declared, name);
-            if is_kept { format!("{name} = {number}") } else { format!("drop member {name}") }
-        };
-        let members: Vec<String> = declared.members.iter().map(member).collect();
-        format!("enum {} {{ {} }};", declared.name, members.join(", "))
+        let gone = schema.classes.extract_if(.., |class| self.gone.contains(&*class.name.text));
+        schema.dropped = gone.map(|class| class.name).collect();
+        Editor::new(data, schema).finish().ok()
     }
 
     /// True if a member stays.
@@ -137,41 +127,33 @@ impl<'d> Reduction<'d> {
         programs.clone().any(is_declared) || !programs.any(is_dropped)
     }
 
-    fn class(&self, class: &ClassDef) -> String {
-        if self.gone.contains(&*class.name) {
-            return format!("drop class {};", class.name);
-        }
+    fn reduce(&self, class: &ClassDef, written: &mut ClassSyntax) {
         let programs = self.programs.iter();
         let declared: Vec<(&Dictionary, &ClassDef)> = programs
             .filter_map(|program| Some((*program, program.class_by_name(&class.name)?)))
             .collect();
-        let mut members = self.fields(true, &class.name, &class.fields);
-        members.extend(self.indexes(class, &declared));
-        if class.list && declared.iter().any(|(_, class)| class.list) {
-            members.push("list;".to_owned());
-        }
-        let is_kept =
-            |FieldId(at): FieldId| !self.is_dropped(true, &class.name, &class.fields[at as usize]);
-        let has_field = |event: &&EventDef| match event.kind {
-            EventKind::Field(id) => is_kept(id),
+        (written.fields, written.dropped) = self.fields(true, &class.name, &class.fields);
+        written.indexes = self.indexes(class, &declared);
+        written.list &= declared.iter().any(|(_, class)| class.list);
+        written.events.retain(|event| match &event.kind {
+            EventKindSyntax::Field(field) => {
+                written.dropped.iter().all(|gone| gone.text != field.text)
+            }
             _ => true,
-        };
-        let events = class.events.iter().filter(has_field);
-        members.extend(events.map(|event| event_text(class, event)));
-        let local = if class.local { "local " } else { "" };
-        format!("{local}class {} {{ {} }};", class.name, members.join(" "))
+        });
     }
 
-    /// The fields of the class or struct with this name.
-    fn fields(&self, is_class: bool, owner: &str, fields: &[FieldDef]) -> Vec<String> {
-        let text = |field: &FieldDef| {
-            if self.is_dropped(is_class, owner, field) {
-                format!("drop field {};", field.name)
-            } else {
-                self.data.plain_field_text(&self.with_kept_default(field))
-            }
-        };
-        fields.iter().map(text).collect()
+    /// The fields of the class or struct with this name: those that stay, and those that go.
+    fn fields(
+        &self,
+        is_class: bool,
+        owner: &str,
+        fields: &[FieldDef],
+    ) -> (Vec<FieldSyntax>, Vec<Name>) {
+        let (gone, kept): (Vec<_>, Vec<_>) =
+            fields.iter().partition(|field| self.is_dropped(is_class, owner, field));
+        let kept = kept.iter().map(|field| self.data.field_syntax(&self.with_kept_default(field)));
+        (kept.collect(), gone.iter().map(|field| Name::new(&field.name)).collect())
     }
 
     /// The field with another default, if its own is a member that goes.
@@ -206,7 +188,7 @@ impl<'d> Reduction<'d> {
         is_dropped && !is_declared && !class.is_some_and(|class| class.keeps(&field.name))
     }
 
-    fn indexes(&self, class: &ClassDef, programs: &[(&Dictionary, &ClassDef)]) -> Vec<String> {
+    fn indexes(&self, class: &ClassDef, programs: &[(&Dictionary, &ClassDef)]) -> Vec<IndexSyntax> {
         let mut wanted: Vec<Vec<&IndexDef>> = vec![Vec::new(); class.indexes.len()];
         for (program, declared) in programs {
             let pairs = IndexPairs::new((self.data, class), (program, declared));
@@ -214,7 +196,7 @@ impl<'d> Reduction<'d> {
         }
         let reduced = |(index, wanted): (&IndexDef, Vec<&IndexDef>)| {
             if class.keeps(&index.name) {
-                return Some(self.data.index_text(index));
+                return Some(self.data.index_syntax(index));
             }
             let unique = index.unique && wanted.iter().any(|wanted| wanted.unique);
             let is_tree = wanted.iter().any(|wanted| wanted.kind == IndexKind::Tree);
@@ -223,7 +205,7 @@ impl<'d> Reduction<'d> {
                 reduced.kind = IndexKind::Hash;
                 reduced.parts.iter_mut().for_each(|part| part.descending = false);
             }
-            (!wanted.is_empty()).then(|| self.data.index_text(&reduced))
+            (!wanted.is_empty()).then(|| self.data.index_syntax(&reduced))
         };
         class.indexes.iter().zip(wanted).filter_map(reduced).collect()
     }

@@ -11,11 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::indexes::IndexPairs;
 use super::past::{Kind, Place, Scope};
 use crate::clustering::Clustering;
+use crate::ddl::names::free_name;
 use crate::dictionary::starts_with;
 use crate::{Dictionary, IndexDef};
 
 impl Dictionary {
     /// True if it names no former names and drops nothing: it is its own [`Dictionary::as_stored`].
+    #[doc(hidden)]
     pub fn is_as_stored(&self) -> bool {
         self.past.is_empty()
     }
@@ -23,6 +25,7 @@ impl Dictionary {
     /// This dictionary with the names under which new data is stored: the first name of each
     /// declaration. It has no other names and no drops, so all versions of this library can read
     /// it.
+    #[doc(hidden)]
     pub fn as_stored(&self) -> Cow<'_, Dictionary> {
         if self.past.is_empty() {
             return Cow::Borrowed(self);
@@ -47,11 +50,18 @@ impl Dictionary {
     /// assert_eq!(*program.in_words_of(&data), data);
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     pub fn in_words_of(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
-        if self.past.is_empty() {
+        // Without former names only a label can lead to a thing of another name.
+        let labels = data.labels_by_place();
+        if self.past.is_empty() && labels.is_empty() {
             return Cow::Borrowed(self);
         }
-        let found = Found::new(data, self);
+        let found = Found::new(data, &labels, self);
+        let has_own_names = found.names.iter().all(|(place, name)| self.name_of(*place) == name);
+        if self.past.is_empty() && has_own_names {
+            return Cow::Borrowed(self);
+        }
         let mut words = self.as_stored().into_owned();
         for (place, name) in found.names {
             name.clone_into(words.name_mut(place));
@@ -62,8 +72,8 @@ impl Dictionary {
     }
 
     /// This dictionary, of data and in its own words, with the names that `program` has for things.
-    /// Things that the program does not know keep their names, or get ones that are free. Classes
-    /// are clustered as the program declares ([`Dictionary::clustered_by`]).
+    /// Things that the program does not know keep their names or labels, or get names that are
+    /// free. Classes are clustered as the program declares ([`Dictionary::clustered_by`]).
     ///
     /// ```
     /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
@@ -76,18 +86,34 @@ impl Dictionary {
     /// assert_eq!(seen.classes()[0].fields[1].name, "day");
     /// # Ok::<(), quorate::SchemaErrors>(())
     /// ```
+    #[doc(hidden)]
     #[must_use]
     pub fn seen_by(&self, program: &Dictionary) -> Dictionary {
         let mut seen = self.clone();
         seen.clustering = Clustering::none(self.classes.len());
-        if self.has_names_of(program) {
+        let (mut labels, known_labels) = (self.labels_by_place(), program.labels_by_place());
+        let has_labels = !labels.is_empty();
+        if !has_labels && known_labels.is_empty() && self.has_names_of(program) {
             seen.clustering.0[..program.classes.len()].copy_from_slice(&program.clustering.0);
             return seen;
         }
         let words = program.in_words_of(self);
         let mut names: BTreeMap<Place, &str> = BTreeMap::new();
         for (place, found) in self.twins(&words) {
-            names.insert(found, program.name_of(place));
+            // A label that the program does not know yet replaces the program's name, unless the
+            // program has adopted the thing: then it goes on as an older program does.
+            let is_renamed = labels.get(&found) != known_labels.get(&place)
+                && (program.is_changed() || !self.is_kept(found));
+            // The name of a dropped class may be the label of another one now.
+            let is_gone =
+                has_labels && found.1 == Kind::Class && self.classes[found.2].is_placeholder();
+            if !is_renamed && !is_gone {
+                names.insert(found, program.name_of(place));
+                labels.remove(&found);
+            }
+            if program.is_lookalike(place) {
+                seen.past.was.insert(found, vec![self.name_of(found).clone()]);
+            }
             if let (Scope::Class(class), Kind::Index, index) = place
                 && let (Scope::Class(own_class), _, own_index) = found
                 && program.clustering.0[class] == Some(index)
@@ -95,19 +121,40 @@ impl Dictionary {
                 seen.cluster(own_class, own_index);
             }
         }
-        let mut taken: BTreeSet<(Scope, String)> =
-            names.iter().map(|((scope, ..), name)| (*scope, (*name).to_owned())).collect();
-        for (place, own) in self.places() {
-            let name = match names.get(&place) {
-                Some(name) => (*name).to_owned(),
-                None => free_name(own, |name| !taken.insert((place.0, name.to_owned()))),
-            };
-            if name != own {
-                seen.past.was.insert(place, vec![own.to_owned()]);
-                *seen.name_mut(place) = name;
+        for (place, name) in self.free_names(names, labels) {
+            if name != *self.name_of(place) {
+                let own = std::mem::replace(seen.name_mut(place), name);
+                seen.past.was.insert(place, vec![own]);
             }
         }
         seen
+    }
+
+    /// A name for each thing. A program's names come first, then labels, then the names of the
+    /// data. A label may also be the name of a thing of another kind, as an index's in SQL.
+    fn free_names(
+        &self,
+        programs: BTreeMap<Place, &str>,
+        labels: BTreeMap<Place, String>,
+    ) -> BTreeMap<Place, String> {
+        let mut names: BTreeMap<Place, String> =
+            programs.into_iter().map(|(place, name)| (place, name.to_owned())).collect();
+        let mut in_scope: BTreeSet<(Scope, String)> =
+            names.iter().map(|(place, name)| (place.0, name.clone())).collect();
+        let mut in_kind: BTreeSet<(Scope, Kind, String)> =
+            names.iter().map(|(place, name)| (place.0, place.1, name.clone())).collect();
+        for (place @ (scope, kind, _), label) in labels {
+            let is_taken = |name: &str| !in_kind.insert((scope, kind, name.to_owned()));
+            names.insert(place, free_name(&label, is_taken));
+        }
+        for (place @ (scope, kind, _), own) in self.places() {
+            let is_taken = |name: &str| {
+                in_kind.contains(&(scope, kind, name.to_owned()))
+                    || !in_scope.insert((scope, name.to_owned()))
+            };
+            names.entry(place).or_insert_with(|| free_name(own, is_taken));
+        }
+        names
     }
 
     /// True if `program` renames nothing, and all its classes, fields and indexes stand here at the
@@ -142,7 +189,7 @@ impl Dictionary {
     }
 
     /// Everything of `words` that is here, too, and where: both are in the words of the data.
-    fn twins(&self, words: &Dictionary) -> Vec<(Place, Place)> {
+    pub(super) fn twins(&self, words: &Dictionary) -> Vec<(Place, Place)> {
         let mut here: BTreeMap<(Scope, Kind, &str), usize> = BTreeMap::new();
         here.extend(self.places().map(|((scope, kind, at), name)| ((scope, kind, name), at)));
         let (mut twins, mut scopes) = (Vec::new(), Scopes::default());
@@ -191,13 +238,6 @@ impl Dictionary {
     }
 }
 
-/// `name`, or the first of `name_2`, `name_3` and so on that is not taken.
-pub(crate) fn free_name(name: &str, mut is_taken: impl FnMut(&str) -> bool) -> String {
-    let others = (2..).map(|number: u32| format!("{name}_{number}"));
-    let mut all = std::iter::once(name.to_owned()).chain(others);
-    all.find(|name| !is_taken(name)).expect("names do not end")
-}
-
 /// Which scope of one dictionary is which of another.
 struct Scopes(BTreeMap<Scope, Scope>);
 
@@ -233,12 +273,23 @@ struct Found<'d> {
 }
 
 impl<'d> Found<'d> {
-    fn new(data: &'d Dictionary, program: &Dictionary) -> Found<'d> {
+    fn new(data: &'d Dictionary, labels: &BTreeMap<Place, String>, program: &Dictionary) -> Self {
         let mut here: BTreeMap<(Scope, Kind, &str), (usize, &'d str)> = BTreeMap::new();
         here.extend(
             data.places().map(|((scope, kind, at), name)| ((scope, kind, name), (at, name))),
         );
         let (claims, mut scopes) = (claims(program), Scopes::default());
+        let labelled: BTreeMap<(Scope, Kind, &str), (usize, &'d str)> = labels
+            .iter()
+            .map(|(place, label)| {
+                ((place.0, place.1, &**label), (place.2, &**data.name_of(*place)))
+            })
+            .collect();
+        let declared: BTreeSet<(Scope, &str)> = program
+            .places()
+            .filter(|_| !labels.is_empty())
+            .map(|(place, name)| (place.0, name))
+            .collect();
         let mut found = Found { names: Vec::new(), dropped: BTreeMap::new() };
         for (place, name) in program.places().filter(|((_, kind, _), _)| *kind != Kind::Index) {
             let (scope, kind, _) = place;
@@ -246,7 +297,17 @@ impl<'d> Found<'d> {
             let by = |name: &str| here.get(&(in_data, kind, name)).copied();
             let was = program.past.was(place).iter().rev().find_map(|name| by(name));
             let is = || by(name).filter(|_| !claims.contains(&(scope, name)));
-            let Some((own_at, own)) = was.or_else(is) else { continue };
+            // A label counts only if the program says nothing of the first name. So a dictionary in
+            // the words of the data means the same to a release that knows no labels.
+            let is_unnamed = |(_, first): &(usize, &str)| {
+                !declared.contains(&(scope, first)) && !claims.contains(&(scope, first))
+            };
+            let by_label = || labelled.get(&(in_data, kind, name)).copied().filter(is_unnamed);
+            let is_live = |(at, _): &(usize, &str)| {
+                kind != Kind::Class || !data.classes[*at].is_placeholder()
+            };
+            let same = was.or_else(|| is().filter(is_live)).or_else(by_label).or_else(is);
+            let Some((own_at, own)) = same else { continue };
             found.names.push((place, own));
             scopes.add(place, (in_data, kind, own_at));
         }

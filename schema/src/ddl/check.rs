@@ -7,10 +7,12 @@
 use std::collections::HashSet;
 
 use super::error::{Errors, did_you_mean};
+use super::marks::Mark;
 use super::past::past;
 use super::shape::check_shapes;
 use super::syntax::*;
 use super::types::{Names, Types, is_broken};
+use crate::change::past::{Kind, Past, Scope};
 use crate::clustering::Clustering;
 use crate::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
@@ -67,7 +69,10 @@ pub(crate) fn dictionary(
         classes.push(class(ClassId(number as u32), declared, &checked, &mut types));
     }
     check_shapes(declarations, &structs, &classes, errors);
-    let past = past(declarations, errors);
+    let past = past(declarations, structs.iter().any(StructDef::is_mark), errors);
+    for (class, written) in classes.iter_mut().zip(&declarations.classes) {
+        mark_numeric(class, written, &past, errors);
+    }
     let clustered = declarations.classes.iter().map(|class| clustered_index(class, errors));
     let clustering = Clustering(clustered.collect());
     if !errors.is_empty() {
@@ -113,7 +118,7 @@ fn check_limits(declarations: &Declarations, errors: &mut Errors<'_>) {
 }
 
 fn check_name(name: &Name, errors: &mut Errors<'_>) {
-    if name.text.len() > MAX_NAME_BYTES {
+    if name.text.len() > MAX_NAME_BYTES && !name.is_quoted {
         errors.add(&name.span, format!("a name of more than {MAX_NAME_BYTES} bytes"));
     }
 }
@@ -221,13 +226,17 @@ fn check_index_names(syntax: &ClassSyntax, errors: &mut Errors<'_>) {
     if let Some(index) = syntax.indexes.get(MAX_INDEXES) {
         errors.add(&index.name.span, format!("more than {MAX_INDEXES} indexes"));
     }
-    let fields: HashSet<&str> =
-        syntax.fields.iter().map(|field| field.name.text.as_str()).collect();
+    let fields: HashSet<&str> = syntax
+        .fields
+        .iter()
+        .filter(|field| !field.name.is_quoted)
+        .map(|field| &*field.name.text)
+        .collect();
     let mut names = HashSet::new();
     for index in &syntax.indexes {
         let name = index.name.text.as_str();
         check_name(&index.name, errors);
-        if fields.contains(name) {
+        if fields.contains(name) && !index.name.is_quoted {
             errors.add(&index.name.span, format!("`{name}` is the name of a field already"));
         } else if !names.insert(name) {
             errors.add(&index.name.span, format!("index `{name}` is declared twice"));
@@ -379,5 +388,20 @@ fn events(syntax: &ClassSyntax, class: &mut ClassDef, errors: &mut Errors<'_>) {
             },
         };
         class.events.push(EventDef { name: event.name.text.clone(), kind });
+    }
+}
+
+/// Gives each `double<numeric>` its mark.
+fn mark_numeric(class: &mut ClassDef, syntax: &ClassSyntax, past: &Past, errors: &mut Errors<'_>) {
+    for (at, field) in syntax.fields.iter().enumerate().filter(|(_, field)| field.ty.is_numeric()) {
+        let was = past.was((Scope::Class(class.id.0 as usize), Kind::Field, at));
+        let mark = Mark::Numeric(was.last().unwrap_or(&field.name.text)).event();
+        if class.events.len() >= MAX_EVENTS || mark.name.len() > MAX_NAME_BYTES {
+            let message =
+                "`double<numeric>` counts as an event and needs a short name; say `double`";
+            errors.add(&field.name.span, message);
+        } else if class.events.iter().all(|event| event.name != mark.name) {
+            class.events.push(mark);
+        }
     }
 }

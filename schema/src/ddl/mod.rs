@@ -5,18 +5,21 @@
 //! `oid;`, and `missing` has hints for words that eXtremeDB's language has and this lacks.
 //!
 //! `was` gives the name under which the data has a renamed declaration, and `drop` removes a
-//! declaration and its values from the data (see `crate::change::past`). Neither word is reserved: both
+//! declaration and its values from the data (see `change::past`). Neither word is reserved: both
 //! stand where a name cannot.
 //!
 //! `token` makes tokens, `parse` declarations, `types`, `check` and `shape` the dictionary;
-//! `print` writes it again. All errors of a text are reported at once, with their places (`error`).
+//! `print` writes it again, and `unparse` gives its declarations back. `names` has the rules for
+//! names in backticks, and `marks` the spelling of bookkeeping. All errors of a text are reported
+//! at once, with their places (`error`).
 
 mod check;
 mod define;
 mod error;
-mod include;
+pub(crate) mod marks;
 mod meant;
 mod missing;
+pub(crate) mod names;
 mod oids;
 #[cfg(test)]
 mod page;
@@ -24,17 +27,19 @@ mod parse;
 mod past;
 mod print;
 mod shape;
-mod syntax;
+pub(crate) mod syntax;
 mod token;
 mod types;
+mod unparse;
 
-pub(crate) use check::MAX_EVENTS;
+pub(crate) use check::{MAX_EVENTS, dictionary as check};
+pub(crate) use error::Errors;
 pub use error::{SchemaError, SchemaErrors};
-pub(crate) use print::{GONE, event_text, quoted};
+pub(crate) use print::{quoted, spelled};
 pub use token::is_name_char;
 
 use crate::Dictionary;
-use error::Errors;
+use syntax::{Declarations, Name};
 
 /// The most bytes of DDL text that are read: 16 MiB.
 pub const MAX_DDL_BYTES: usize = 16 << 20;
@@ -54,25 +59,35 @@ impl Dictionary {
     /// `docs/schema.md` describes the schema language: types, indexes, defaults, the grammar. The
     /// documentation of the crate `quorate` has it as its module `schema_language`.
     ///
-    /// The text may be that of a file of a database ([`Dictionary::to_kept_ddl`]).
+    /// The text may be that of the schema file of a database.
     pub fn parse(text: &str) -> Result<Dictionary, SchemaErrors> {
-        Ok(Dictionary::parse_declarations(text)?.with_kept_names(text))
+        let (_, dictionary) = parse_declarations(text, None)?;
+        let is_users = |parsed: &Dictionary| !text.contains(parsed.to_ddl().trim_end());
+        Ok(dictionary.named_as_in(text).unwrap_or_else(|| dictionary.with_lookalikes(is_users)))
     }
+}
 
-    /// Parses the declarations, and ignores the names that a file's comments carry.
-    pub(crate) fn parse_declarations(text: &str) -> Result<Dictionary, SchemaErrors> {
-        let mut errors = Errors::new(text);
-        if text.len() > MAX_DDL_BYTES {
-            errors.add(&(0..0), format!("a text of more than {MAX_DDL_BYTES} bytes"));
+/// The declarations of a text and their dictionary, without the names that a file's comments carry.
+/// A text that is included in a `database` names none itself.
+pub(crate) fn parse_declarations(
+    text: &str,
+    database: Option<&str>,
+) -> Result<(Declarations, Dictionary), SchemaErrors> {
+    let mut errors = Errors::new(text);
+    let mut parsed = None;
+    if text.len() > MAX_DDL_BYTES {
+        errors.add(&(0..0), format!("a text of more than {MAX_DDL_BYTES} bytes"));
+    } else {
+        let tokens = token::tokens(text, &mut errors);
+        let mut written = parse::declarations(&tokens, &mut errors);
+        if let Some(database) = database {
+            for own in std::mem::replace(&mut written.databases, vec![Name::new(database)]) {
+                errors.add(&own.span, "an included text has no `declare database`; remove it");
+            }
         }
-        let mut dictionary = None;
-        if errors.is_empty() {
-            let tokens = token::tokens(text, &mut errors);
-            let mut declarations = parse::declarations(&tokens, &mut errors);
-            oids::resolve(&mut declarations, &mut errors);
-            dictionary = check::dictionary(&declarations, &mut errors);
-        }
-        errors.finish()?;
-        Ok(dictionary.expect("without errors there is a dictionary"))
+        oids::resolve(&mut written, &mut errors);
+        parsed = check(&written, &mut errors).map(|checked| (written, checked));
     }
+    errors.finish()?;
+    Ok(parsed.expect("without errors there is a dictionary"))
 }

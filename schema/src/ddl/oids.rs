@@ -40,12 +40,12 @@ pub(crate) fn resolve(declarations: &mut Declarations, errors: &mut Errors<'_>) 
         let Some(span) = class.oid.take() else { continue };
         if let Some(declared) = oids.first() {
             let mut parts = Vec::new();
-            let path = vec![named("oid", &span)];
+            let path = vec![Name::at("oid", span.clone())];
             collect(&declared.text, &path, structs, &mut parts);
             add(class, &declared.text, parts, &span);
         } else if *has_auto_oid {
             if !class.fields.iter().any(|field| field.ty.name.text == "autoid") {
-                let path = vec![named("oid", &span)];
+                let path = vec![Name::at("oid", span.clone())];
                 add(class, "autoid", vec![PartSyntax { path, descending: None }], &span);
             }
         } else if !*incomplete {
@@ -60,20 +60,16 @@ fn is_any_ref(ty: &TypeSyntax) -> bool {
     ty.name.text == "ref" && ty.argument.is_none()
 }
 
-fn named(text: &str, span: &Range<usize>) -> Name {
-    Name { text: text.to_owned(), span: span.clone(), was: Vec::new() }
-}
-
 fn add(class: &mut ClassSyntax, ty: &str, parts: Vec<PartSyntax>, span: &Range<usize>) {
     class.fields.push(FieldSyntax {
-        name: named("oid", span),
+        name: Name::at("oid", span.clone()),
         nullable: false,
-        ty: TypeSyntax { name: named(ty, span), argument: None },
+        ty: TypeSyntax { name: Name::at(ty, span.clone()), argument: None },
         count: None,
         default: None,
     });
     if !parts.is_empty() {
-        let name = named("by_oid", span);
+        let name = Name::at("by_oid", span.clone());
         let (tree, unique, clustered) = (false, true, None);
         class.indexes.push(IndexSyntax { name, tree, unique, clustered, parts });
     }
@@ -88,7 +84,7 @@ fn collect(name: &str, path: &[Name], structs: &[StructSyntax], parts: &mut Vec<
             return;
         }
         let mut way = path.to_vec();
-        way.push(named(&field.name.text, &path[0].span));
+        way.push(Name::at(&field.name.text, path[0].span.clone()));
         let inner = &field.ty.name.text;
         if structs.iter().any(|declared| declared.name.text == *inner) {
             collect(inner, &way, structs, parts);

@@ -13,7 +13,7 @@ use super::syntax::*;
 use super::token::{Spanned, Token};
 
 /// How deep `vector<vector<..` may go. Also keeps hostile text from using up the stack.
-const MAX_TYPE_DEPTH: usize = 8;
+pub(super) const MAX_TYPE_DEPTH: usize = 8;
 
 const TOP_WORDS: &[&str] = &[
     "declare",
@@ -167,21 +167,11 @@ impl Parser<'_, '_> {
     }
 
     fn class(&mut self, local: bool) -> Parsed<ClassSyntax> {
-        let mut name = self.name("the name of the class")?;
+        let mut name = self.any_name("the name of the class")?;
         self.size_hint()?;
         name.was = self.former_names()?;
         self.sign('{')?;
-        let mut class = ClassSyntax {
-            name,
-            local,
-            fields: Vec::new(),
-            dropped: Vec::new(),
-            indexes: Vec::new(),
-            events: Vec::new(),
-            list: false,
-            oid: None,
-            complete: true,
-        };
+        let mut class = ClassSyntax::new(name, local);
         class.complete = self.body(|parser| parser.member(&mut class))?;
         Ok(class)
     }
@@ -238,7 +228,7 @@ impl Parser<'_, '_> {
             }
             // Before a name the word is a type, which a struct may be called.
             (word, after)
-                if !matches!(after, Token::Word(_))
+                if !matches!(after, Token::Word(_) | Token::Quoted(_))
                     && missing::instead_of(word, Place::Member).is_some() =>
             {
                 return self.missing(Place::Member);
@@ -257,8 +247,7 @@ impl Parser<'_, '_> {
         self.advance();
         self.size_hint()?;
         self.end_of_statement(&["`;`"])?;
-        let named =
-            |text: &str| Name { text: text.to_owned(), span: span.clone(), was: Vec::new() };
+        let named = |text: &str| Name::at(text, span.clone());
         class.fields.push(FieldSyntax {
             name: named("autoid"),
             nullable: false,
@@ -285,7 +274,7 @@ impl Parser<'_, '_> {
             self.advance();
         }
         let ty = self.type_name(0)?;
-        let mut name = self.name("the name of the field")?;
+        let mut name = self.any_name("the name of the field")?;
         if let Some(third) = self.peek_word().filter(|word| *word != "was" && !self.is_new_line())
             && let hint @ Some(_) = meant::of_three_words([&ty.name.text, &name.text, third])
         {
@@ -319,7 +308,7 @@ impl Parser<'_, '_> {
         if *self.peek_after() == Token::Sign('<') {
             self.no_missing(Place::Type)?;
         }
-        let name = self.name("a type")?;
+        let name = if depth == 0 { self.name("a type")? } else { self.any_name("a type")? };
         if depth == MAX_TYPE_DEPTH {
             self.errors.add(&start, format!("types nest deeper than {MAX_TYPE_DEPTH}"));
             return Err(Lost);
@@ -328,7 +317,9 @@ impl Parser<'_, '_> {
             return Ok(TypeSyntax { name, argument: None });
         }
         let argument = match self.peek() {
-            Token::Word(_) => ArgumentSyntax::Type(Box::new(self.type_name(depth + 1)?)),
+            Token::Word(_) | Token::Quoted(_) => {
+                ArgumentSyntax::Type(Box::new(self.type_name(depth + 1)?))
+            }
             Token::Number(_) | Token::Sign('-') => ArgumentSyntax::Number(self.number()?),
             _ => return self.expected(&["a number", "a type"], None),
         };
@@ -380,7 +371,7 @@ impl Parser<'_, '_> {
             return self.expected(&["`,`", "`asc`", "`desc`", "`>`"], None);
         }
         self.advance();
-        let mut name = self.name("the name of the index")?;
+        let mut name = self.any_name("the name of the index")?;
         self.size_hint()?;
         name.was = self.former_names()?;
         self.end_of_statement(&["`;`"])?;
@@ -388,9 +379,9 @@ impl Parser<'_, '_> {
     }
 
     fn part(&mut self) -> Parsed<PartSyntax> {
-        let mut path = vec![self.name("the name of a field")?];
+        let mut path = vec![self.any_name("the name of a field")?];
         while self.take_sign('.') {
-            path.push(self.name("the name of a field")?);
+            path.push(self.any_name("the name of a field")?);
         }
         let mut descending = None;
         match self.peek_word() {
@@ -411,7 +402,7 @@ impl Parser<'_, '_> {
         if *self.peek_after() == Token::Sign('>') {
             self.no_missing(Place::Event)?;
         }
-        let what = self.name("`new`, `update`, `delete` or a field")?;
+        let what = self.any_name("`new`, `update`, `delete` or a field")?;
         let kind = match (what.text.as_str(), self.peek()) {
             (_, Token::Word(word)) if word == "update" => {
                 self.advance();
@@ -473,7 +464,15 @@ impl Parser<'_, '_> {
         let Token::Word(word) = self.peek() else {
             return self.expected(&[what], None);
         };
-        let name = Name { text: word.clone(), span: self.span(), was: Vec::new() };
+        let name = Name::at(word, self.span());
+        self.advance();
+        Ok(name)
+    }
+
+    /// A name that may stand in backticks: that of a class, field or index.
+    fn any_name(&mut self, what: &str) -> Parsed<Name> {
+        let Token::Quoted(text) = self.peek() else { return self.name(what) };
+        let name = Name { is_quoted: true, ..Name::at(text, self.span()) };
         self.advance();
         Ok(name)
     }

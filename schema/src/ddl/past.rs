@@ -1,9 +1,11 @@
-//! Former names and dropped declarations: `was` and `drop`. The rules are in `crate::change::past`.
+//! Former names and dropped declarations: `was` and `drop`. The rules are in `change::past`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::MAX_NAME_BYTES;
 use super::error::Errors;
+use super::marks::may_be_placeholder;
+use super::names::{first_name, is_word};
 use super::syntax::{Declarations, Name};
 use crate::change::past::{Kind, Past, Place, Scope, later_name};
 
@@ -11,34 +13,41 @@ use crate::change::past::{Kind, Past, Place, Scope, later_name};
 const MAX_FORMER_NAMES: usize = 16;
 
 /// Former names and drops of all declarations. Mistakes are reported.
-pub(crate) fn past(declarations: &Declarations, errors: &mut Errors<'_>) -> Past {
+pub(crate) fn past(declarations: &Declarations, has_labels: bool, errors: &mut Errors<'_>) -> Past {
     let mut past = Past::default();
+    let mut take = |scope: Scope, things: Vec<(Place, &Name)>, dropped: &[Name]| {
+        note(&mut past, errors, scope, (&things, dropped));
+        // Labels are stored with the data, so no program can leave them out.
+        if !has_labels {
+            check_circles(errors, &things);
+        }
+    };
     let classes = declarations.classes.iter().map(|class| &class.name);
     let enums = declarations.enums.iter().map(|declared| &declared.name);
     let structs = declarations.structs.iter().map(|declared| &declared.name);
     let all = numbered(Scope::Top, Kind::Class, classes);
     let all = all.chain(numbered(Scope::Top, Kind::Enum, enums));
     let all = all.chain(numbered(Scope::Top, Kind::Struct, structs)).collect();
-    note(&mut past, errors, Scope::Top, (all, &declarations.dropped));
+    take(Scope::Top, all, &declarations.dropped);
     for (at, class) in declarations.classes.iter().enumerate() {
         let scope = Scope::Class(at);
         let fields = class.fields.iter().map(|field| &field.name);
         let indexes = class.indexes.iter().map(|index| &index.name);
         let all = numbered(scope, Kind::Field, fields);
         let all = all.chain(numbered(scope, Kind::Index, indexes)).collect();
-        note(&mut past, errors, scope, (all, &class.dropped));
+        take(scope, all, &class.dropped);
     }
     for (at, declared) in declarations.structs.iter().enumerate() {
         let scope = Scope::Struct(at);
         let fields = declared.fields.iter().map(|field| &field.name);
         let all = numbered(scope, Kind::Field, fields).collect();
-        note(&mut past, errors, scope, (all, &declared.dropped));
+        take(scope, all, &declared.dropped);
     }
     for (at, declared) in declarations.enums.iter().enumerate() {
         let scope = Scope::Enum(at);
         let members = declared.members.iter().map(|(name, _)| name);
         let all = numbered(scope, Kind::Member, members).collect();
-        note(&mut past, errors, scope, (all, &declared.dropped));
+        take(scope, all, &declared.dropped);
     }
     past
 }
@@ -56,18 +65,35 @@ fn note(
     past: &mut Past,
     errors: &mut Errors<'_>,
     scope: Scope,
-    (things, dropped): (Vec<(Place, &Name)>, &[Name]),
+    (things, dropped): (&[(Place, &Name)], &[Name]),
 ) {
-    let taken = former_names(errors, &things, dropped);
-    if taken.is_empty() {
+    let taken = former_names(errors, things, dropped);
+    if taken.is_empty() && things.iter().all(|(_, name)| !name.is_quoted) {
         return;
     }
-    check_circles(errors, &things);
     let texts = |names: &[Name]| names.iter().map(|name| name.text.clone()).collect::<Vec<_>>();
     let now: BTreeSet<&str> = things.iter().map(|(_, name)| &*name.text).collect();
-    for (place, name) in &things {
+    let mut given: BTreeSet<String> = BTreeSet::new();
+    for (place, name) in things {
         if !name.was.is_empty() {
             past.was.insert(*place, texts(&name.was));
+        } else if name.is_quoted {
+            let is_others = |text: &str| match text == name.text {
+                true => things.iter().any(|(other, name)| other != place && name.text == text),
+                false => now.contains(text) || given.contains(text),
+            };
+            let is_taken = |text: &str| taken.contains_key(text) || is_others(text);
+            let is_plain = name.text.is_ascii() && is_word(&name.text) && !is_taken(&name.text);
+            let is_lookalike = place.1 == Kind::Field && is_plain && may_be_placeholder(&name.text);
+            let first = match is_lookalike {
+                true => name.text.clone(),
+                false => first_name(&name.text, place.1, is_taken),
+            };
+            check_length(errors, name, &first);
+            if is_lookalike || first != name.text {
+                given.insert(first.clone());
+                past.was.insert(*place, vec![first]);
+            }
         } else if taken.contains_key(&*name.text) {
             let is_taken = |name: &str| taken.contains_key(name) || now.contains(name);
             let stored = later_name(&name.text, is_taken);
@@ -116,7 +142,8 @@ fn former_names<'n>(
         }
         // A declaration that has its first name again lists that name last.
         let last = if name.was.len() == 1 { 1 } else { name.was.len().saturating_sub(1) };
-        if let Some(same) = name.was[..last].iter().find(|former| former.text == name.text) {
+        let same = name.was[..last].iter().find(|former| former.text == name.text);
+        if let Some(same) = same.filter(|_| !name.is_quoted || name.was.len() > 1) {
             errors.add(&same.span, format!("`{}` has that name now", name.text));
         }
     }

@@ -1,225 +1,289 @@
-//! A dictionary back to DDL, in one canonical form: nodes compare it to know that they agree.
+//! A dictionary back to DDL: in the canonical form, which nodes compare to know that they agree,
+//! or without its marks, for people.
 //!
 //! A schema change prints all classes several times, so their lines are appended in place.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use super::check::MAX_NAME_BYTES;
+use super::names::is_word;
+use super::types::is_reserved;
 use crate::change::past::{Kind, Place, Scope};
-use crate::change::words::free_name;
-use crate::dictionary::{position_by, starts_with};
 use crate::{
-    ClassDef, Dictionary, EventDef, EventKind, FieldDef, IndexDef, IndexKind, IndexPart,
-    MAX_DDL_BYTES, Type, Value,
+    ClassDef, ClassId, Dictionary, EventDef, EventKind, FieldDef, FieldId, IndexKind, Type, Value,
 };
-
-/// Behind the name of a field that is dropped stands this: a field that says nothing keeps its
-/// place.
-pub(crate) const GONE: &str = "__gone";
 
 impl Dictionary {
     /// The dictionary as DDL. Equal dictionaries give equal text, and parsing the text gives the
     /// dictionary again. The text describes the data, so it leaves out `clustered`
-    /// ([`Dictionary::clustered_by`]).
+    /// ([`Dictionary::clustered_by`]) and has the bookkeeping of schema changes.
     pub fn to_ddl(&self) -> String {
-        self.declarations(self, true)
+        Printer::canonical(self).text(Printer::schema)
     }
 
-    /// The same declarations with the numbers of an older dictionary: its classes, enums and
-    /// structs come first, in its order, and so do the fields of each. The numbers that a running
-    /// program remembers (a class in a handle, the position of a field) then keep their meaning.
-    ///
-    /// An empty `local` class takes the place of each class that is gone, and a field that says
-    /// nothing that of each field that is dropped. None if a name is used for something else, or
-    /// the text is too long.
-    pub fn numbered_like(&self, older: &Dictionary) -> Option<Dictionary> {
-        if self.past.is_empty() && self.only_appends_to(older) {
-            return (self.to_ddl().len() <= MAX_DDL_BYTES).then(|| self.clone());
-        }
-        let gone = older.classes().iter().filter(|old| self.class_by_name(&old.name).is_none());
-        let stored = self.as_stored();
-        let mut text = stored.to_ddl();
-        for class in gone {
-            put(&mut text, format_args!("\nlocal class {} {{ unsigned<1> gone; }};\n", class.name));
-        }
-        let mut with_all = Dictionary::parse(&text).ok()?;
-        with_all.past.dropped.clone_from(&self.past.dropped);
-        let mut numbered = Dictionary::parse(&with_all.declarations(older, false)).ok()?;
-        for (scope, dropped) in &self.past.dropped {
-            let scope = numbered.same_scope(self, *scope)?;
-            numbered.past.dropped.insert(scope, dropped.clone());
-        }
-        numbered.cluster_by_names_in(&stored);
-        Some(numbered)
+    /// The dictionary as DDL for people: as [`Dictionary::to_ddl`], without the bookkeeping of
+    /// schema changes.
+    pub fn to_declared_ddl(&self) -> String {
+        Printer::declared(self).text(Printer::schema)
     }
 
-    /// True if each class, enum, struct and field of `older` has the same name and number here.
-    pub(crate) fn only_appends_to(&self, older: &Dictionary) -> bool {
-        let fields = |own: &[FieldDef], old: &[FieldDef]| {
-            starts_with(own, old, |own, old| own.name == old.name)
-        };
-        starts_with(&self.enums, &older.enums, |own, old| own.name == old.name)
-            && starts_with(&self.structs, &older.structs, |own, old| {
-                own.name == old.name && fields(&own.fields, &old.fields)
-            })
-            && starts_with(&self.classes, &older.classes, |own, old| {
-                own.name == old.name && fields(&own.fields, &old.fields)
-            })
+    /// The part of [`Dictionary::to_declared_ddl`] that has these classes, and the enums, structs
+    /// and classes that they use. Ids that no class has are passed over.
+    pub fn declarations_for(&self, classes: impl IntoIterator<Item = ClassId>) -> String {
+        let mut wanted = BTreeSet::new();
+        let classes = classes.into_iter().filter(|id| self.class(*id).is_some());
+        let mut types: Vec<Type> = classes.map(Type::Ref).collect();
+        while let Some(ty) = types.pop() {
+            let (kind, at, fields) = match ty {
+                Type::Vector(item) | Type::Array(item, _) => {
+                    types.push(*item);
+                    continue;
+                }
+                Type::Enum(id) => (Kind::Enum, id.0, &[][..]),
+                Type::Struct(id) => (Kind::Struct, id.0, &*self.structs[id.0 as usize].fields),
+                Type::Ref(id) => (Kind::Class, id.0, &*self.classes[id.0 as usize].fields),
+                _ => continue,
+            };
+            if wanted.insert((kind, at as usize)) {
+                types.extend(fields.iter().map(|field| field.ty.clone()));
+            }
+        }
+        let text = Printer::declared(self).text(|out| out.all(|one| wanted.contains(&one)));
+        text.trim().to_owned()
     }
 
-    /// True for the class that has the place of one that is gone.
-    pub(crate) fn is_placeholder(class: &ClassDef) -> bool {
-        class.local && class.indexes.is_empty() && matches!(&*class.fields, [f] if f.name == "gone")
-    }
-
-    /// All declarations, in the order of `older`.
-    fn declarations(&self, older: &Dictionary, with_drops: bool) -> String {
-        let dropped = |scope| if with_drops { self.past.dropped(scope) } else { &[] };
-        let mut out = format!("declare database {};\n", self.name());
-        for (at, declared) in in_order(self.enums(), older.enums(), |declared| &declared.name) {
-            let name = self.name_text((Scope::Top, Kind::Enum, at), &declared.name);
-            put(&mut out, format_args!("\nenum {name} {{\n"));
-            let scope = Scope::Enum(at);
-            for (at, (name, number)) in declared.members.iter().enumerate() {
-                let name = self.name_text((scope, Kind::Member, at), name);
-                put(&mut out, format_args!("    {name} = {number},\n"));
-            }
-            let dropped = dropped(scope).iter();
-            put_members(&mut out, dropped.map(|names| format!("drop member {},", joined(names))));
-            out.push_str("};\n");
-        }
-        for (at, declared) in in_order(self.structs(), older.structs(), |declared| &declared.name) {
-            let name = self.name_text((Scope::Top, Kind::Struct, at), &declared.name);
-            put(&mut out, format_args!("\nstruct {name} {{\n"));
-            let before = older.structs().iter().find(|before| before.name == declared.name);
-            let before = before.map_or(&[][..], |before| &before.fields);
-            let scope = Scope::Struct(at);
-            self.put_fields(&mut out, scope, &declared.fields, before);
-            put_members(&mut out, dropped_fields(dropped(scope)));
-            out.push_str("};\n");
-        }
-        for (at, class) in in_order(self.classes(), older.classes(), |class| &class.name) {
-            out.extend([if class.local { "\nlocal class " } else { "\nclass " }, &class.name]);
-            put_past(&mut out, self.past.was((Scope::Top, Kind::Class, at)));
-            out.push_str(" {\n");
-            let before = older.namesake(class).map_or(&[][..], |before| &before.fields);
-            let scope = Scope::Class(at);
-            self.put_fields(&mut out, scope, &class.fields, before);
-            put_members(&mut out, dropped_fields(dropped(scope)));
-            for index in &class.indexes {
-                put_member(&mut out, |out| self.put_index(out, index));
-            }
-            if class.list {
-                out.push_str("    list;\n");
-            }
-            for event in &class.events {
-                put_member(&mut out, |out| put_event(out, class, event));
-            }
-            out.push_str("};\n");
-        }
-        for names in dropped(Scope::Top) {
-            put(&mut out, format_args!("\ndrop class {};\n", joined(names)));
-        }
-        out
-    }
-
-    /// The fields of a class or struct, in the order of those `before`. A placeholder takes the
-    /// place of each dropped field.
-    fn put_fields(&self, out: &mut String, scope: Scope, fields: &[FieldDef], before: &[FieldDef]) {
-        if starts_with(fields, before, |field, old| field.name == old.name) {
-            for (at, field) in fields.iter().enumerate() {
-                let was = self.past.was((scope, Kind::Field, at));
-                put_member(out, |out| self.put_field(out, field, was));
-            }
-            return;
-        }
-        let place = |name: &str| before.iter().position(|field| field.name == name);
-        let text = |(at, field): (usize, &FieldDef)| {
-            (place(&field.name).unwrap_or(usize::MAX), self.field_text(scope, at, field))
-        };
-        let mut lines: Vec<(usize, String)> = fields.iter().enumerate().map(text).collect();
-        let is_named = |name: &str| fields.iter().chain(before).any(|field| field.name == name);
-        for (at, field) in before.iter().enumerate() {
-            if self.past.drops(scope, &field.name) && !fields.iter().any(|f| f.name == field.name) {
-                let name = free_name(&format!("{}{GONE}", field.name), is_named);
-                lines.push((at, format!("nullable boolean {name};")));
-            }
-        }
-        lines.sort_by_key(|(place, _)| *place);
-        put_members(out, lines.into_iter().map(|(_, line)| line));
+    /// A class, struct or enum as DDL declares it.
+    pub(crate) fn declaration_text(&self, kind: Kind, at: usize) -> String {
+        Printer::declared(self).text(|out| out.declaration(kind, at))
     }
 
     /// A name and those before it, as DDL writes them.
-    pub(crate) fn name_text(&self, place: Place, name: &str) -> String {
-        let mut out = name.to_owned();
-        put_past(&mut out, self.past.was(place));
-        out
+    pub(crate) fn name_text(&self, place: Place) -> String {
+        Printer::canonical(self).text(|out| out.name_and_past(place))
     }
 
-    /// A field as DDL declares it: the one at this place of a class or struct.
-    pub(crate) fn field_text(&self, scope: Scope, at: usize, field: &FieldDef) -> String {
-        text(|out| self.put_field(out, field, self.past.was((scope, Kind::Field, at))))
+    /// The field at this position of a class or struct, as DDL declares it.
+    pub(crate) fn field_text(&self, scope: Scope, at: usize) -> String {
+        Printer::canonical(self).text(|out| out.field(scope, at))
     }
 
-    /// A field without former names.
-    pub(crate) fn plain_field_text(&self, field: &FieldDef) -> String {
-        text(|out| self.put_field(out, field, &[]))
+    pub(crate) fn index_text(&self, class: &ClassDef, at: usize) -> String {
+        Printer::canonical(self).text(|out| out.index(class, at))
     }
 
-    fn put_field(&self, out: &mut String, field: &FieldDef, was: &[String]) {
-        let (ty, count) = match &field.ty {
+    pub(crate) fn event_text(&self, class: &ClassDef, event: &EventDef) -> String {
+        Printer::canonical(self).text(|out| out.event(class, event))
+    }
+}
+
+/// A name as DDL refers to it.
+pub(crate) fn spelled(name: &str) -> std::borrow::Cow<'_, str> {
+    if is_word(name) { name.into() } else { between('`', name).into() }
+}
+
+/// Text in quotes, so that it reads back as it is.
+pub(crate) fn quoted(text: &str) -> String {
+    between('"', text)
+}
+
+struct Printer<'d> {
+    of: &'d Dictionary,
+    /// True if marks are left out.
+    is_for_people: bool,
+    /// The things whose first names are left out.
+    labels: BTreeMap<Place, String>,
+    out: String,
+}
+
+impl<'d> Printer<'d> {
+    fn canonical(of: &'d Dictionary) -> Self {
+        Printer { of, is_for_people: false, labels: BTreeMap::new(), out: String::new() }
+    }
+
+    fn declared(of: &'d Dictionary) -> Self {
+        Printer { of, is_for_people: true, labels: of.labels_by_place(), out: String::new() }
+    }
+
+    fn text(mut self, print: impl FnOnce(&mut Self)) -> String {
+        print(&mut self);
+        self.out
+    }
+
+    fn schema(&mut self) {
+        self.out.extend(["declare database ", &self.of.name, ";\n"]);
+        self.all(|_| true);
+        self.dropped(Scope::Top, "\ndrop class ", ";\n");
+    }
+
+    fn all(&mut self, is_wanted: impl Fn((Kind, usize)) -> bool) {
+        let (of, hides) = (self.of, self.is_for_people);
+        let enums = of.enums.iter().filter(|one| !(hides && one.is_mark()));
+        let structs = of.structs.iter().filter(|one| !(hides && one.is_mark()));
+        let classes = of.classes.iter().filter(|one| !(hides && of.is_dropped_class(one)));
+        let all = (enums.map(|one| (Kind::Enum, one.id.0 as usize)))
+            .chain(structs.map(|one| (Kind::Struct, one.id.0 as usize)))
+            .chain(classes.map(|one| (Kind::Class, one.id.0 as usize)));
+        all.filter(|one| is_wanted(*one)).for_each(|(kind, at)| self.declaration(kind, at));
+    }
+
+    fn declaration(&mut self, kind: Kind, at: usize) {
+        self.out.push_str(match kind {
+            Kind::Enum => "\nenum ",
+            Kind::Struct => "\nstruct ",
+            _ if self.of.classes[at].local => "\nlocal class ",
+            _ => "\nclass ",
+        });
+        self.name_and_past((Scope::Top, kind, at));
+        self.out.push_str(" {\n");
+        match kind {
+            Kind::Enum => self.enum_members(at),
+            Kind::Struct => self.fields(Scope::Struct(at)),
+            _ => self.class_members(&self.of.classes[at]),
+        }
+        self.out.push_str("};\n");
+    }
+
+    fn enum_members(&mut self, declared: usize) {
+        let scope = Scope::Enum(declared);
+        for (at, (_, number)) in self.of.enums[declared].members.iter().enumerate() {
+            self.line(|out| {
+                out.name_and_past((scope, Kind::Member, at));
+                out.put(format_args!(" = {number},"));
+            });
+        }
+        self.dropped(scope, "    drop member ", ",\n");
+    }
+
+    fn class_members(&mut self, class: &'d ClassDef) {
+        self.fields(Scope::Class(class.id.0 as usize));
+        (0..class.indexes.len()).for_each(|at| self.line(|out| out.index(class, at)));
+        if class.list {
+            self.out.push_str("    list;\n");
+        }
+        let (of, is_for_people) = (self.of, self.is_for_people);
+        let put = |event| self.line(|out| out.event(class, event));
+        match is_for_people {
+            true => of.declared_events(class).for_each(put),
+            false => class.events.iter().for_each(put),
+        }
+    }
+
+    fn fields(&mut self, scope: Scope) {
+        for (at, field) in self.of.fields_of(scope).iter().enumerate() {
+            if !(self.is_for_people && self.of.is_dropped_field(scope, at, field)) {
+                self.line(|out| out.field(scope, at));
+            }
+        }
+        if !self.is_for_people {
+            self.dropped(scope, "    drop field ", ";\n");
+        }
+    }
+
+    fn field(&mut self, scope: Scope, at: usize) {
+        let (of, place) = (self.of, (scope, Kind::Field, at));
+        let FieldDef { ty, nullable, default, .. } = &of.fields_of(scope)[at];
+        let (item, count) = match ty {
             Type::Array(item, count) => (&**item, Some(count)),
             ty => (ty, None),
         };
-        let nullable = if field.nullable { "nullable " } else { "" };
-        out.extend([nullable, &ty.display(self), " ", &field.name]);
+        let is_numeric = self.is_for_people
+            && matches!(scope, Scope::Class(class)
+                if of.is_numeric(&of.classes[class], FieldId(at as u32)));
+        let nullable = if *nullable { "nullable " } else { "" };
+        self.out.extend([nullable, &item.display(of), if is_numeric { "<numeric> " } else { " " }]);
+        self.name(place);
         if let Some(count) = count {
-            put(out, format_args!("[{count}]"));
+            self.put(format_args!("[{count}]"));
         }
-        put_past(out, was);
-        if let Some(value) = &field.default {
-            out.extend([" = ", &self.literal(&field.ty, value)]);
+        self.past(place);
+        if let Some(value) = default {
+            let literal = self.literal(ty, value);
+            self.out.extend([" = ", &literal]);
         }
-        out.push(';');
+        self.out.push(';');
     }
 
-    /// An index as DDL declares it.
-    pub(crate) fn index_text(&self, index: &IndexDef) -> String {
-        text(|out| self.put_index(out, index))
-    }
-
-    fn put_index(&self, out: &mut String, index: &IndexDef) {
-        let class = &self.classes[index.class.0 as usize];
+    fn index(&mut self, class: &ClassDef, at: usize) {
+        let index = &class.indexes[at];
         let kind = match index.kind {
             IndexKind::Tree => "tree<",
             IndexKind::Hash => "hash<",
         };
-        out.extend([if index.unique { "unique " } else { "" }, kind]);
+        self.out.extend([if index.unique { "unique " } else { "" }, kind]);
         for (at, part) in index.parts.iter().enumerate() {
-            out.push_str(if at > 0 { ", " } else { "" });
-            self.put_path(out, class, part);
-            out.push_str(if part.descending { " desc" } else { "" });
-        }
-        out.extend(["> ", &index.name]);
-        if let Some(at) = class.indexes.iter().position(|other| other.id == index.id) {
-            put_past(out, self.past.was((Scope::Class(class.id.0 as usize), Kind::Index, at)));
-        }
-        out.push(';');
-    }
-
-    /// The path of an index part, such as `position.lat`.
-    pub(crate) fn path_text(&self, class: &ClassDef, part: &IndexPart) -> String {
-        text(|out| self.put_path(out, class, part))
-    }
-
-    fn put_path(&self, out: &mut String, class: &ClassDef, part: &IndexPart) {
-        let mut fields = &class.fields;
-        for (at, id) in part.path.iter().enumerate() {
-            let field = &fields[id.0 as usize];
-            out.extend([if at > 0 { "." } else { "" }, &field.name]);
-            if let Type::Struct(id) = &field.ty {
-                fields = &self.structs[id.0 as usize].fields;
+            self.out.push_str(if at > 0 { ", " } else { "" });
+            for (depth, name) in self.of.path_names(class, part).enumerate() {
+                self.out.extend([if depth > 0 { "." } else { "" }, &spelled(name)]);
             }
+            self.out.push_str(if part.descending { " desc" } else { "" });
         }
+        self.out.push_str("> ");
+        self.name_and_past((Scope::Class(class.id.0 as usize), Kind::Index, at));
+        self.out.push(';');
+    }
+
+    fn event(&mut self, class: &ClassDef, event: &EventDef) {
+        let (field, kind) = match event.kind {
+            EventKind::New => ("".into(), "new"),
+            EventKind::Update => ("".into(), "update"),
+            EventKind::Delete => ("".into(), "delete"),
+            EventKind::Field(id) => (spelled(&class.fields[id.0 as usize].name), " update"),
+        };
+        self.out.extend(["event <", &field, kind, "> ", &event.name, ";"]);
+    }
+
+    fn name_and_past(&mut self, place: Place) {
+        self.name(place);
+        self.past(place);
+    }
+
+    fn name(&mut self, place: Place) {
+        let (of, name) = (self.of, self.of.name_of(place));
+        // A thing that has its first name obeys the rules for names.
+        let needs_backticks = !of.past.was(place).is_empty()
+            && (!is_word(name)
+                || name.len() > MAX_NAME_BYTES
+                || of.is_lookalike(place)
+                || match place {
+                    (Scope::Top, Kind::Class, _) => is_reserved(name) || of.has_type_named(name),
+                    (Scope::Class(at), Kind::Field, _) => {
+                        of.classes[at].index(name).is_some()
+                            || self.is_for_people && of.fields_of(place.0)[place.2].is_placeholder()
+                    }
+                    (Scope::Class(at), ..) => of.classes[at].field(name).is_some(),
+                    _ => false,
+                });
+        match needs_backticks {
+            true => self.out.push_str(&between('`', name)),
+            false => self.out.push_str(name),
+        }
+    }
+
+    fn past(&mut self, place: Place) {
+        let was = self.of.past.was(place);
+        if was.is_empty() || self.of.is_lookalike(place) {
+            return;
+        }
+        if self.labels.get(&place) != Some(self.of.name_of(place)) {
+            was.iter().for_each(|name| self.out.extend([" was ", name]));
+        }
+    }
+
+    fn dropped(&mut self, scope: Scope, start: &str, end: &str) {
+        for names in self.of.past.dropped(scope) {
+            self.out.extend([start, &names.join(" was "), end]);
+        }
+    }
+
+    fn line(&mut self, print: impl FnOnce(&mut Self)) {
+        self.out.push_str("    ");
+        print(self);
+        self.out.push('\n');
+    }
+
+    fn put(&mut self, text: std::fmt::Arguments<'_>) {
+        self.out.write_fmt(text).expect("a string takes all that is written");
     }
 
     fn literal(&self, ty: &Type, value: &Value) -> String {
@@ -234,7 +298,7 @@ impl Dictionary {
             Value::Bytes(bytes) => quoted(&String::from_utf8_lossy(bytes)),
             Value::Enum(number) => match ty {
                 Type::Enum(id) => {
-                    let name = self.enums[id.0 as usize].member(*number);
+                    let name = self.of.enums[id.0 as usize].member(*number);
                     name.expect("defaults are checked").to_owned()
                 }
                 _ => unreachable!("only enum fields have enum members as default"),
@@ -246,80 +310,19 @@ impl Dictionary {
     }
 }
 
-/// An event as DDL declares it.
-pub(crate) fn event_text(class: &ClassDef, event: &EventDef) -> String {
-    text(|out| put_event(out, class, event))
-}
-
-fn put_event(out: &mut String, class: &ClassDef, event: &EventDef) {
-    let (field, kind) = match event.kind {
-        EventKind::New => ("", "new"),
-        EventKind::Update => ("", "update"),
-        EventKind::Delete => ("", "delete"),
-        EventKind::Field(id) => (&*class.fields[id.0 as usize].name, " update"),
-    };
-    out.extend(["event <", field, kind, "> ", &event.name, ";"]);
-}
-
-/// Text in quotes, so that it reads back as it is.
-pub(crate) fn quoted(text: &str) -> String {
+fn between(quote: char, text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
-    out.push('"');
+    out.push(quote);
     for char in text.chars() {
         match char {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
             '\0' => out.push_str("\\0"),
-            '"' | '\\' => out.extend(['\\', char]),
-            char => out.push(char),
+            _ if char == quote || char == '\\' => out.extend(['\\', char]),
+            _ => out.push(char),
         }
     }
-    out.push('"');
+    out.push(quote);
     out
-}
-
-fn put_past(out: &mut String, was: &[String]) {
-    was.iter().for_each(|name| out.extend([" was ", name]));
-}
-
-fn dropped_fields(dropped: &[Vec<String>]) -> impl Iterator<Item = String> {
-    dropped.iter().map(|names| format!("drop field {};", joined(names)))
-}
-
-/// All names of one thing, as DDL writes them.
-fn joined(names: &[String]) -> String {
-    names.join(" was ")
-}
-
-/// The declarations, with their places, in the order of the older ones; then those that are new.
-fn in_order<'d, T>(
-    declared: &'d [T],
-    older: &[T],
-    name: impl Fn(&T) -> &String,
-) -> impl Iterator<Item = (usize, &'d T)> {
-    let mut declared: Vec<(usize, &T)> = declared.iter().enumerate().collect();
-    let place = |(at, one): &(usize, &T)| position_by(older, *at, |old| name(old) == name(one));
-    declared.sort_by_cached_key(|one| place(one).unwrap_or(usize::MAX));
-    declared.into_iter()
-}
-
-fn put_members(out: &mut String, members: impl Iterator<Item = String>) {
-    members.for_each(|member| put_member(out, |out| out.push_str(&member)));
-}
-
-fn put_member(out: &mut String, put: impl FnOnce(&mut String)) {
-    out.push_str("    ");
-    put(out);
-    out.push('\n');
-}
-
-fn text(put: impl FnOnce(&mut String)) -> String {
-    let mut out = String::new();
-    put(&mut out);
-    out
-}
-
-fn put(out: &mut String, text: std::fmt::Arguments<'_>) {
-    out.write_fmt(text).expect("a string takes all that is written");
 }

@@ -2,6 +2,9 @@
 
 use std::ops::Range;
 
+/// The place of a declaration that comes from no text.
+pub(crate) const NOWHERE: Range<usize> = 0..0;
+
 /// A name and where it stands.
 #[derive(Clone, Debug)]
 pub(crate) struct Name {
@@ -9,6 +12,34 @@ pub(crate) struct Name {
     pub(crate) span: Range<usize>,
     /// The names that the thing had before, the newest first.
     pub(crate) was: Vec<Name>,
+    /// It stands in backticks. The rules for names then hold only for its first name.
+    pub(crate) is_quoted: bool,
+}
+
+impl Name {
+    pub(crate) fn new(text: &str) -> Name {
+        Name::at(text, NOWHERE)
+    }
+
+    pub(crate) fn at(text: &str, span: Range<usize>) -> Name {
+        Name { text: text.to_owned(), span, was: Vec::new(), is_quoted: false }
+    }
+
+    /// A name with those before it, the newest first.
+    pub(crate) fn that_was(text: &str, was: &[String]) -> Name {
+        let was: Vec<Name> = was.iter().map(|former| Name::new(former)).collect();
+        Name { is_quoted: !was.is_empty(), was, ..Name::new(text) }
+    }
+
+    /// The name under which the data has the thing.
+    pub(crate) fn first(&self) -> &str {
+        &self.was.last().unwrap_or(self).text
+    }
+
+    /// True if the thing has or had this name.
+    pub(crate) fn covers(&self, text: &str) -> bool {
+        self.text == text || self.was.iter().any(|former| former.text == text)
+    }
 }
 
 /// All declarations of a text, by kind.
@@ -26,6 +57,16 @@ pub(crate) struct Declarations {
     pub(crate) dropped: Vec<Name>,
     /// True if a declaration could not be read, so that a name not found may be its.
     pub(crate) incomplete: bool,
+}
+
+impl Declarations {
+    /// True if a class, struct or enum has or had this name.
+    pub(crate) fn uses(&self, name: &str) -> bool {
+        let classes = self.classes.iter().map(|class| &class.name);
+        let structs = self.structs.iter().map(|declared| &declared.name);
+        let enums = self.enums.iter().map(|declared| &declared.name);
+        classes.chain(structs).chain(enums).chain(&self.dropped).any(|own| own.covers(name))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -46,6 +87,12 @@ pub(crate) struct StructSyntax {
     pub(crate) complete: bool,
 }
 
+impl StructSyntax {
+    pub(crate) fn new(name: &str, fields: Vec<FieldSyntax>) -> StructSyntax {
+        StructSyntax { name: Name::new(name), fields, dropped: Vec::new(), complete: true }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct ClassSyntax {
     pub(crate) name: Name,
@@ -60,6 +107,30 @@ pub(crate) struct ClassSyntax {
     pub(crate) oid: Option<Range<usize>>,
     /// False if a member could not be read.
     pub(crate) complete: bool,
+}
+
+impl ClassSyntax {
+    /// A class without members.
+    pub(crate) fn new(name: Name, local: bool) -> ClassSyntax {
+        ClassSyntax {
+            name,
+            local,
+            fields: Vec::new(),
+            dropped: Vec::new(),
+            indexes: Vec::new(),
+            events: Vec::new(),
+            list: false,
+            oid: None,
+            complete: true,
+        }
+    }
+
+    /// True if a field or index has or had this name.
+    pub(crate) fn uses(&self, name: &str) -> bool {
+        let fields = self.fields.iter().map(|field| &field.name);
+        let indexes = self.indexes.iter().map(|index| &index.name);
+        fields.chain(indexes).chain(&self.dropped).any(|own| own.covers(name))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -77,6 +148,30 @@ pub(crate) struct FieldSyntax {
 pub(crate) struct TypeSyntax {
     pub(crate) name: Name,
     pub(crate) argument: Option<ArgumentSyntax>,
+}
+
+impl TypeSyntax {
+    pub(crate) fn named(name: &str) -> TypeSyntax {
+        TypeSyntax { name: Name::new(name), argument: None }
+    }
+
+    pub(crate) fn of(name: &str, inner: TypeSyntax) -> TypeSyntax {
+        TypeSyntax { name: Name::new(name), argument: Some(ArgumentSyntax::Type(Box::new(inner))) }
+    }
+
+    /// The type in its `<>`.
+    pub(crate) fn inner(&self) -> Option<&TypeSyntax> {
+        match &self.argument {
+            Some(ArgumentSyntax::Type(inner)) => Some(inner),
+            _ => None,
+        }
+    }
+
+    /// True for `double<numeric>`.
+    pub(crate) fn is_numeric(&self) -> bool {
+        let is_word = |inner: &TypeSyntax| inner.name.text == "numeric" && inner.argument.is_none();
+        self.name.text == "double" && self.inner().is_some_and(is_word)
+    }
 }
 
 #[derive(Clone, Debug)]

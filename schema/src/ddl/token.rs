@@ -17,6 +17,8 @@ use super::error::Errors;
 pub(crate) enum Token {
     /// A name or a word of the language: which of them depends on where it stands.
     Word(String),
+    /// A name in backticks, escapes resolved.
+    Quoted(String),
     /// A whole number without sign; `None` if it is too large for any type.
     Number(Option<u64>),
     /// A number with point or exponent, as written.
@@ -36,6 +38,7 @@ impl Token {
     pub(crate) fn describe(&self) -> String {
         match self {
             Token::Word(word) => format!("`{word}`"),
+            Token::Quoted(_) => "a name in backticks".to_owned(),
             Token::Number(Some(number)) => format!("number {number}"),
             Token::Number(None) => "a number of more than 64 bits".to_owned(),
             Token::Float(text) => format!("number {text}"),
@@ -131,8 +134,8 @@ fn blanks(input: &mut Input<'_>) {
 }
 
 fn token(input: &mut Input<'_>) -> Result<Token, EmptyError> {
-    // Only the last parser leaves the input where it failed, so `text` must not be the last.
-    alt((word, sign, number, text, fail)).parse_next(input)
+    // Only the last parser leaves the input where it failed, so none with quotes is the last.
+    alt((word, sign, number, text, quoted_name, fail)).parse_next(input)
 }
 
 fn word(input: &mut Input<'_>) -> Result<Token, EmptyError> {
@@ -191,6 +194,11 @@ fn text(input: &mut Input<'_>) -> Result<Token, EmptyError> {
     alt((quoted('"'), quoted('\''))).map(Token::Text).parse_next(input)
 }
 
+fn quoted_name(input: &mut Input<'_>) -> Result<Token, EmptyError> {
+    // No name has a NUL, since SQLite and Python end names there.
+    quoted('`').verify(|name: &String| !name.contains('\0')).map(Token::Quoted).parse_next(input)
+}
+
 fn quoted<'t>(quote: char) -> impl Parser<Input<'t>, String, EmptyError> {
     let escaped = preceded(
         '\\',
@@ -199,7 +207,7 @@ fn quoted<'t>(quote: char) -> impl Parser<Input<'t>, String, EmptyError> {
             'r' => Some('\r'),
             't' => Some('\t'),
             '0' => Some('\0'),
-            '\\' | '\'' | '"' => Some(char),
+            '\\' | '\'' | '"' | '`' => Some(char),
             _ => None,
         }),
     );
@@ -220,6 +228,7 @@ fn instead_of(char: char) -> &'static str {
         ':' => "a field is declared as in `string name;`, with the type first",
         '?' | '|' => "`nullable` before its type lets a field be null",
         '*' | '&' => "`ref<class>` refers to a record of the class",
+        '`' => "a name in backticks ends on its line, with another backtick",
         _ => "names are made of letters, 0-9 and _",
     }
 }

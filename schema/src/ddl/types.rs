@@ -6,6 +6,7 @@ use std::ops::Range;
 use super::error::{Errors, did_you_mean};
 use super::meant;
 use super::missing::{self, Place};
+use super::parse::MAX_TYPE_DEPTH;
 use super::syntax::{ArgumentSyntax, Declarations, FieldSyntax, Literal, Name, TypeSyntax};
 use crate::record::plain::{DAY_NS, integer};
 use crate::{ClassId, EnumDef, EnumId, FieldDef, MAX_VARIABLE_BYTES, StructId, Type, Value};
@@ -48,6 +49,8 @@ pub(crate) const KNOWN_TYPES: &str = "there are int1, int2, int4, int8, uint1, u
     uint8, float, double, bool, string, char<n>, binary, blob, date, time, datetime, autoid, \
     ref<class>, vector<type>, and the enums and structs that are declared";
 
+const ONLY_PLAIN_NUMERIC: &str = "only a single value of a class can be `double<numeric>`";
+
 /// Words that may name no declaration because they begin one, or a member.
 const OTHER_WORDS: &[&str] = &[
     "declare",
@@ -68,6 +71,11 @@ const OTHER_WORDS: &[&str] = &[
     "event",
 ];
 
+/// True if no class, struct or enum may have this name without backticks.
+pub(super) fn is_reserved(name: &str) -> bool {
+    TYPE_WORDS.contains(&name) || OTHER_WORDS.contains(&name)
+}
+
 /// The declaration behind a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
@@ -79,6 +87,8 @@ pub(crate) enum Named {
 /// All declared names.
 pub(crate) struct Names<'d> {
     by_name: HashMap<&'d str, Named>,
+    /// Classes in backticks that have the name of an enum or struct.
+    namesakes: HashMap<&'d str, Named>,
     /// False if a declaration was lost to a syntax error: unknown names are not reported then.
     complete: bool,
 }
@@ -86,7 +96,8 @@ pub(crate) struct Names<'d> {
 impl<'d> Names<'d> {
     /// Collects the names; reports those declared twice or taken by the language.
     pub(crate) fn collect(declarations: &'d Declarations, errors: &mut Errors<'_>) -> Names<'d> {
-        let mut names = Names { by_name: HashMap::new(), complete: !declarations.incomplete };
+        let complete = !declarations.incomplete;
+        let mut names = Names { by_name: HashMap::new(), namesakes: HashMap::new(), complete };
         for (number, declared) in declarations.enums.iter().enumerate() {
             names.add(&declared.name, Named::Enum(EnumId(number as u32)), errors);
         }
@@ -101,7 +112,10 @@ impl<'d> Names<'d> {
 
     fn add(&mut self, name: &'d Name, named: Named, errors: &mut Errors<'_>) {
         let text = name.text.as_str();
-        if TYPE_WORDS.contains(&text) || OTHER_WORDS.contains(&text) {
+        let is_of_type = matches!(self.get(text), Some(Named::Enum(_) | Named::Struct(_)));
+        if name.is_quoted && is_of_type && !self.namesakes.contains_key(text) {
+            self.namesakes.insert(text, named);
+        } else if is_reserved(text) && !name.is_quoted {
             errors.add(&name.span, format!("`{text}` is a word of the language"));
         } else if self.by_name.contains_key(text) {
             errors.add(&name.span, format!("`{text}` is declared twice"));
@@ -149,6 +163,14 @@ impl Types<'_, '_, '_> {
     }
 
     fn field_type(&mut self, syntax: &FieldSyntax, in_class: bool) -> Option<Type> {
+        // The parser stops earlier, but an editor takes any type.
+        if std::iter::successors(Some(&syntax.ty), |ty| ty.inner()).count() > MAX_TYPE_DEPTH {
+            self.errors.add(&syntax.name.span, format!("types nest deeper than {MAX_TYPE_DEPTH}"));
+            return None;
+        }
+        if syntax.ty.is_numeric() && (!in_class || syntax.count.is_some()) {
+            self.errors.add(&syntax.name.span, ONLY_PLAIN_NUMERIC);
+        }
         let ty = self.resolve(&syntax.ty, &syntax.name.text)?;
         if ty == Type::Autoid && !in_class {
             self.errors.add(&syntax.ty.name.span, "only a class has an autoid, not a struct");
@@ -182,6 +204,7 @@ impl Types<'_, '_, '_> {
             "uint4" => Type::Unsigned(4),
             "uint8" => Type::Unsigned(8),
             "float" => Type::Float,
+            "double" if syntax.is_numeric() => return Some(Type::Double),
             "double" => Type::Double,
             "boolean" | "bool" => Type::Boolean,
             "string" => Type::String,
@@ -321,7 +344,7 @@ impl Types<'_, '_, '_> {
         };
         self.no_argument(target)?;
         let name = target.name.text.as_str();
-        match self.names.get(name) {
+        match self.names.namesakes.get(name).copied().or(self.names.get(name)) {
             Some(Named::Class(id)) => return Some(id),
             Some(_) => self.errors.add(&target.name.span, format!("`{name}` is not a class")),
             None if self.names.complete => {
@@ -343,6 +366,9 @@ impl Types<'_, '_, '_> {
             self.errors.push(&syntax.name.span, message, expected, None);
             return None;
         };
+        if item.is_numeric() {
+            self.errors.add(&item.name.span, ONLY_PLAIN_NUMERIC);
+        }
         match self.resolve(item, "")? {
             Type::Autoid => {
                 self.errors.add(&item.name.span, "there are no vectors of autoids");

@@ -102,6 +102,7 @@ impl Dictionary {
     /// # Panics
     ///
     /// If `index` is not of this dictionary.
+    #[doc(hidden)]
     pub fn key_form(&self, index: &IndexDef) -> Option<KeyForm> {
         let parts: Box<[_]> = forms(self.layout(index.class), index).collect::<Option<_>>()?;
         let number = if let [PartForm::Number(number)] = *parts { Some(number) } else { None };

@@ -56,7 +56,7 @@ impl DictionaryBuilder {
     /// The dictionary, or everything that is wrong with it; the errors show the DDL that the types
     /// came to.
     pub fn build(self) -> Result<Dictionary, SchemaErrors> {
-        Dictionary::parse(&self.to_ddl())
+        Ok(Dictionary::parse(&self.to_ddl())?.with_lookalikes(|_| true))
     }
 
     /// Adds class `C` with these members, each in DDL. For generated code.

@@ -8,6 +8,7 @@ mod codec;
 mod ddl;
 mod ddl_random;
 mod derive;
+mod editor;
 mod evolution;
 mod foreign;
 mod in_place;

@@ -64,6 +64,13 @@ fn three_nodes_share_tables_and_report_conflicts() {
     assert_eq!(ask(&mut a, "SELECT * FROM Account"), "ann 105 1");
     assert_eq!(ask(&mut a, "SELECT city.name FROM Account JOIN city ON id = city"), "Graz");
 
+    ask(&mut a, "ALTER TABLE city RENAME name TO [Größe 1]");
+    ask(&mut a, "ALTER TABLE city RENAME TO event");
+    catch_up(&c);
+    assert_eq!(ask(&mut c, "SELECT [Größe 1] FROM event"), "Graz");
+    ask(&mut c, "ALTER TABLE event RENAME TO city");
+    catch_up(&a);
+
     let options = GuestOptions::default().with_classes(["Account"]);
     let mut guest =
         Session::new(&Database::visit(&cluster.addresses[0], options).unwrap()).unwrap();

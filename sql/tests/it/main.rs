@@ -7,6 +7,7 @@ mod isolation;
 mod keys;
 mod logic;
 mod manual;
+mod names;
 mod random;
 mod session;
 mod support;

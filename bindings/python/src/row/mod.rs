@@ -146,10 +146,10 @@ impl Row {
         self.write(seat.bind(py), &[(&field.name, value)])
     }
 
-    fn __dir__(&self, py: Python<'_>) -> Py<PyList> {
+    fn __dir__(&self) -> Vec<String> {
         let elsewhere = self.elsewhere();
         let class = elsewhere.as_ref().map_or_else(|| self.class(), |elsewhere| &elsewhere.class);
-        class.fields.bind(py).keys().unbind()
+        class.schema.live_fields(class.class()).map(|(_, field)| field.name.clone()).collect()
     }
 
     fn __getitem__<'py>(&self, name: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
@@ -164,8 +164,8 @@ impl Row {
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {
         let pairs = PyList::empty(py);
         self.look(py, |shown| {
-            for (position, field) in shown.class.class().fields.iter().enumerate() {
-                pairs.append((&field.name, shown.value(py, position)?))?;
+            for (id, field) in shown.class.schema.live_fields(shown.class.class()) {
+                pairs.append((&field.name, shown.value(py, id.0 as usize)?))?;
             }
             Ok(())
         })?;
@@ -176,8 +176,8 @@ impl Row {
         let text = self.look(py, |shown| {
             let class = shown.class.class();
             let mut fields = Vec::new();
-            for (position, field) in class.fields.iter().enumerate() {
-                let value = match shown.value(py, position) {
+            for (id, field) in shown.class.schema.live_fields(class) {
+                let value = match shown.value(py, id.0 as usize) {
                     Ok(value) => value.repr()?.to_string(),
                     Err(_) => "...".to_owned(), // an autoid, which the commit assigns
                 };

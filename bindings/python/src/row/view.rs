@@ -116,7 +116,8 @@ impl RowClass {
     /// The error for a name that is not a field.
     pub(crate) fn unknown(&self, name: &Bound<'_, PyAny>) -> PyErr {
         let class = self.class();
-        let known: Vec<&str> = class.fields.iter().map(|field| field.name.as_str()).collect();
+        let known: Vec<&str> =
+            self.schema.live_fields(class).map(|(_, field)| &*field.name).collect();
         let message = format!("class {} has no field {name}: {}", class.name, known.join(", "));
         error(name.py(), "UnknownNameError", message)
     }

@@ -98,7 +98,8 @@ impl Replica {
             return Progress::Refused(SchemaChangeError::Stale);
         }
         let program = node.brought.in_words_of(data);
-        if data.serves(&program) && !request.wanted.serves(&program) {
+        let is_lost = data.serves(&program) && !request.wanted.serves(&program);
+        if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
             let reason = "this node's program declares that, and would bring it back; change the \
                           program's schema";
             return Progress::Refused(SchemaChangeError::Unsupported { reason: reason.into() });

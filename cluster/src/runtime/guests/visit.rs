@@ -176,8 +176,7 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
         Some(names) if visit.holds.is_none() => match as_stored(dictionary, names) {
             Ok(stored) => Some(stored),
             Err(name) => {
-                let known = dictionary.classes().iter().filter(|class| !class.is_placeholder());
-                let known = known.map(|class| class.name.clone()).collect();
+                let known = dictionary.live_classes().map(|class| class.name.clone()).collect();
                 return FromNode::UnknownClass { name: name.clone(), known };
             }
         },
@@ -191,8 +190,7 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
 fn as_stored<'n>(dictionary: &Dictionary, names: &'n [String]) -> Result<Vec<String>, &'n String> {
     let stored = dictionary.as_stored();
     let of_data = |name: &'n String| {
-        let class = dictionary.class_by_name(name).filter(|one| !one.is_placeholder());
-        let class = class.ok_or(name)?;
+        let class = dictionary.live_classes().find(|class| class.name == *name).ok_or(name)?;
         Ok(stored.classes()[class.id.0 as usize].name.clone())
     };
     names.iter().map(of_data).collect()

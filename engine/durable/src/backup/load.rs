@@ -40,7 +40,7 @@ impl<'r> Backup<'r> {
             return Err(damaged("a backup that does not begin with its head"));
         };
         let (info, ddl) = head(body).map_err(|error| damaged(error.what))?;
-        let dictionary = Dictionary::parse(ddl)?;
+        let dictionary = Dictionary::parse_kept(ddl)?;
         Ok(Backup { info, dictionary, frames, increments: Vec::new(), up_to: None })
     }
 

@@ -5,56 +5,126 @@
 use std::env;
 use std::fs::{self, File};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use quorate::doctor::{self, DoctorError};
 use quorate::{
     Backup, Database, DatabaseParams, Dictionary, Durability, DurableError, GuestError,
     GuestOptions, OpenError, Options,
 };
 
-use super::options::{Node, Source};
-use crate::failure::Failure;
-use crate::{backup, operator, output, transfer};
+use crate::operator::Reach;
+use crate::failure::{Failure, USAGE};
+use crate::{names, operator, output};
 
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.
 const FRESH_LIMIT: Duration = Duration::from_secs(5);
 
+/// A node of a running cluster, and the credentials that it asks for.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "A running cluster")]
+pub(crate) struct Node {
+    /// Where any of its nodes listens: host:port, [ipv6]:port or unix:/path
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) node: Option<String>,
+
+    /// How long to wait for an answer or a commit, in seconds, 1 to 86400
+    #[arg(long, value_name = "SECONDS", env = "QUORATE_TIMEOUT", default_value_t = 40)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    timeout: u64,
+
+    /// For a cluster that speaks TLS: its CA, a file in PEM
+    #[arg(long, value_name = "FILE", env = "QUORATE_CA")]
+    ca: Option<PathBuf>,
+
+    /// The operator's certificate, made by `quorate cert operator`
+    #[arg(long, value_name = "FILE", env = "QUORATE_CERT")]
+    cert: Option<PathBuf>,
+
+    /// The key of that certificate; the variable may hold the key itself
+    #[arg(long, value_name = "FILE", env = "QUORATE_KEY", hide_env_values = true)]
+    key: Option<PathBuf>,
+
+    /// For a cluster that has a secret: a file with it. The variable QUORATE_SECRET may hold the
+    /// secret itself
+    #[arg(long, value_name = "FILE", env = "QUORATE_SECRET_FILE")]
+    secret_file: Option<PathBuf>,
+}
+
+impl Node {
+    fn reach(&self) -> Reach {
+        let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
+        Reach { json: false, timeout, ca, cert, key, secret_file }
+    }
+}
+
+/// The database that a command works on.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "A database")]
+pub(crate) struct Source {
+    /// The folder of a closed database, or a backup file
+    #[arg(long, value_name = "PATH", conflicts_with = "node")]
+    pub(crate) db: Option<PathBuf>,
+
+    /// The schema of a new database
+    #[arg(long, value_name = "FILE", conflicts_with = "node")]
+    pub(crate) schema: Option<PathBuf>,
+
+    /// Refuse all changes
+    #[arg(long)]
+    pub(crate) read_only: bool,
+
+    /// Fetch only these tables from the cluster, such as Item,Order
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', visible_alias = "tables")]
+    #[arg(conflicts_with_all = ["db", "schema"], help_heading = "A running cluster")]
+    pub(crate) classes: Vec<String>,
+
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
 /// An open database, and the limits of its use.
-pub(super) struct Opened {
-    pub(super) database: Database,
+pub(crate) struct Opened {
+    pub(crate) database: Database,
     /// A sentence for the first line of the shell.
-    pub(super) description: String,
+    pub(crate) description: String,
     /// The reason why nothing may be written.
-    pub(super) read_only: Option<&'static str>,
+    pub(crate) read_only: Option<&'static str>,
     /// The classes that a guest fetched; empty for all.
     classes: Vec<String>,
 }
 
 impl Opened {
-    pub(super) fn expect_writable(&self) -> Result<(), Failure> {
+    pub(crate) fn expect_writable(&self) -> Result<(), Failure> {
         self.read_only
             .map_or(Ok(()), |why| Err(Failure::new(format!("{why}; nothing was written"))))
     }
 
     /// Whether the records of a table are here.
-    pub(super) fn has(&self, table: &str) -> bool {
+    pub(crate) fn has(&self, table: &str) -> bool {
         self.classes.is_empty() || self.classes.iter().any(|name| name.eq_ignore_ascii_case(table))
     }
 }
 
 /// Whether the options or the environment name a database that outlives the command.
-pub(super) fn is_named(source: &Source) -> bool {
+pub(crate) fn is_named(source: &Source) -> bool {
     source.db.is_some() || (source.schema.is_none() && address(&source.node).is_some())
 }
 
+/// Tells that no database is named, and returns the exit status for that.
+pub(crate) fn unnamed(options: &str) -> u8 {
+    output::note(&format!("error: name the database: {options}, or the variable QUORATE_NODE"));
+    USAGE
+}
+
 /// The variable is read here and not by clap, so that `--db` can override it.
-pub(super) fn address(node: &Node) -> Option<String> {
+pub(crate) fn address(node: &Node) -> Option<String> {
     node.node.clone().or_else(|| env::var("QUORATE_NODE").ok().filter(|addr| !addr.is_empty()))
 }
 
-pub(super) fn open(source: &Source) -> Result<Opened, Failure> {
+pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     let schema = source.schema.as_deref().map(schema).transpose()?;
     let mut read_only = source.read_only.then_some("the database was opened with --read-only");
     let address = address(&source.node).filter(|_| schema.is_none());
@@ -97,11 +167,11 @@ fn empty(name: &str) -> Dictionary {
 fn schema(file: &Path) -> Result<Dictionary, Failure> {
     let failed = |why: String| Failure::new(format!("{}: {why}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
-    let parsed = Dictionary::parse(text.trim_start_matches('\u{feff}'));
+    let parsed = Dictionary::parse_kept(text.trim_start_matches('\u{feff}'));
     parsed.map_err(|errors| failed(errors.to_string()))
 }
 
-pub(super) fn visit(
+pub(crate) fn visit(
     address: &str,
     node: &Node,
     classes: &[String],
@@ -143,11 +213,11 @@ pub(super) fn visit(
 }
 
 /// The reason why a guest's copy may be out of date.
-pub(super) fn lag(database: &Database) -> Option<String> {
+pub(crate) fn lag(database: &Database) -> Option<String> {
     database.guest_status()?.problem
 }
 
-pub(super) fn warn_of_lag(why: &str) {
+pub(crate) fn warn_of_lag(why: &str) {
     output::note(&format!("warning: the data may be out of date: {why}"));
 }
 
@@ -174,7 +244,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
     let dictionary = if is_new {
         expect_creatable(path, may_write)?;
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-        given.unwrap_or_else(|| empty(&transfer::names::identifier(&stem).unwrap_or_default()))
+        given.unwrap_or_else(|| empty(&names::identifier(&stem).unwrap_or_default()))
     } else if kept.exists() {
         let kept = schema(&kept)?;
         if given.is_some_and(|given| given != kept) {
@@ -186,7 +256,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
         kept
     } else if path.join("log").is_dir() {
         return Err(Failure::new(match doctor::examine(path) {
-            Err(DoctorError::OtherKind) => backup::of_node(path),
+            Err(DoctorError::OtherKind) => of_node(path),
             Err(error) => format!("{error}\n{WHILE_OPEN}"),
             Ok(_) => format!("{} is missing; put it back from a copy", kept.display()),
         }));
@@ -203,7 +273,7 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
         Database::open_read_only(&database, dictionary, params(), path)
     };
     let database = opened.map_err(|error| match &error {
-        OpenError::Durable(DurableError::OfNode) => Failure::new(backup::of_node(path)),
+        OpenError::Durable(DurableError::OfNode) => Failure::new(of_node(path)),
         OpenError::Durable(DurableError::Folder { source, .. })
             if source.kind() == ErrorKind::WouldBlock =>
         {
@@ -215,6 +285,15 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
         output::note(&format!("note: created a database in the folder {name}"));
     }
     Ok(database)
+}
+
+/// The refusal of a node's folder, with the commands that reach its data.
+pub(crate) fn of_node(folder: &Path) -> String {
+    format!(
+        "the folder {} is that of a cluster's node, not of a database alone; no data was changed. \
+         While the node runs, use quorate shell --node ADDR or quorate backup --node ADDR FILE",
+        folder.display()
+    )
 }
 
 const WHILE_OPEN: &str = "While a program has the folder open, use --node ADDR if it is a node of \

@@ -28,6 +28,6 @@ pub(crate) fn check() -> Result<(), String> {
     if is_raised() { Err("interrupted".to_owned()) } else { Ok(()) }
 }
 
-pub(super) fn lower() {
+pub(crate) fn lower() {
     RAISED.store(false, Ordering::Relaxed);
 }

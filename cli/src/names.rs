@@ -3,12 +3,12 @@
 use quorate::schema::is_name_char;
 
 /// The form in which two names are compared: `Unit Price`, `unit_price` and `unitPrice` agree.
-pub(super) fn key(name: &str) -> String {
+pub(crate) fn key(name: &str) -> String {
     unaccented(name).chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 /// The [`key`] of each word: `Unit Price`, `unit_price` and `unitPrice` have the same two.
-pub(super) fn words(name: &str) -> Vec<String> {
+pub(crate) fn words(name: &str) -> Vec<String> {
     let (mut spaced, mut was_lower) = (String::new(), false);
     for char in unaccented(name).chars() {
         if was_lower && char.is_uppercase() {
@@ -43,7 +43,7 @@ pub(crate) fn identifier(header: &str) -> Option<String> {
 
 /// The name of a new field. Accents and single symbols such as the Greek letter for micro give way
 /// to [`identifier`], which is easier to type; words of other scripts are kept.
-pub(super) fn field(header: &str) -> Option<String> {
+pub(crate) fn field(header: &str) -> Option<String> {
     let plain = unaccented(header);
     let foreign = plain.chars().filter(|char| !char.is_ascii() && char.is_alphabetic()).count();
     if foreign == 0 || (foreign == 1 && plain.contains(|char: char| char.is_ascii_alphabetic())) {

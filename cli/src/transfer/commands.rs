@@ -1,0 +1,106 @@
+//! `quorate import` and `quorate export`: their command lines, and the way from there to the work.
+
+use clap::Args;
+use quorate::Database;
+
+use super::options::{ExportOptions, ImportOptions};
+use crate::failure::{Failure, status};
+use crate::source::{self, Source, unnamed};
+use crate::terminal::fitted;
+use crate::{interrupt, output};
+
+/// Options of `quorate import`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ImportCommand {
+    #[command(flatten)]
+    options: ImportOptions,
+
+    #[command(flatten)]
+    source: Source,
+}
+
+/// Options of `quorate export`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ExportCommand {
+    #[command(flatten)]
+    options: ExportOptions,
+
+    #[command(flatten)]
+    source: Source,
+}
+
+/// Runs `quorate import`.
+pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
+    if !source::is_named(source) {
+        return unnamed("--db FOLDER or --node ADDR");
+    }
+    // A slip in the name of the file must not leave a new folder behind.
+    if let Some(error) = options.file.metadata().err().filter(|_| options.file.as_os_str() != "-") {
+        return Failure::new(format!("{}: {error}", options.file.display())).show();
+    }
+    status(source::open(source).and_then(|opened| {
+        opened.expect_writable()?;
+        interrupt::catch(false);
+        import_and_tell(&opened.database, options, false)
+    }))
+}
+
+/// Among the results of a script the summary is `aside`, on standard error.
+pub(crate) fn import_and_tell(
+    database: &Database,
+    options: &ImportOptions,
+    aside: bool,
+) -> Result<(), Failure> {
+    let imported = super::import::import(database, options)?;
+    imported.notes.iter().for_each(|note| output::note(&fitted(&format!("note: {note}"))));
+    let summary = fitted(&imported.summary);
+    if aside {
+        output::note(&summary)
+    } else {
+        output::line(&summary)
+    }
+    Ok(())
+}
+
+/// Runs `quorate export`.
+pub(crate) fn export(ExportCommand { options, source }: &ExportCommand) -> u8 {
+    if !source::is_named(source) {
+        return unnamed("--db PATH or --node ADDR");
+    }
+    status(source::open(&Source { read_only: true, ..source.clone() }).and_then(|opened| {
+        interrupt::catch(false);
+        super::export::export(&opened.database, options)?.inspect(|told| output::line(told));
+        Ok(())
+    }))
+}
+
+pub(crate) const IMPORT_HELP: &str = "\
+Examples:
+  quorate import --db data/shop items.csv
+  quorate import --node 127.0.0.1:7000 new.jsonl Item
+
+Encoding, separator, header, decimal sign and order of dates are found in the file. Where it can \
+be read in two ways, the import stops and names the line, the column and the option that decides. \
+Up to 10000 rows or 8 MiB are one transaction; if a larger import fails, the message says which \
+rows are written.
+
+Exit status:
+  0    imported
+  1    not imported, or only in part
+  2    wrong arguments
+  3    a commit is in doubt: it may still happen
+  130  interrupted";
+
+pub(crate) const EXPORT_HELP: &str = "\
+Examples:
+  quorate export --db data/shop Item items.csv
+  quorate export --node 127.0.0.1:7000 Item --format jsonl
+
+The file holds the table at one moment, and quorate import reads it back. For the result of a \
+query use quorate query with --csv or --json.
+
+Exit status:
+  0    exported
+  1    not exported; no file was made or changed
+  2    wrong arguments
+  130  interrupted";

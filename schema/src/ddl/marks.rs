@@ -1,0 +1,278 @@
+//! Marks: the bookkeeping of schema changes, and its spelling in the stored text.
+//!
+//! Released nodes parse, keep and compare that text, so each mark is written as an ordinary
+//! declaration. Only this module knows how; all other code asks it.
+//!
+//! | mark | says | is written as |
+//! | --- | --- | --- |
+//! | kept | no program need declare this class, field or index | `event <new> kept__NAME;` |
+//! | numeric | this `double` is SQL's `NUMERIC` | `event <new> numeric__NAME;` |
+//! | stamp | the schema was changed while it was open | `enum Changed__ { at_HEX };` |
+//! | labels | these things are shown under other names | `struct Names__ { string names__ ..` |
+//! | placeholder | a dropped field had this position | `nullable boolean NAME__gone;` |
+//! | placeholder | a dropped class had this number | `local class NAME { uint1 gone; };` |
+//!
+//! Marks name things by their first names (`change::past`). A declaration is a mark only if it has
+//! the whole form, so `int4 stock__gone` is a user's field. A user's field that does have the form
+//! of a placeholder is a *lookalike*. It has its own name as its former name, which no stored text
+//! shows.
+
+use std::collections::BTreeMap;
+
+use super::names::free_name;
+use crate::change::past::{Kind, Place, Scope};
+use crate::{
+    ClassDef, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId, StructDef,
+    StructId, Type, Value,
+};
+
+const KEPT: &str = "kept__";
+const NUMERIC: &str = "numeric__";
+const STAMP: &str = "Changed__";
+const LABELS: &str = "Names__";
+const LABELS_FIELD: &str = "names__";
+const GONE_SUFFIX: &str = "__gone";
+const GONE_FIELD: &str = "gone";
+
+/// A mark among the events of a class.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark<'n> {
+    /// For a field or index. The empty name stands for the class.
+    Kept(&'n str),
+    Numeric(&'n str),
+}
+
+/// The names that an editor gave, by the first names of a class and of its field or index. The
+/// empty member stands for the class.
+pub(crate) type Labels = BTreeMap<(String, String), String>;
+
+impl<'n> Mark<'n> {
+    pub(crate) fn event(self) -> EventDef {
+        let name = match self {
+            Mark::Kept(name) => format!("{KEPT}{name}"),
+            Mark::Numeric(name) => format!("{NUMERIC}{name}"),
+        };
+        EventDef { name, kind: EventKind::New }
+    }
+
+    pub(crate) fn of(event: &'n EventDef) -> Option<Mark<'n>> {
+        let kept = event.name.strip_prefix(KEPT).map(Mark::Kept);
+        let mark = kept.or_else(|| event.name.strip_prefix(NUMERIC).map(Mark::Numeric));
+        mark.filter(|_| event.kind == EventKind::New)
+    }
+}
+
+impl Dictionary {
+    /// The classes, without the placeholders of dropped ones.
+    pub fn live_classes(&self) -> impl Iterator<Item = &ClassDef> + Clone {
+        self.classes.iter().filter(|class| !self.is_dropped_class(class))
+    }
+
+    /// The fields of one of its classes, without the placeholders of dropped ones.
+    pub fn live_fields<'d>(
+        &'d self,
+        class: &'d ClassDef,
+    ) -> impl Iterator<Item = (FieldId, &'d FieldDef)> + Clone {
+        let scope = Scope::Class(class.id.0 as usize);
+        let fields = (0..).map(FieldId).zip(&class.fields);
+        fields.filter(move |(id, field)| !self.is_dropped_field(scope, id.0 as usize, field))
+    }
+
+    /// The events of one of its classes, without those that only record schema changes.
+    pub fn declared_events<'d>(
+        &'d self,
+        class: &'d ClassDef,
+    ) -> impl Iterator<Item = &'d EventDef> {
+        let scope = Scope::Class(class.id.0 as usize);
+        let has = move |kind: Kind, count: usize, name: &str| {
+            (0..count).any(|at| self.first_name((scope, kind, at)) == name)
+        };
+        let is_field = move |name: &str| has(Kind::Field, class.fields.len(), name);
+        let is_index = move |name: &str| has(Kind::Index, class.indexes.len(), name);
+        class.events.iter().filter(move |event| match Mark::of(event) {
+            Some(Mark::Kept(name)) => {
+                !(self.is_changed() && (name.is_empty() || is_field(name) || is_index(name)))
+            }
+            Some(Mark::Numeric(name)) => !(self.is_changed() || is_field(name)),
+            None => true,
+        })
+    }
+
+    /// True if a field of one of its classes is a `double<numeric>`, which SQL calls `NUMERIC`.
+    pub fn is_numeric(&self, class: &ClassDef, FieldId(at): FieldId) -> bool {
+        let name = self.first_name((Scope::Class(class.id.0 as usize), Kind::Field, at as usize));
+        class.fields[at as usize].ty == Type::Double && class.has_mark(Mark::Numeric(name))
+    }
+
+    /// True if it was changed while the database was open, or is a copy of such a dictionary.
+    pub(crate) fn is_changed(&self) -> bool {
+        self.enums.iter().any(EnumDef::is_mark)
+    }
+
+    pub(crate) fn is_dropped_class(&self, class: &ClassDef) -> bool {
+        let field = (Scope::Class(class.id.0 as usize), Kind::Field, 0);
+        class.is_placeholder() && self.past.was(field).is_empty()
+    }
+
+    pub(crate) fn is_dropped_field(&self, scope: Scope, at: usize, field: &FieldDef) -> bool {
+        let is_renamed_one = |first: &String| *first != field.name && has_gone_suffix(first);
+        field.is_placeholder()
+            && self.past.was((scope, Kind::Field, at)).last().is_none_or(is_renamed_one)
+    }
+
+    pub(crate) fn is_lookalike(&self, place: Place) -> bool {
+        matches!(self.past.was(place), [only] if only == self.name_of(place))
+    }
+
+    /// Takes all placeholders for lookalikes, if `is_users` says that a user wrote them. A user's
+    /// copy of a changed dictionary has real ones.
+    pub(crate) fn with_lookalikes(mut self, is_users: impl FnOnce(&Dictionary) -> bool) -> Self {
+        let is_like_one = |&(scope, kind, at): &Place| match (scope, kind) {
+            (Scope::Class(class), Kind::Field) => {
+                let class = &self.classes[class];
+                self.is_dropped_class(class) || self.is_dropped_field(scope, at, &class.fields[at])
+            }
+            (Scope::Struct(one), _) => {
+                self.is_dropped_field(scope, at, &self.structs[one].fields[at])
+            }
+            _ => false,
+        };
+        let found: Vec<Place> = self.places().map(|(place, _)| place).filter(is_like_one).collect();
+        if !found.is_empty() && !self.is_changed() && is_users(&self) {
+            for place in found {
+                let name = self.name_of(place).clone();
+                self.past.was.entry(place).or_insert(vec![name]);
+            }
+        }
+        self
+    }
+
+    pub(crate) fn labels(&self) -> Labels {
+        let text = self.structs.iter().find_map(StructDef::labels_text).unwrap_or_default();
+        let entry = |entry: &str| {
+            let (key, label) = entry.split_once('=')?;
+            let (class, member) = key.split_once('.').unwrap_or((key, ""));
+            Some(((class.to_owned(), member.to_owned()), label.to_owned()))
+        };
+        text.split('\0').filter_map(entry).collect()
+    }
+
+    /// The key of a class, field or index in [`Labels`].
+    pub(crate) fn label_key(&self, place: Place) -> Option<(String, String)> {
+        let class = |at: usize| self.first_name((Scope::Top, Kind::Class, at)).to_owned();
+        match place {
+            (Scope::Top, Kind::Class, at) => Some((class(at), String::new())),
+            (Scope::Class(at), ..) => Some((class(at), self.first_name(place).to_owned())),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn labels_by_place(&self) -> BTreeMap<Place, String> {
+        let mut labels = self.labels();
+        if labels.is_empty() {
+            return BTreeMap::new();
+        }
+        let labelled = |(place, _)| Some((place, labels.remove(&self.label_key(place)?)?));
+        self.places().filter_map(labelled).collect()
+    }
+}
+
+impl ClassDef {
+    /// True if it has the form of the class that holds the number of a dropped one.
+    /// [`Dictionary::live_classes`] also knows whether a user declared it.
+    pub fn is_placeholder(&self) -> bool {
+        let is_gone =
+            |field: &FieldDef| field.name == GONE_FIELD && *field == placeholder_class_field();
+        self.local && self.indexes.is_empty() && matches!(&*self.fields, [only] if is_gone(only))
+    }
+
+    /// True if the index or field with this first name stays although no program declares it. The
+    /// empty name stands for the class.
+    #[doc(hidden)]
+    pub fn keeps(&self, name: &str) -> bool {
+        self.has_mark(Mark::Kept(name))
+    }
+
+    /// The events that keep it, and its indexes and fields.
+    pub(crate) fn kept_marks(&self) -> impl Iterator<Item = &EventDef> {
+        self.events.iter().filter(|event| matches!(Mark::of(event), Some(Mark::Kept(_))))
+    }
+
+    fn has_mark(&self, mark: Mark<'_>) -> bool {
+        self.events.iter().any(|event| Mark::of(event) == Some(mark))
+    }
+}
+
+impl FieldDef {
+    /// True if it has the form of the field that holds the position of a dropped one.
+    /// [`Dictionary::live_fields`] also knows whether a user declared it.
+    pub fn is_placeholder(&self) -> bool {
+        (&self.ty, self.nullable, &self.default) == (&Type::Boolean, true, &None)
+            && has_gone_suffix(&self.name)
+    }
+}
+
+impl EnumDef {
+    /// True for the stamp. A program may have copied it, and needs none of its members.
+    pub(crate) fn is_mark(&self) -> bool {
+        self.name.starts_with(STAMP)
+            && matches!(&*self.members, [(member, 0)] if member.starts_with("at_"))
+    }
+}
+
+impl StructDef {
+    /// True for the labels. A program may have copied them, and the data's count.
+    pub(crate) fn is_mark(&self) -> bool {
+        self.labels_text().is_some()
+    }
+
+    fn labels_text(&self) -> Option<&str> {
+        match &*self.fields {
+            [FieldDef { name, default: Some(Value::Text(text)), .. }] if name == LABELS_FIELD => {
+                self.name.starts_with(LABELS).then_some(text)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The stamp of a change. Its member is new each time, because a cluster never takes a text twice.
+pub(crate) fn stamp(number: u64, is_taken: impl Fn(&str) -> bool) -> EnumDef {
+    let members = vec![(format!("at_{number:x}"), 0)];
+    EnumDef { id: EnumId(0), name: free_name(STAMP, is_taken), members }
+}
+
+/// The labels as a struct. They stand in a text, because names have limits and text has none.
+pub(crate) fn labels_struct(labels: &Labels, is_taken: impl Fn(&str) -> bool) -> StructDef {
+    let entry = |((class, member), label): (&(String, String), &String)| {
+        format!("{class}{}{member}={label}\0", if member.is_empty() { "" } else { "." })
+    };
+    let default = Some(Value::Text(labels.iter().map(entry).collect()));
+    let field = FieldDef { name: LABELS_FIELD.into(), ty: Type::String, nullable: false, default };
+    StructDef { id: StructId(0), name: free_name(LABELS, is_taken), fields: vec![field] }
+}
+
+/// The field that takes the position of a dropped one.
+pub(crate) fn placeholder_field(dropped: &str, is_taken: impl Fn(&str) -> bool) -> FieldDef {
+    let name = free_name(&format!("{dropped}{GONE_SUFFIX}"), is_taken);
+    FieldDef { name, ty: Type::Boolean, nullable: true, default: None }
+}
+
+/// The only field of the local class that takes the number of a dropped one.
+pub(crate) fn placeholder_class_field() -> FieldDef {
+    FieldDef { name: GONE_FIELD.into(), ty: Type::Unsigned(1), nullable: false, default: None }
+}
+
+/// True if a field of this name could be taken for a placeholder.
+pub(super) fn may_be_placeholder(name: &str) -> bool {
+    name == GONE_FIELD || has_gone_suffix(name)
+}
+
+/// True if a released node could take a declaration of this name for a mark.
+pub(super) fn is_name_of_mark(name: &str) -> bool {
+    name == STAMP || name == LABELS || has_gone_suffix(name)
+}
+
+fn has_gone_suffix(name: &str) -> bool {
+    name.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('_').ends_with(GONE_SUFFIX)
+}
