@@ -104,6 +104,11 @@ fn can_be_default(value: &Value) -> bool {
 }
 
 impl Scratch<'_> {
+    pub(crate) fn has_table(&self, table: &str) -> Result<bool, Error> {
+        let sql = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?";
+        Ok(!self.select(sql, table, |_| Ok(()))?.is_empty())
+    }
+
     pub(crate) fn columns(&self, table: &str) -> Result<Vec<DeclaredColumn>, Error> {
         let sql = "SELECT name, type, \"notnull\", dflt_value, pk, hidden \
                    FROM pragma_table_xinfo(?, 'main')";

@@ -13,7 +13,7 @@ use crate::change::OwnedRow;
 use crate::convert::misfit;
 use crate::declared::{Scratch, check_words, field_type, warnings};
 use crate::edit::{Edit, Step};
-use crate::guard::Definition;
+use crate::guard::{Definition, is_catalog};
 use crate::numeric::{self, Marks};
 use crate::shape::{self, Reader};
 use crate::tables::{Table, is_internal};
@@ -228,7 +228,10 @@ impl Session {
 }
 
 fn new_name(name: &str) -> Result<String, Error> {
-    if is_internal(name) { Err(internal_name(name)) } else { Ok(name.to_owned()) }
+    match is_internal(name) || is_catalog(name) {
+        true => Err(internal_name(name)),
+        false => Ok(name.to_owned()),
+    }
 }
 
 fn internal_name(name: &str) -> Error {
@@ -242,11 +245,13 @@ fn alteration(
     tokens: &[Token<'_>],
     marks: &mut Marks,
 ) -> Result<Option<Step>, Error> {
-    let now = scratch.columns(&table.name)?;
-    let is_rename = |token: &Token<'_>| token.is("RENAME");
-    if let Some(new) = tokens.last().and_then(Token::name).filter(|_| now.is_empty()) {
+    if let Some(new) = tokens.last().and_then(Token::name)
+        && !scratch.has_table(&table.name)?
+    {
         return Ok(Some(Step::Rename { new: new_name(&new)? }));
     }
+    let now = scratch.columns(&table.name)?;
+    let is_rename = |token: &Token<'_>| token.is("RENAME");
     if let Some(added) = now.get(table.visible) {
         let field = scratch.field(added, marks)?;
         return Ok(Some(Step::AddField { field, numeric: marks.fields.clone() }));

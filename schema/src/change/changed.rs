@@ -74,7 +74,7 @@ impl Dictionary {
         match place {
             (Scope::Top, Kind::Class, at) => self.classes[at].keeps(""),
             (Scope::Class(at), ..) => {
-                self.classes[at].keeps("") || self.classes[at].keeps(self.name_of(place))
+                self.classes[at].keeps("") || self.classes[at].keeps(self.first_name(place))
             }
             _ => false,
         }

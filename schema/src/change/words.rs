@@ -97,17 +97,23 @@ impl Dictionary {
             seen.clustering.0[..program.classes.len()].copy_from_slice(&program.clustering.0);
             return seen;
         }
-        let words = program.in_words_of(self);
+        let (words, is_copy) = (program.in_words_of(self), program.is_changed());
         let mut names: BTreeMap<Place, &str> = BTreeMap::new();
         for (place, found) in self.twins(&words) {
             // A label that the program does not know yet replaces the program's name, unless the
             // program has adopted the thing: then it goes on as an older program does.
-            let is_renamed = labels.get(&found) != known_labels.get(&place)
-                && (program.is_changed() || !self.is_kept(found));
+            let is_renamed =
+                labels.get(&found) != known_labels.get(&place) && (is_copy || !self.is_kept(found));
+            // A copy of an earlier dictionary may know a dropped index of the same fields.
+            let is_successor = is_copy
+                && found.1 == Kind::Index
+                && self.is_kept(found)
+                && program.is_kept(place)
+                && program.first_name(place) != self.name_of(found);
             // The name of a dropped class may be the label of another one now.
             let is_gone =
                 has_labels && found.1 == Kind::Class && self.classes[found.2].is_placeholder();
-            if !is_renamed && !is_gone {
+            if !is_renamed && !is_successor && !is_gone {
                 names.insert(found, program.name_of(place));
                 labels.remove(&found);
             }

@@ -104,6 +104,16 @@ fn a_rename_reaches_all_programs_but_those_that_declare_the_old_name() {
 }
 
 #[test]
+fn a_new_index_does_not_get_the_name_of_a_dropped_one() {
+    let index = |name| NewIndex::new(name, vec![("a".into(), false)], false);
+    let fields = [field("a", Type::String)];
+    let opened = changed(&parse(""), |it| it.add_class("t", &fields).add_index("t", &index("one")));
+    let dropped = changed(&opened, |it| it.drop_index("t", "one"));
+    let data = changed(&dropped, |it| it.add_index("t", &index("two")));
+    assert_eq!(data.seen_by(&opened).classes()[0].indexes[0].name, "two");
+}
+
+#[test]
 fn declarations_that_look_like_marks_are_the_users() {
     let program = parse(
         "enum Changed__ { yes, no }; local class Own { uint1 gone; };

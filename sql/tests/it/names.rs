@@ -71,7 +71,8 @@ fn renames_keep_rows_and_constraints_through_a_restart() {
          CREATE INDEX b ON t (b); INSERT INTO t (a) VALUES ('x');
          ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME COLUMN b TO a;
          ALTER TABLE t RENAME c TO b; ALTER TABLE t RENAME b TO b; ALTER TABLE t RENAME a TO B;
-         ALTER TABLE t RENAME TO [the table]; SELECT * FROM t",
+         ALTER TABLE t RENAME TO json_each; ALTER TABLE json_each RENAME TO [the table];
+         SELECT * FROM t",
         "INSERT INTO [the table] (b) VALUES ('x'); INSERT INTO [the table] (b) VALUES ('y');
          SELECT id, a / 2, b FROM [the table]; CREATE TABLE t (n INT); INSERT INTO t VALUES (1);
          ALTER TABLE t RENAME TO [The Table]; CREATE TABLE copy (n INT, m INT);
