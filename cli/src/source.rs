@@ -15,8 +15,8 @@ use quorate::{
     GuestOptions, OpenError, Options,
 };
 
-use crate::operator::Reach;
 use crate::failure::{Failure, USAGE};
+use crate::operator::Reach;
 use crate::{names, operator, output};
 
 /// A quorum answers much sooner. Without one, old data with a warning is better than a long wait.

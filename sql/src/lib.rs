@@ -71,6 +71,7 @@ pub use convert::declared_type;
 pub use convert::{to_sql, to_value};
 pub use error::{Error, ErrorKind};
 pub use interrupt::InterruptHandle;
+#[doc(hidden)]
 pub use numeric::expect_exact;
 pub use prepare::{Description, StatementKind};
 pub use rowid::AwaitedRow;
