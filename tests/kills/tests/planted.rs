@@ -2,7 +2,7 @@
 #![cfg(feature = "planted-bugs")]
 #![allow(clippy::unwrap_used)]
 
-use std::process::Command;
+use quorate_kit::process::bound;
 
 /// Without `numbered-again`, which takes one minute or five: the tests of the log find that one.
 const BUGS: &[&str] =
@@ -11,7 +11,7 @@ const BUGS: &[&str] =
 #[test]
 fn planted_mistakes_are_found() {
     let folder = concat!(env!("CARGO_TARGET_TMPDIR"), "/planted");
-    let ran = Command::new(env!("CARGO_BIN_EXE_quorate-kills"))
+    let ran = bound(env!("CARGO_BIN_EXE_quorate-kills"))
         .args(["prove", "--folder", folder])
         .args(BUGS)
         .output()

@@ -93,12 +93,15 @@ enum Task {
 #[derive(clap::Args)]
 #[command(disable_help_flag = true)]
 struct Forwarded {
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    args: Vec<String>,
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
+    _args: Vec<String>,
 }
 
 fn main() -> ExitCode {
-    let result = match Task::parse() {
+    let task = Task::parse();
+    // As they were typed: clap would swallow a `--` at their start.
+    let rest: Vec<String> = std::env::args().skip(2).collect();
+    let result = match task {
         Task::Quick(options) => quick::run(&options),
         Task::Test { list: true, .. } => {
             print!("{}", parts::list());
@@ -108,18 +111,16 @@ fn main() -> ExitCode {
         Task::Test { parts, .. } => parts::run(Selection::Named(&parts)),
         Task::Check => parts::run(Selection::Checks),
         Task::Tidy => parts::run(Selection::Named(&["tidy".to_owned()])),
-        Task::Sim(rest) => sim(&rest.args),
-        Task::Faults(rest) => faults(&rest.args),
-        Task::Kills(rest) => kills(&rest.args),
-        Task::Soak(rest) => soak::run(&rest.args),
-        Task::Mpi(rest) => mpi(&rest.args),
-        Task::Python(rest) => python::run(&rest.args),
-        Task::Zookeeper(rest) => zookeeper::run(&rest.args),
-        Task::Bench(rest) => bench::run(&rest.args),
-        Task::Model(rest) => {
-            forward(&["run", "--release", "--package", "quorate-model", "--"], &rest.args)
-        }
-        Task::Fuzz(rest) => fuzz(&rest.args),
+        Task::Sim(_) => sim(&rest),
+        Task::Faults(_) => faults(&rest),
+        Task::Kills(_) => kills(&rest),
+        Task::Soak(_) => soak::run(&rest),
+        Task::Mpi(_) => mpi(&rest),
+        Task::Python(_) => python::run(&rest),
+        Task::Zookeeper(_) => zookeeper::run(&rest),
+        Task::Bench(_) => bench::run(&rest),
+        Task::Model(_) => forward(&["run", "--release", "--package", "quorate-model", "--"], &rest),
+        Task::Fuzz(_) => fuzz(&rest),
         Task::Sql { seed, minutes } => sql(seed, minutes),
         Task::Store { tools } => store::run(&tools),
         Task::Deny { advisories } => deny(advisories),

@@ -8,9 +8,11 @@ has a unit. An unknown name raises ``ParameterError``.
 >>> quorate.open("demo", "declare database demo;", **small).close()
 """
 
+import inspect
 import os
+import textwrap
 from collections.abc import Callable, Iterable, Sequence
-from typing import Literal, Required, TypeAlias, TypedDict
+from typing import Literal, Required, TypeAlias, TypedDict, is_typeddict
 
 from ._native import Canceller
 
@@ -225,3 +227,14 @@ class ServerOptions(TypedDict, total=False):
     max_watches: int
     refuses_large_requests: bool
     refuses_ephemerals: bool
+
+
+def _name_options_for_help() -> None:
+    """``help()`` shows the methods of ``dict`` for these classes, and none of their keys."""
+    for options in list(globals().values()):
+        if is_typeddict(options) and options.__doc__:
+            names = textwrap.fill(f"Options: {', '.join(options.__annotations__)}.", 88)
+            options.__doc__ = f"{inspect.cleandoc(options.__doc__)}\n\n{names}"
+
+
+_name_options_for_help()

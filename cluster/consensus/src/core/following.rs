@@ -15,7 +15,8 @@
 //!   figure 8 case of the Raft paper).
 //! - *verified*: only the prefix known to equal the leader's log counts; a longer log on the
 //!   follower may end in a stale suffix.
-//! - *durable on both sides*: a copy that a crash may lose does not count.
+//! - *durable on both sides*: a copy that a crash may lose does not count. The follower's term must
+//!   be stored too, as for any acknowledgement.
 //! - *quorum by the configuration of the verified prefix*: a stale suffix may hold a configuration
 //!   that was never committed. If the leader's log continues with a newer configuration, each
 //!   quorum of that one shares a member with these two nodes, as for any two consecutive

@@ -22,8 +22,14 @@ use crate::{parts, process};
 /// The tests get this time even after a long build, such as the first.
 const TESTS_LEAST: Duration = Duration::from_secs(45);
 
-/// A test that takes longer belongs to `cargo xtask test`, unless its own crate has changed.
-const DEPENDANT_SECONDS_MAX: f64 = 10.0;
+/// A dependant's test that turns out to take this long is ended, and runs last from then on.
+const LONG_SECONDS: f64 = 10.0;
+
+/// A test that passed within this time, and is long now, waits for something that will not come.
+const SHORT_SECONDS: f64 = 2.0;
+
+/// Stands for the duration of a test that failed, so that it runs first.
+const FAILED: f64 = -1.0;
 
 /// A test of a changed crate goes before a dependant's test that is this many times as short.
 const CHANGED_WEIGHT: f64 = 10.0;
@@ -48,15 +54,36 @@ struct Test {
     program: PathBuf,
     folder: PathBuf,
     is_changed: bool,
+    /// How long it took last time.
+    seconds: Option<f64>,
     /// Its place in its program, so that all programs get a turn before any gets the next.
     place: usize,
 }
 
+#[derive(Debug, PartialEq)]
 enum Verdict {
     Passed,
     Failed,
     /// It was ended before its result.
     Cut,
+}
+
+impl Test {
+    fn cost(&self) -> f64 {
+        let seconds = self.seconds.unwrap_or(UNKNOWN_SECONDS);
+        if self.is_changed { seconds / CHANGED_WEIGHT } else { seconds }
+    }
+
+    /// A test that is known to be long, or that failed, may use all the time that is left.
+    fn may_be_long(&self) -> bool {
+        self.is_changed || self.seconds.is_some_and(|last| !(0.0..LONG_SECONDS).contains(&last))
+    }
+
+    /// The verdict if it had to be ended after `seconds`.
+    fn ended_after(&self, seconds: f64) -> Verdict {
+        let was_short = self.seconds.is_some_and(|last| last < SHORT_SECONDS);
+        if was_short && seconds >= LONG_SECONDS { Verdict::Failed } else { Verdict::Cut }
+    }
 }
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
@@ -71,34 +98,37 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     let record = process::target().join("quick-times.json");
     let text = fs::read_to_string(&record).unwrap_or_default();
     let mut times: BTreeMap<String, f64> = serde_json::from_str(&text).unwrap_or_default();
-    let cost = |test: &Test| {
-        let seconds = times.get(&test.id).copied().unwrap_or(UNKNOWN_SECONDS);
-        if test.is_changed { seconds / CHANGED_WEIGHT } else { seconds }
-    };
-    tests.sort_by(|a, b| cost(a).total_cmp(&cost(b)).then(a.place.cmp(&b.place)));
-    let count = tests.len();
-    tests.retain(|test| test.is_changed || cost(test) < DEPENDANT_SECONDS_MAX);
+    tests.iter_mut().for_each(|test| test.seconds = times.get(&test.id).copied());
+    tests.sort_by(|a, b| a.cost().total_cmp(&b.cost()).then(a.place.cmp(&b.place)));
 
     let skipped = Skipped::new("quick");
     let ended = run_all(&tests, deadline.max(Instant::now() + TESTS_LEAST), &skipped.path)?;
     let (mut passed, mut failed) = (0, Vec::new());
     for (test, verdict, seconds) in ended {
-        let time = times.entry(test.id.clone()).or_default();
-        *time = match verdict {
-            Verdict::Passed => seconds,
-            Verdict::Failed => 0.0,
-            Verdict::Cut => seconds.max(*time),
+        let noted = match verdict {
+            Verdict::Passed => {
+                passed += 1;
+                seconds
+            }
+            Verdict::Failed => {
+                failed.push(test.id.as_str());
+                FAILED
+            }
+            Verdict::Cut if seconds < LONG_SECONDS => continue,
+            Verdict::Cut => {
+                println!("no result after {seconds:.0} s: {}", test.id);
+                seconds.max(test.seconds.unwrap_or_default())
+            }
         };
-        passed += usize::from(matches!(verdict, Verdict::Passed));
-        failed.extend(matches!(verdict, Verdict::Failed).then_some(test.id.as_str()));
+        times.insert(test.id.clone(), noted);
     }
     let text = Value::from_iter(times).to_string();
     fs::write(&record, text).map_err(|e| format!("{}: {e}", record.display()))?;
 
-    let (skipped, left_out) = (skipped.lines(), count - passed - failed.len());
+    let (skipped, left_out) = (skipped.lines(), tests.len() - passed - failed.len());
     skipped.iter().for_each(|line| println!("skipped: {line}"));
     let (passed, skipped) = (passed.saturating_sub(skipped.len()), skipped.len());
-    println!("{passed} passed, {} failed, {skipped} skipped, {left_out} too long", failed.len());
+    println!("{passed} passed, {} failed, {skipped} skipped, {left_out} left out", failed.len());
     println!("`cargo xtask test` also runs the long tests, examples, simulator and Python's tests");
     if failed.is_empty() { Ok(()) } else { Err(format!("failed:\n  {}", failed.join("\n  "))) }
 }
@@ -136,6 +166,7 @@ fn build(
             program: program.clone(),
             folder: folder.clone(),
             is_changed,
+            seconds: None,
             place,
         }));
     }
@@ -179,14 +210,37 @@ fn run_one(test: &Test, deadline: Instant, log: &Path, skipped: &Path) -> std::i
     command.args(["--exact", &test.name]).current_dir(&test.folder);
     command.env("CARGO_MANIFEST_DIR", &test.folder).env(skipped::VARIABLE, skipped);
     let mut child = command.stdout(file.try_clone()?).stderr(file).spawn()?;
-    let limit = Instant::now() + Duration::from_secs_f64(DEPENDANT_SECONDS_MAX);
-    let deadline = if test.is_changed { deadline } else { deadline.min(limit) };
-    Ok(match process::wait_or_kill(&mut child, deadline)? {
-        None => Verdict::Cut,
+    let start = Instant::now();
+    let long = start + Duration::from_secs_f64(LONG_SECONDS);
+    let deadline = if test.may_be_long() { deadline } else { deadline.min(long) };
+    let verdict = match process::wait_or_kill(&mut child, deadline)? {
+        None => test.ended_after(start.elapsed().as_secs_f64()),
         Some(status) if status.success() => Verdict::Passed,
-        Some(_) => {
-            println!("FAILED {}\n{}", test.id, String::from_utf8_lossy(&fs::read(log)?));
-            Verdict::Failed
-        }
-    })
+        Some(_) => Verdict::Failed,
+    };
+    if verdict == Verdict::Failed {
+        let (seconds, said) = (start.elapsed().as_secs(), fs::read(log)?);
+        println!("FAILED after {seconds} s: {}\n{}", test.id, String::from_utf8_lossy(&said));
+    }
+    Ok(verdict)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn test(seconds: Option<f64>) -> Test {
+        let (id, name, program, folder) = Default::default();
+        Test { id, name, program, folder, is_changed: false, seconds, place: 0 }
+    }
+
+    #[test]
+    fn a_short_test_that_now_hangs_has_failed_and_gets_all_the_time_next() {
+        assert_eq!(test(Some(0.3)).ended_after(LONG_SECONDS), Verdict::Failed);
+        assert_eq!(test(Some(0.3)).ended_after(1.0), Verdict::Cut, "only the time was over");
+        assert_eq!(test(Some(8.0)).ended_after(LONG_SECONDS), Verdict::Cut);
+        assert_eq!(test(None).ended_after(LONG_SECONDS), Verdict::Cut);
+        assert!(test(Some(FAILED)).may_be_long() && test(Some(LONG_SECONDS)).may_be_long());
+        assert!(!test(None).may_be_long() && test(Some(FAILED)).cost() < test(Some(0.0)).cost());
+    }
 }
