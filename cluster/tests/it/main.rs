@@ -43,6 +43,7 @@ mod renames;
 mod renewals;
 mod restored;
 mod returning;
+mod rolling_kills;
 mod schemas;
 mod settled;
 mod sockets;
