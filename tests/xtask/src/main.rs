@@ -27,6 +27,7 @@ use parts::Selection;
 
 /// The commands that developers and CI run. Each exits with 0 only if nothing that it ran failed.
 #[derive(Parser)]
+#[allow(rustdoc::broken_intra_doc_links, reason = "in help, brackets mark optional arguments")]
 #[command(bin_name = "cargo xtask")]
 enum Task {
     /// The tests of the changed crates and their dependants, for three minutes; installs nothing
