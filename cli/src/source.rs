@@ -247,13 +247,17 @@ fn folder(path: &Path, given: Option<Dictionary>, may_write: bool) -> Result<Dat
         given.unwrap_or_else(|| empty(&names::identifier(&stem).unwrap_or_default()))
     } else if kept.exists() {
         let kept = schema(&kept)?;
-        if given.is_some_and(|given| given != kept) {
+        // Version 0.1.0 did not note which fields only look like placeholders.
+        let is_same = |given: &Dictionary| {
+            given.as_stored() == kept.as_stored() && given.classes() == kept.classes()
+        };
+        if given.as_ref().is_some_and(|given| !is_same(given)) {
             return Err(Failure::new(format!(
                 "the database in {name} has another schema; nothing was changed, leave out \
                  --schema to open it"
             )));
         }
-        kept
+        given.unwrap_or(kept)
     } else if path.join("log").is_dir() {
         return Err(Failure::new(match doctor::examine(path) {
             Err(DoctorError::OtherKind) => of_node(path),

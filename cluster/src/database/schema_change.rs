@@ -104,6 +104,12 @@ impl Database {
                 format!("{name} comes from a program's schema; rename it there, with `was`");
             return Err(SchemaChangeError::Unsupported { reason });
         }
+        // An older node knows the thing by its first name only. If it dropped the thing and made
+        // another of that name, the new name would pass to that one.
+        let has_older = self.node().is_ok_and(|node| !node.shared.may_send_autoids());
+        if has_older && from.has_renames_in(&wanted) {
+            return Err(unavailable("a node runs version 0.1.0, which has no renames".into()));
+        }
         // Connections go on, and remember classes and fields by their numbers.
         let numbered = wanted.numbered_like(&from.as_stored()).ok_or_else(too_long)?;
         if let Ok(node) = self.node() {

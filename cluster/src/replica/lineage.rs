@@ -86,6 +86,9 @@ impl Lineage {
     /// Compares a program's dictionary with the cluster's.
     pub(super) fn judge(&self, program: &Dictionary) -> Verdict {
         let data = &*self.dictionary;
+        if let Some(refusal) = data.confusion_with(program) {
+            return Verdict::Refused(refusal);
+        }
         let diff = data.diff(program);
         let program = &*program.in_words_of(data);
         let is_known = self.was_taken(program);

@@ -207,6 +207,9 @@ fn load(
     }
     let program = database.dictionary().clone();
     let kept = schema.as_mut().filter(|_| has_data);
+    if let Some(refusal) = kept.as_ref().and_then(|it| it.dictionary.confusion_with(&program)) {
+        return Err(EvolveError::Refused(refusal).into());
+    }
     let opened = kept.map(|kept| kept.dictionary_for(&program));
     if let Some(opened) = opened.filter(|opened| opened != database.dictionary()) {
         if !durability.fields_by_name {

@@ -4,9 +4,12 @@
 //! dropped (`reduced`). So the change marks its additions as *kept*, which holds also against a
 //! program's `drop` of an earlier thing of that name, and leaves a *stamp* (`ddl::marks`).
 
+use std::collections::BTreeMap;
+
 use super::past::{Kind, Place, Scope};
 use crate::ddl::marks::{self, Mark};
-use crate::{ClassDef, Dictionary, EventDef};
+use crate::ddl::spelled;
+use crate::{ClassDef, Dictionary, EventDef, SchemaDiff};
 
 impl Dictionary {
     /// `to` in the words of this dictionary's data, with the marks that keep its additions.
@@ -67,6 +70,38 @@ impl Dictionary {
         !renamed.is_empty()
             && !program.is_changed()
             && self.twins(&program.in_words_of(self)).iter().any(|(_, own)| renamed.contains(own))
+    }
+
+    /// True if `changed` renames a class or field of this dictionary.
+    #[doc(hidden)]
+    pub fn has_renames_in(&self, changed: &Dictionary) -> bool {
+        !self.as_stored().renamed_in(changed).is_empty()
+    }
+
+    /// A refusal if `program` uses a name that one class or field had first and another has now, as
+    /// after `ALTER TABLE t RENAME TO t_old; CREATE TABLE t`. The program could mean either.
+    #[doc(hidden)]
+    pub fn confusion_with(&self, program: &Dictionary) -> Option<SchemaDiff> {
+        let labels = self.labels_by_place();
+        if labels.is_empty() || program.is_changed() {
+            return None;
+        }
+        let data = self.as_stored();
+        let holders: BTreeMap<_, _> =
+            labels.iter().map(|(place, label)| ((place.0, place.1, label), *place)).collect();
+        data.twins(&program.in_words_of(&data)).into_iter().find_map(|(place, found)| {
+            let name = program.name_of(place);
+            let holder = *holders.get(&(found.0, found.1, name)).filter(|it| **it != found)?;
+            let now = labels.get(&found).filter(|_| found.1 != Kind::Index)?;
+            let (name, now) = (spelled(name), spelled(now));
+            let why = format!(
+                "the earlier {name} is called {now} now, and another has its name; declare \
+                 `{name} was {}` for the present one, or `{now} was {}` for the earlier one",
+                data.name_of(holder),
+                data.name_of(found),
+            );
+            Some(SchemaDiff::refusal(&name, why))
+        })
     }
 
     /// True if this data has the thing from a change while it was open.

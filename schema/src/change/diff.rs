@@ -142,6 +142,13 @@ impl Dictionary {
 }
 
 impl SchemaDiff {
+    /// The refusal of one declaration of the newer dictionary.
+    pub(super) fn refusal(declared: &str, why: String) -> SchemaDiff {
+        let (new, effect) = (Some(declared.to_owned()), Effect::Refused(why));
+        let change = SchemaChange { within: None, old: None, new, effect, lost: None };
+        SchemaDiff { changes: vec![change], has_other_marks: false, is_reordered: false }
+    }
+
     /// All changes: first those of the older dictionary's declarations, then the new declarations.
     pub fn changes(&self) -> &[SchemaChange] {
         &self.changes

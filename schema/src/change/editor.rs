@@ -12,7 +12,7 @@ use std::slice::from_ref;
 
 use super::past::{Kind, Scope};
 use crate::ddl::marks::{self, Labels, Mark};
-use crate::ddl::names::{first_name, free_name};
+use crate::ddl::names::first_name;
 use crate::ddl::syntax::*;
 use crate::ddl::{Errors, check};
 use crate::{Dictionary, FieldDef, MAX_DDL_BYTES};
@@ -347,7 +347,7 @@ impl<'d> Editor<'d> {
             found.field(name).is_some() && from.live_fields(found).all(|(_, f)| f.name != name)
         });
         if let (true, Ok(at)) = (is_placeholder, field_position(class, name)) {
-            let free = free_name(name, |name| class.uses(name));
+            let free = marks::free_field_name(name, |name| class.uses(name));
             rename(&mut class.fields[at].name, &free);
         }
     }

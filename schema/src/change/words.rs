@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::indexes::IndexPairs;
 use super::past::{Kind, Place, Scope};
 use crate::clustering::Clustering;
+use crate::ddl::marks::free_field_name;
 use crate::ddl::names::free_name;
 use crate::dictionary::starts_with;
 use crate::{Dictionary, IndexDef};
@@ -110,9 +111,15 @@ impl Dictionary {
                 && self.is_kept(found)
                 && program.is_kept(place)
                 && program.first_name(place) != self.name_of(found);
-            // The name of a dropped class may be the label of another one now.
-            let is_gone =
-                has_labels && found.1 == Kind::Class && self.classes[found.2].is_placeholder();
+            // The name of a placeholder may be the label of another class or field now.
+            let is_gone = has_labels
+                && match (found.1, place) {
+                    (Kind::Class, _) => self.classes[found.2].is_placeholder(),
+                    (Kind::Field, (scope, _, at)) => {
+                        program.is_dropped_field(scope, at, &program.fields_of(scope)[at])
+                    }
+                    _ => false,
+                };
             if !is_renamed && !is_successor && !is_gone {
                 names.insert(found, program.name_of(place));
                 labels.remove(&found);
@@ -158,7 +165,7 @@ impl Dictionary {
                 in_kind.contains(&(scope, kind, name.to_owned()))
                     || !in_scope.insert((scope, name.to_owned()))
             };
-            names.entry(place).or_insert_with(|| free_name(own, is_taken));
+            names.entry(place).or_insert_with(|| free_field_name(own, is_taken));
         }
         names
     }

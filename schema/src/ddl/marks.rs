@@ -258,6 +258,14 @@ pub(crate) fn placeholder_field(dropped: &str, is_taken: impl Fn(&str) -> bool) 
     FieldDef { name, ty: Type::Boolean, nullable: true, default: None }
 }
 
+/// As [`free_name`], but the name of a placeholder stays one: it gets no second number.
+pub(crate) fn free_field_name(name: &str, mut is_taken: impl FnMut(&str) -> bool) -> String {
+    if !is_taken(name) {
+        return name.to_owned();
+    }
+    free_name(if has_gone_suffix(name) { without_number(name) } else { name }, is_taken)
+}
+
 /// The only field of the local class that takes the number of a dropped one.
 pub(crate) fn placeholder_class_field() -> FieldDef {
     FieldDef { name: GONE_FIELD.into(), ty: Type::Unsigned(1), nullable: false, default: None }
@@ -274,5 +282,9 @@ pub(super) fn is_name_of_mark(name: &str) -> bool {
 }
 
 fn has_gone_suffix(name: &str) -> bool {
-    name.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('_').ends_with(GONE_SUFFIX)
+    without_number(name).ends_with(GONE_SUFFIX)
+}
+
+fn without_number(name: &str) -> &str {
+    name.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('_')
 }

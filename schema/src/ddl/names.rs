@@ -3,6 +3,8 @@
 //! A class, field or index may have any name, as in SQL. But the stored text must stay readable for
 //! released nodes, so the data has each thing under a plain *first name* (`change::past`).
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::is_name_char;
 use super::marks::is_name_of_mark;
 use super::types::is_reserved;
@@ -18,6 +20,10 @@ pub(super) fn is_word(name: &str) -> bool {
 }
 
 /// The first name of a new thing: its own if that is free and every release can read it.
+///
+/// Any other name gives its plain letters and a hash of the whole, which must never change. Without
+/// the hash `Price $`, `Price %` and `Price` would differ only by the order in which they came, and
+/// a program that declares one of them would get the values of another.
 pub(crate) fn first_name(name: &str, kind: Kind, is_taken: impl Fn(&str) -> bool) -> String {
     let is_refused = |name: &str| is_name_of_mark(name) || kind == Kind::Class && is_reserved(name);
     let is_plain = name.is_ascii() && is_word(name) && name.len() <= FIRST_NAME_BYTES;
@@ -29,8 +35,9 @@ pub(crate) fn first_name(name: &str, kind: Kind, is_taken: impl Fn(&str) -> bool
     if !is_word(&plain) {
         plain.insert_str(0, "name");
     }
-    plain.truncate(FIRST_NAME_BYTES);
-    free_name(&plain, |name| is_taken(name) || is_refused(name))
+    let hash = format!("_h{:08x}", xxh3_64(name.as_bytes()) as u32);
+    plain.truncate(FIRST_NAME_BYTES - hash.len());
+    free_name(&(plain + &hash), is_taken)
 }
 
 /// `name`, or the first of `name_2`, `name_3` and so on that is not taken.

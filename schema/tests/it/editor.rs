@@ -86,6 +86,35 @@ fn any_name_is_shown_and_a_plain_one_is_stored() {
     assert_eq!(names(&changed(&parse(""), |it| it.add_all(&shown))), expected);
 }
 
+/// Folders have these names, so they must never change.
+#[test]
+fn the_stored_name_follows_from_the_name_alone() {
+    let stored = |members: &str| {
+        let class = parse(&format!("class A {{ {members} }};")).as_stored().classes()[0].clone();
+        class.fields.into_iter().map(|field| field.name).collect::<Vec<_>>()
+    };
+    let all = stored("bool `Price $`; bool `Price %`; bool Price; bool `я ты`;");
+    assert_eq!(all, ["Price_hacf6d190", "Price_h2cc2a6f5", "Price", "name_hc6cde86e"]);
+    assert_eq!(stored("bool `я ты`; bool `Price %`;"), [&*all[3], &all[1]]);
+
+    let fields = [field("Price $", Type::Date), field("Price %", Type::String)];
+    let data = changed(&parse(""), |it| it.add_class("t", &fields));
+    let program = parse("class t { nullable string `Price %`; nullable bool Price; };");
+    assert_eq!(names(&data.beside_changes(&program).unwrap()), "t(Price %,Price,Price $)");
+}
+
+#[test]
+fn a_placeholder_stays_hidden_beside_a_field_of_its_name() {
+    let mut data = changed(&parse(""), |it| it.add_class("t", &[field("a", Type::Date)]));
+    for (add, drop) in [("x", true), ("x", false), ("x__gone", false)] {
+        data = changed(&data, |it| it.add_field("t", &field(add, Type::Date)));
+        if drop {
+            data = changed(&data, |it| it.drop_field("t", add));
+        }
+    }
+    assert_eq!(names(&changed(&data, |it| it.drop_field("t", "x"))), "t(a,x__gone)");
+}
+
 #[test]
 fn a_rename_reaches_all_programs_but_those_that_declare_the_old_name() {
     let fields = [field("a", Type::String), field("b", Type::String)];

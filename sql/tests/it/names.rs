@@ -99,3 +99,21 @@ fn in_memory_the_classes_of_the_program_can_be_renamed() {
     session.execute_script(script).unwrap();
     assert_eq!(ask(&mut session, "SELECT [n 2] FROM B JOIN class ON a = class._ref"), "7");
 }
+
+#[test]
+fn a_program_must_say_which_table_it_means_by_a_name_that_moved() {
+    let folder = tempfile::tempdir().unwrap();
+    let open = |classes: &str| {
+        let options = Options::default().durable(Durability::sync(folder.path()));
+        Database::open("test", dictionary(classes), options).map(|it| Session::new(&it).unwrap())
+    };
+    let script = "CREATE TABLE t (a TEXT); INSERT INTO t VALUES ('old');
+        ALTER TABLE t RENAME TO t_old; CREATE TABLE t (a TEXT); INSERT INTO t VALUES ('new')";
+    open("").unwrap().execute_script(script).unwrap();
+    let error = open("class t { nullable string a; };").map(drop).unwrap_err().to_string();
+    assert!(error.contains("`t was t_2`") && error.contains("`t_old was t`"), "{error}");
+    for classes in ["class t was t_2", "class t_old was t"] {
+        let mut session = open(&format!("{classes} {{ nullable string a; }};")).unwrap();
+        assert_eq!(ask(&mut session, "SELECT t.a || t_old.a FROM t, t_old"), "newold");
+    }
+}
