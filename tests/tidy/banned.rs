@@ -24,12 +24,16 @@ const BANS: &[Ban] = &[
     },
     Ban { needle: "Instant::now", folders: PURE, instead: "time passed in by the caller" },
     Ban { needle: "SystemTime::now", folders: PURE, instead: "time passed in by the caller" },
+    Ban { needle: "parking_lot::Condvar", folders: &["bindings/python/"], instead: FORK_SAFE },
+    Ban { needle: "parking_lot::{Condvar", folders: &["bindings/python/"], instead: FORK_SAFE },
     Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: ".write_tls", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "writev", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "io::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "unistd::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
 ];
+
+const FORK_SAFE: &str = "that of `std`: a child that is forked during this one's wait can crash";
 
 /// Folders that write to sockets in a process where SIGPIPE may be deadly.
 const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/python/"];

@@ -12,7 +12,7 @@ from typing import Literal
 
 from wire import Address, digest
 
-# The helpers of all tests in Python. conftest.py imports this module before any test does.
+# The helpers of all tests in Python. The benchmark imports this module without pytest's path.
 sys.path.append(str(Path(__file__).resolve().parents[2] / "bindings" / "python" / "tests"))
 
 from kit import free_port, until

@@ -1,10 +1,9 @@
 //! Lets one thread or event loop of Python wait for many subscriptions or watches.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
-use parking_lot::{Condvar, Mutex};
 use pyo3::prelude::*;
 
 use crate::waiting::attached;
@@ -20,10 +19,18 @@ use crate::waiting::attached;
 #[pyclass(frozen, module = "quorate._native")]
 pub(crate) struct ReadyQueue(Arc<Shared>);
 
+/// The locks are those of `std`. `parking_lot` lists its waiting threads in a table of the process,
+/// and a child that is forked during the long wait would crash on the dead entry.
 struct Shared {
     tokens: Mutex<VecDeque<u64>>,
     pushed: Condvar,
     notify: Option<Py<PyAny>>,
+}
+
+impl Shared {
+    fn tokens(&self) -> MutexGuard<'_, VecDeque<u64>> {
+        self.tokens.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[pymethods]
@@ -36,14 +43,14 @@ impl ReadyQueue {
 
     /// Takes all tokens, without waiting.
     fn drain(&self) -> Vec<u64> {
-        std::mem::take(&mut *self.0.tokens.lock()).into()
+        std::mem::take(&mut *self.0.tokens()).into()
     }
 
     /// Waits for the next token. This ignores Ctrl-C, so the main thread never calls it.
     fn wait(&self, py: Python<'_>) -> u64 {
         py.detach(|| {
-            let mut tokens = self.0.tokens.lock();
-            self.0.pushed.wait_while(&mut tokens, |tokens| tokens.is_empty());
+            let waited = self.0.pushed.wait_while(self.0.tokens(), |tokens| tokens.is_empty());
+            let mut tokens = waited.unwrap_or_else(PoisonError::into_inner);
             tokens.pop_front().expect("the wait ends with a token")
         })
     }
@@ -64,7 +71,7 @@ struct Waiter {
 impl Wake for Waiter {
     fn wake(self: Arc<Self>) {
         let is_first = {
-            let mut tokens = self.queue.tokens.lock();
+            let mut tokens = self.queue.tokens();
             tokens.push_back(self.token);
             tokens.len() == 1
         };
