@@ -7,6 +7,7 @@
 mod arguments;
 mod backup;
 mod cert;
+mod daemon;
 mod demo;
 mod doctor;
 mod failure;

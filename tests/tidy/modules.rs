@@ -39,7 +39,7 @@ const CLUSTER: Layers = &[
 const CLI: Layers = &[
     // What the subcommands share.
     &["help", "interrupt", "names", "output"],
-    &["report", "terminal"],
+    &["daemon", "report", "terminal"],
     &["failure"],
     &["whole_file"],
     // The subcommands, each with its options.
