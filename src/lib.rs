@@ -175,6 +175,10 @@ pub use quorate_cluster::{
     StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, user_secret,
 };
 
+pub use quorate_cluster::{Expiry, GuestInfo, Opening, OpeningStep, Progress};
+
 // For the crates that are built on this one.
 #[doc(hidden)]
-pub use {quorate_cluster::printable, quorate_engine::MultiplyHasher};
+pub use {
+    quorate_cluster::printable, quorate_engine::MemoryBudget, quorate_engine::MultiplyHasher,
+};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_consensus::{NodeId, Role};
 use quorate_engine::{Index, Statistics};
 
+use crate::expiry::Expiry;
 use crate::phase::Phase;
 
 /// The health of one node, as it reports it. Counts begin when its database is opened.
@@ -33,13 +34,15 @@ pub struct NodeHealth {
     pub allowed_bytes: u64,
     /// The memory that its records and indexes take, with old versions that are still read.
     pub memory_bytes: u64,
-    /// Transactions of all nodes that it applied in the last second; none for a database alone.
+    /// Transactions and calls of all nodes that it applied in the last second; none for a database
+    /// alone.
     pub commits_per_second: Option<u64>,
-    /// Transactions of its own program that committed, without calls of procedures.
+    /// Transactions and calls of procedures of its own program that committed.
     pub commits: u64,
-    /// Transactions of its own program that lost a conflict.
+    /// Those that lost a conflict.
     pub conflicts: u64,
-    /// Transactions of its own program that failed in another way.
+    /// Those that failed in another way. A call whose procedure returns an error is not counted,
+    /// like a transaction that its program rolls back.
     pub failures: u64,
     /// How long its own commits and calls took, whatever their outcome. Empty for a database alone.
     pub latency: Latency,
@@ -51,6 +54,38 @@ pub struct NodeHealth {
     pub unreachable: Vec<NodeId>,
     /// The thing that holds up the procedures of its leader, which may be this node.
     pub hindrance: Option<Hindrance>,
+    /// When it was opened, in milliseconds since the Unix epoch. None for a database alone, and
+    /// from a node of an earlier release, which reports none of the following figures either.
+    pub opened_unix_ms: Option<u64>,
+    /// When the last backup that it knows of was completed, on any node of its cluster, in
+    /// milliseconds since the Unix epoch.
+    pub last_backup_unix_ms: Option<u64>,
+    /// How long the syncs of its log took. Empty for a database alone.
+    pub sync_latency: Latency,
+    /// The room on the file system of its log, at most some seconds ago; none for a database alone.
+    pub disk_free_bytes: Option<u64>,
+    /// Its own certificate and that of its CA; empty without TLS.
+    pub certificates: Vec<Expiry>,
+    /// How many guests it serves.
+    pub guests: u32,
+    /// Its guests. A report that comes over a connection has room for about a hundred.
+    pub guest_list: Vec<GuestInfo>,
+}
+
+/// A guest, as the node that serves it knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GuestInfo {
+    /// The name in its certificate, or a description of its secret.
+    pub name: String,
+    /// The name of its role, such as "reader".
+    pub role: String,
+    /// The address from which it connects.
+    pub address: String,
+    /// The serial number of its certificate, by which it can be revoked.
+    pub serial: Option<String>,
+    /// When it came, in milliseconds since the Unix epoch.
+    pub since_unix_ms: u64,
 }
 
 /// The state of a node's disk.
@@ -131,6 +166,13 @@ impl NodeHealth {
             misplaced_at: None,
             unreachable: Vec::new(),
             hindrance: None,
+            opened_unix_ms: None,
+            last_backup_unix_ms: statistics.last_backup_unix_ms,
+            sync_latency: Latency::default(),
+            disk_free_bytes: None,
+            certificates: Vec::new(),
+            guests: 0,
+            guest_list: Vec::new(),
         }
     }
 }

@@ -29,6 +29,7 @@ mod disk;
 mod epoch;
 mod error;
 mod event;
+mod expiry;
 mod fresh;
 mod guest;
 mod health;
@@ -39,6 +40,7 @@ mod phase;
 mod planted;
 mod problems;
 mod procedure;
+mod progress;
 mod reason;
 pub mod replica;
 mod runtime;
@@ -63,9 +65,10 @@ pub use database::{
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason};
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
+pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
 pub use guest::{GuestError, GuestOptions, GuestStatus};
-pub use health::{Hindrance, Latency, NodeHealth, StorageState};
+pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;
@@ -77,6 +80,7 @@ pub use procedure::{
     CallError, CallHandle, CallOptions, CallRequest, CallResult, Clock, Hindrances, Procedure,
     Procedures, QueueOptions, RUN_LIMIT, RanBatch,
 };
+pub use progress::{Opening, OpeningStep, Progress};
 pub use quorate_consensus::{NodeId, Role};
 pub use quorate_durable::doctor;
 pub use quorate_durable::{

@@ -10,7 +10,7 @@ use crate::counters::Counters;
 use crate::epoch::Epoch;
 use crate::error::RejectReason;
 use crate::event::NodeInfo;
-use crate::health::NodeHealth;
+use crate::health::{GuestInfo, NodeHealth};
 use crate::phase::Phase;
 
 /// The first words of the reason for a peer that is set aside. The released forms of a status have
@@ -61,6 +61,13 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
+    /// The guests of all connected nodes, each with its node. Earlier releases list none.
+    pub fn guest_list(&self) -> Vec<(NodeId, &GuestInfo)> {
+        let connected = self.members.iter().filter(|member| member.connected);
+        let reports = connected.filter_map(|it| Some((it.info.node_id, it.health.as_ref()?)));
+        reports.flat_map(|(node, it)| it.guest_list.iter().map(move |one| (node, one))).collect()
+    }
+
     /// Whether this member runs and reaches the asked node, but is not
     /// [`connected`](ClusterMember::connected) because one of the two may have lost a part of its
     /// log. [`waiting_for`](Self::waiting_for) has the reason.

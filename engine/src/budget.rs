@@ -42,6 +42,16 @@ impl MemoryBudget {
         BYTES.map_or(MemoryBudget::UNLIMITED, MemoryBudget::of)
     }
 
+    /// The memory of the machine or container, bytes; none if the system does not tell.
+    pub fn memory_bytes(self) -> Option<u64> {
+        (self != MemoryBudget::UNLIMITED).then_some(self.memory_bytes)
+    }
+
+    /// The memory that this process has taken, without mapped files, bytes. Asks the system.
+    pub fn resident_bytes() -> Option<u64> {
+        quorate_store::resident_bytes()
+    }
+
     /// The default size of the history, of the kept log and of a queue, bytes.
     pub fn buffer_bytes(self) -> u64 {
         (self.memory_bytes / 16).clamp(BUFFER_BYTES_MIN, BUFFER_BYTES_MAX)

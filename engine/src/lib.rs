@@ -81,7 +81,7 @@ pub use params::DatabaseParams;
 pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
 pub use ring::Ring;
-pub use statistics::{ClassStatistics, IndexStatistics, Statistics};
+pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Position, Record, Rows, Savepoint, Scan,
     Transaction, panic_message,

@@ -35,7 +35,8 @@ pub struct Statistics {
     /// system.
     pub touched_bytes: u64,
     /// Transactions of this process that wrote and committed since it opened the database. A commit
-    /// counts only if a caller waited for its outcome.
+    /// counts only if a caller waited for its outcome. Calls of procedures count here and in the
+    /// next two figures, except those whose procedure returned an error.
     pub commits: u64,
     /// Commits of this process refused with a conflict or an old snapshot.
     pub conflicts: u64,
@@ -45,6 +46,8 @@ pub struct Statistics {
     pub subscribers: u64,
     /// How often a subscriber was notified of missed events since the database was opened.
     pub lags: u64,
+    /// When the last known backup was completed, in milliseconds since the Unix epoch.
+    pub last_backup_unix_ms: Option<u64>,
     /// By class id.
     pub classes: Vec<ClassStatistics>,
 }
@@ -85,6 +88,36 @@ pub(crate) struct Counters {
     commits: AtomicU64,
     conflicts: AtomicU64,
     failures: AtomicU64,
+    /// 0 while none is known.
+    last_backup_unix_ms: AtomicU64,
+}
+
+/// How a call of a procedure ended, as far as [`Statistics`] tell ends apart.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Counted {
+    Commit,
+    Conflict,
+    Failure,
+}
+
+#[doc(hidden)]
+impl crate::Database {
+    /// Counts a call whose commit was not one of this database's transactions.
+    pub fn count_call(&self, counted: Counted) {
+        let Counters { commits, conflicts, failures, .. } = &self.shared.counters;
+        let counter = match counted {
+            Counted::Commit => commits,
+            Counted::Conflict => conflicts,
+            Counted::Failure => failures,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Documented as `quorate::Database::note_backup`.
+    pub fn note_backup(&self, unix_ms: u64) {
+        self.shared.counters.last_backup_unix_ms.fetch_max(unix_ms, Ordering::Relaxed);
+    }
 }
 
 impl Counters {
@@ -137,6 +170,8 @@ impl Counters {
             failures: self.failures.load(Ordering::Relaxed),
             subscribers,
             lags,
+            last_backup_unix_ms: Some(self.last_backup_unix_ms.load(Ordering::Relaxed))
+                .filter(|unix_ms| *unix_ms > 0),
             classes: classes.collect(),
         }
     }

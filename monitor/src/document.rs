@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate::{ClusterMember, Latency, NodeHealth, Problem, Role, StorageState};
 use serde_json::{Value, json};
 
-use crate::facts::{Facts, Verdict};
+use crate::facts::{Absence, Facts, Verdict};
 
 /// The body of `/health`.
 pub(crate) fn health(facts: &Facts) -> Value {
@@ -13,10 +13,6 @@ pub(crate) fn health(facts: &Facts) -> Value {
         Verdict::Ok => "ok",
         Verdict::Degraded => "degraded",
         Verdict::Down => "down",
-    };
-    let problem = |it: &Problem| {
-        let node = it.node.map(|node| node.0);
-        json!({"kind": it.kind.name(), "node": node, "text": it.text})
     };
     json!({
         "status": status,
@@ -26,6 +22,23 @@ pub(crate) fn health(facts: &Facts) -> Value {
         "can_lose": facts.can_lose(),
         "problems": facts.problems.iter().map(problem).collect::<Value>(),
     })
+}
+
+/// The body of both paths while there is no database.
+pub(crate) fn without_database(absence: &Absence) -> Value {
+    json!({
+        "status": "down",
+        "reason": absence.reason,
+        "database": absence.identity.as_ref().map(|(name, _)| name),
+        "node": absence.identity.as_ref().map(|(_, node)| node.0),
+        "can_lose": null,
+        "problems": absence.problems.iter().map(problem).collect::<Value>(),
+    })
+}
+
+fn problem(problem: &Problem) -> Value {
+    let node = problem.node.map(|node| node.0);
+    json!({"kind": problem.kind.name(), "node": node, "text": problem.text})
 }
 
 /// The body of both paths while the node gives no facts.

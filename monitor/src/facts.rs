@@ -5,7 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use quorate::{
-    ClusterStatus, Database, NodeHealth, Phase, Problem, Statistics, StorageState, printable,
+    ClusterStatus, Database, NodeHealth, NodeId, Opening, Phase, Problem, ProblemKind, Statistics,
+    StorageState, printable,
 };
 
 pub(crate) struct Facts {
@@ -15,6 +16,16 @@ pub(crate) struct Facts {
     /// None for a database alone.
     pub(crate) cluster: Option<ClusterStatus>,
     pub(crate) statistics: Statistics,
+    pub(crate) problems: Vec<Problem>,
+}
+
+/// The facts of a monitor that has no database.
+pub(crate) struct Absence {
+    pub(crate) reason: String,
+    /// The database's name and the node, while an `open` is under way.
+    pub(crate) identity: Option<(String, NodeId)>,
+    /// The report of a node that waits for its cluster.
+    pub(crate) health: Option<NodeHealth>,
     pub(crate) problems: Vec<Problem>,
 }
 
@@ -34,12 +45,8 @@ impl Facts {
         let own = cluster.as_ref().and_then(ClusterStatus::health).cloned();
         let mut health = own.unwrap_or_else(|| database.health());
         clean_health(&mut health);
-        for member in cluster.iter_mut().flat_map(|cluster| &mut cluster.members) {
-            clean_address(&mut member.info.addr);
-            member.health.iter_mut().for_each(clean_health);
-        }
         if let Some(cluster) = &mut cluster {
-            cluster.waiting_for.clear(); // free text, which can quote a disk's error
+            clean_status(cluster);
             if cluster.phase == Phase::Ended {
                 // Its last view of the other nodes says nothing about their present.
                 let own = cluster.node_id;
@@ -89,7 +96,48 @@ impl Facts {
     }
 }
 
+impl Absence {
+    /// `reason` counts unless an `open` is under way.
+    pub(crate) fn new(opening: Option<Opening>, reason: &str) -> Self {
+        let Some(mut opening) = opening else {
+            return Self { reason: reason.into(), identity: None, health: None, problems: vec![] };
+        };
+        for waiting in &mut opening.waiting_for {
+            clean_address(&mut waiting.addr);
+            clean_reason(&mut waiting.why);
+        }
+        opening.status.iter_mut().for_each(clean_status);
+        let mut problems = opening.status.as_ref().map_or(Vec::new(), ClusterStatus::problems);
+        // The other problems are those of any start, and their advice would be too early.
+        problems.retain(|it| matches!(it.kind, ProblemKind::Storage));
+        Self {
+            reason: opening.to_string(),
+            identity: Some((printable(&opening.name).into_owned(), opening.node)),
+            health: opening.status.as_ref().and_then(ClusterStatus::health).cloned(),
+            problems,
+        }
+    }
+}
+
+fn clean_status(status: &mut ClusterStatus) {
+    for member in &mut status.members {
+        clean_address(&mut member.info.addr);
+        member.health.iter_mut().for_each(clean_health);
+    }
+    status.waiting_for.iter_mut().for_each(|(_, why)| clean_reason(why));
+}
+
+/// A reason to wait may end in the error of a disk or a socket, which can name a file.
+fn clean_reason(reason: &mut String) {
+    if let Some(slash) = reason.find('/') {
+        let end = reason[..slash].find([':', '(']).unwrap_or(0);
+        *reason = format!("{} (the node's log has the details)", reason[..end].trim_end());
+    }
+    *reason = printable(reason.trim_start()).into_owned();
+}
+
 fn clean_health(health: &mut NodeHealth) {
+    health.guest_list.iter_mut().for_each(|guest| clean_address(&mut guest.address));
     health.name = printable(&health.name).to_string();
     health.version = printable(&health.version).to_string();
     health.misplaced_at.iter_mut().for_each(clean_address);
@@ -115,6 +163,20 @@ fn system_words(reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reason_to_wait_loses_the_part_that_names_a_file() {
+        let cleaned = |reason: &str| {
+            let mut reason = reason.to_owned();
+            clean_reason(&mut reason);
+            reason
+        };
+        assert_eq!(cleaned("not connected (refused)"), "not connected (refused)");
+        for reason in ["not connected (no my file/0)", "not connected: /srv/a (b)"] {
+            assert_eq!(cleaned(reason), "not connected (the node's log has the details)");
+        }
+        assert_eq!(cleaned("secret/file"), "(the node's log has the details)");
+    }
 
     #[test]
     fn a_storage_error_keeps_only_the_words_of_the_system() {

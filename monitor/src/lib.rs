@@ -21,6 +21,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! A node may wait long for its cluster. With [`open`] the port is there before the database, and
+//! says what the node waits for.
+//!
 //! A monitor has two threads. The *server* owns the sockets and never waits for the database. The
 //! *sampler* asks the database and never waits for a socket. So a slow reader cannot delay a
 //! commit, and a node that hangs is reported instead of hanging its health check too.
@@ -35,6 +38,7 @@ pub mod net;
 mod page;
 mod sampler;
 mod server;
+mod source;
 #[cfg(test)]
 mod tests;
 
@@ -43,14 +47,17 @@ use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::{fmt, io, process};
 
-use quorate::Database;
+use quorate::{Database, Progress};
 
 use crate::http::{Hosts, Server, Signal};
 use crate::net::Listener;
+use crate::sampler::End;
+use crate::source::Source;
 
-const BACKLOG: i32 = 128;
+/// A caller that finds the backlog full tries again only after a second.
+const BACKLOG: i32 = 1024;
 
-/// The settings of [`serve`].
+/// The settings of [`serve`] and [`open`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MonitorOptions {
@@ -78,7 +85,7 @@ impl MonitorOptions {
     }
 }
 
-/// Why [`serve`] failed. Nothing is served, and the database is as it was.
+/// Why a port was not opened, or a database is not served. The database is as it was.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -124,23 +131,62 @@ pub fn serve(
     address: &str,
     options: MonitorOptions,
 ) -> Result<Monitor, Error> {
-    if sampler::is_closed(database) {
+    if source::is_closed(database) {
         return Err(Error::Closed);
     }
+    let source = Source::new();
+    source.set_database(Some(database.clone()));
+    start(address, options, source, End::WithDatabase)
+}
+
+/// Opens a status port that has no database yet, and keeps it open until the [`Monitor`] is
+/// dropped. Without a database `/` answers 200 and `/health` 503, both with the reason, and the
+/// metrics say that there is no quorum. Its threads sleep until a request comes.
+///
+/// ```no_run
+/// use quorate::{ClusterParams, Database, Dictionary, Progress};
+/// use quorate_monitor::MonitorOptions;
+///
+/// # fn run(schema: Dictionary, params: ClusterParams) -> Result<(), Box<dyn std::error::Error>> {
+/// let monitor = quorate_monitor::open("127.0.0.1:9464", MonitorOptions::default())?;
+/// let progress = Progress::default();
+/// monitor.follow(&progress);
+/// let database = Database::open("shop", schema, params.with_progress(&progress))?;
+/// database.spawn_listener()?;
+/// monitor.attach(&database)?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// # Errors
+///
+/// See [`Error`].
+pub fn open(address: &str, options: MonitorOptions) -> Result<Monitor, Error> {
+    start(address, options, Source::new(), End::Never)
+}
+
+fn start(
+    address: &str,
+    options: MonitorOptions,
+    source: Source,
+    end: End,
+) -> Result<Monitor, Error> {
     let listeners = listen(address, &options)?;
-    let bound = listeners[0].address;
-    let server = Server::new(listeners, server::site(Hosts::new(address, options.host_names)))?;
-    let signal = Arc::clone(&server.signal);
-    let mut monitor = Monitor { address: bound, signal, threads: Vec::new(), owner: process::id() };
+    let (source, hosts) = (Arc::new(source), Hosts::new(address, options.host_names));
+    let address = listeners[0].address;
+    let server = Server::new(listeners, server::site(hosts, Arc::clone(&source)))?;
+    let (signal, owner) = (Arc::clone(&server.signal), process::id());
+    let mut monitor = Monitor { address, source, signal, threads: Vec::new(), owner };
     let ((to_sampler, requests), (to_server, samples)) = (mpsc::channel(), mpsc::channel());
     let named = |name: &str| thread::Builder::new().name(name.into());
+    let source = Arc::clone(&monitor.source);
     monitor.threads.push(named("quorate-monitor").spawn(move || {
-        if let Err(error) = server::run(server, &to_sampler, &samples) {
+        if let Err(error) = server::run(server, &source, &to_sampler, &samples) {
             tracing::error!(%error, "the status page and the metrics have ended");
         }
     })?);
-    let (database, signal) = (database.clone(), Arc::clone(&monitor.signal));
-    let sample = move || sampler::run(database, &requests, &to_server, &signal);
+    let (source, signal) = (Arc::clone(&monitor.source), Arc::clone(&monitor.signal));
+    let sample = move || sampler::run((&source, end), &requests, &to_server, &signal);
     monitor.threads.push(named("quorate-sampler").spawn(sample)?);
     Ok(monitor)
 }
@@ -162,6 +208,7 @@ fn listen(address: &str, options: &MonitorOptions) -> Result<Vec<Listener>, Erro
 #[must_use = "the monitor ends when it is dropped"]
 pub struct Monitor {
     address: SocketAddr,
+    source: Arc<Source>,
     signal: Arc<Signal>,
     threads: Vec<JoinHandle<()>>,
     /// The id of the process that has the threads.
@@ -172,6 +219,38 @@ impl Monitor {
     /// The address at which it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Sets the reason that is given while there is no database and no `open` is under way, such as
+    /// "it waits for its own name to resolve"; default "it is starting". Every caller can read it.
+    pub fn set_reason(&self, reason: &str) {
+        self.source.set_reason(reason);
+    }
+
+    /// Takes the reason from `progress` whenever that has an `open` under way.
+    pub fn follow(&self, progress: &Progress) {
+        self.source.follow(progress);
+    }
+
+    /// Serves this database from now on, in place of an earlier one. The monitor holds it as a
+    /// clone does, until [`detach`](Self::detach), its drop, or the first request after `close`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Closed`].
+    pub fn attach(&self, database: &Database) -> Result<(), Error> {
+        if source::is_closed(database) {
+            return Err(Error::Closed);
+        }
+        self.source.set_database(Some(database.clone()));
+        Ok(())
+    }
+
+    /// Lets go of the database, and gives this [reason](Self::set_reason) from now on. The port
+    /// stays open. Waits for the node's listener if a question to it is under way.
+    pub fn detach(&self, reason: &str) {
+        self.source.set_reason(reason);
+        self.source.set_database(None);
     }
 }
 

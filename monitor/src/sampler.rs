@@ -3,39 +3,43 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use quorate::{ConnectError, Database};
-
 use crate::facts::Facts;
 use crate::http::Signal;
+use crate::source::Source;
 
-/// A database tells nobody that it was closed, so the sampler looks this often.
+/// A database tells nobody that it was closed, so a monitor that ends with it looks this often.
 const CLOSED_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Takes one sample for each request, until the server has ended or the database is closed.
+/// When a monitor ends, besides when it is dropped.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    WithDatabase,
+    Never,
+}
+
+/// Takes one sample for each request, until the server has ended.
 pub(crate) fn run(
-    database: Database,
+    (source, end): (&Source, End),
     requests: &Receiver<()>,
-    samples: &Sender<Facts>,
+    samples: &Sender<Option<Facts>>,
     signal: &Signal,
 ) {
     let start = Instant::now();
+    let patience = if end == End::WithDatabase { CLOSED_INTERVAL } else { Duration::MAX };
     loop {
-        match requests.recv_timeout(CLOSED_INTERVAL) {
+        let request = requests.recv_timeout(patience);
+        let was_closed = source.drop_if_closed();
+        match request {
             Err(RecvTimeoutError::Disconnected) => break,
-            _ if is_closed(&database) => break,
+            _ if was_closed && end == End::WithDatabase => break,
             Ok(()) => {
-                let facts = Facts::of(&database, start.elapsed());
-                let _ = samples.send(facts); // the server may be gone
+                let _ = samples.send(source.facts(start.elapsed())); // the server may be gone
                 signal.wake();
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
     }
     // In this order a closed port proves that the database was let go.
-    drop(database);
+    source.set_database(None);
     signal.stop();
-}
-
-pub(crate) fn is_closed(database: &Database) -> bool {
-    matches!(database.connect_internal(), Err(ConnectError::Closed))
 }

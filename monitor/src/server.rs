@@ -4,14 +4,16 @@
 //! database is asked at most once in [`FRESH_FOR`].
 
 use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::facts::{Facts, Verdict};
+use crate::facts::{Absence, Facts, Verdict};
 use crate::http::{Hosts, OK, Reply, Request, Route, Server, Site};
 use crate::metrics::{self, Format};
+use crate::source::Source;
 use crate::{document, page};
 
 const UNAVAILABLE: &str = "503 Service Unavailable";
@@ -34,25 +36,32 @@ pub(crate) enum Question {
     Document,
 }
 
-pub(crate) fn site(hosts: Hosts) -> Site<Question> {
-    Site { hosts, time_limit: Duration::from_secs(5), route: Box::new(route), refusal }
+pub(crate) fn site(hosts: Hosts, source: Arc<Source>) -> Site<Question> {
+    let route = Box::new(move |request: &Request<'_>| route(request, &source));
+    Site { hosts, time_limit: Duration::from_secs(5), route, refusal }
 }
 
-/// Serves until the signal stops it. The sampler gets one message for each sample that is wanted.
+/// Serves until the signal stops it. The sampler gets one message for each sample that is wanted,
+/// and answers none if the database has gone meanwhile.
 pub(crate) fn run(
     mut server: Server<Question>,
+    source: &Source,
     sampler: &Sender<()>,
-    samples: &Receiver<Facts>,
+    samples: &Receiver<Option<Facts>>,
 ) -> io::Result<()> {
     // When the request that the sampler has not answered yet was sent.
-    let mut requested = None;
+    let mut requested: Option<Instant> = None;
     let mut newest = None;
     while !server.signal.is_stopped() {
-        server.turn(None)?;
+        let awaited = requested.filter(|_| server.is_asked());
+        server.turn(awaited.map(|since| SAMPLE_LIMIT.saturating_sub(since.elapsed())))?;
         let delivered = samples.try_recv();
         let is_new = delivered.is_ok();
         if let Ok(facts) = delivered {
-            (newest, requested) = (Some((Instant::now(), facts)), None);
+            (newest, requested) = (facts.map(|facts| (Instant::now(), facts)), None);
+            if newest.is_none() {
+                server.answer(|question| excuse(question, &source.absence()));
+            }
         }
         let fresh = newest.as_ref().filter(|(at, _)| is_new || at.elapsed() < FRESH_FOR);
         if fresh.is_none() && server.is_asked() {
@@ -69,21 +78,36 @@ pub(crate) fn run(
     Ok(())
 }
 
-fn route(request: &Request<'_>) -> Route<Question> {
-    match request.path {
+fn route(request: &Request<'_>, source: &Source) -> Route<Question> {
+    let absence = (!source.has_database()).then(|| source.absence());
+    let question = match request.path {
         "/" => {
             let page = page::page();
-            let reply = reply(OK, "text/html; charset=utf-8", page.html.clone());
-            Route::Reply(Reply { policy: format!("{NO_FRAMES}{}", page.allowed), ..reply })
+            let html = page.html(absence.as_ref().map(|it| &*it.reason));
+            let reply = reply(OK, "text/html; charset=utf-8", html);
+            return Route::Reply(Reply { policy: format!("{NO_FRAMES}{}", page.allowed), ..reply });
         }
-        "/metrics" => Route::Ask(Question::Metrics(Format::accepted(&request.accept))),
-        "/health" => Route::Ask(Question::Health { is_strict: false }),
-        "/health/cluster" => Route::Ask(Question::Health { is_strict: true }),
-        "/status.json" => Route::Ask(Question::Document),
-        _ => Route::Reply(refusal(
-            "404 Not Found",
-            "the paths are /, /metrics, /health, /health/cluster and /status.json",
-        )),
+        "/metrics" => Question::Metrics(Format::accepted(&request.accept)),
+        "/health" => Question::Health { is_strict: false },
+        "/health/cluster" => Question::Health { is_strict: true },
+        "/status.json" => Question::Document,
+        _ => {
+            let paths = "the paths are /, /metrics, /health, /health/cluster and /status.json";
+            return Route::Reply(refusal("404 Not Found", paths));
+        }
+    };
+    absence.map_or(Route::Ask(question), |absence| Route::Reply(excuse(question, &absence)))
+}
+
+/// The answer while there is no database.
+fn excuse(question: Question, absence: &Absence) -> Reply {
+    match question {
+        Question::Metrics(format) => {
+            reply(OK, format.content_type(), metrics::without_database(absence, format))
+        }
+        Question::Health { .. } | Question::Document => {
+            json(UNAVAILABLE, &document::without_database(absence))
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use quorate_schema::Dictionary;
 use super::route::Route;
 use super::{Database, OpenError, Options};
 use crate::procedure::Alone;
+use crate::wall_clock::unix_ms;
 
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call
@@ -45,7 +46,7 @@ impl Database {
             let why = "this guest holds chosen classes only, and a backup needs all of them";
             return Err(io::Error::new(ErrorKind::Unsupported, why).into());
         }
-        quorate_durable::backup(self, self.keeper(), to)
+        quorate_durable::backup(self, self.keeper(), to).inspect(|_| self.note_backup(unix_ms()))
     }
 
     /// Writes an incremental backup: the commits after `since`, which is the [`BackupInfo::index`]
@@ -60,7 +61,16 @@ impl Database {
     /// [`BackupError`]; if the log does not reach back, or there is none, make a full backup.
     pub fn backup_since(&self, since: Index, to: impl Write) -> Result<BackupInfo, BackupError> {
         let keeper = self.keeper().ok_or(BackupError::NoLog)?;
-        quorate_durable::backup_since(self, keeper, since, to)
+        let written = quorate_durable::backup_since(self, keeper, since, to);
+        written.inspect(|_| self.note_backup(unix_ms()))
+    }
+
+    /// Tells the database of a backup that was completed at this time, in milliseconds since the
+    /// Unix epoch, such as one from before the program's start. The newest time is reported as
+    /// [`NodeHealth::last_backup_unix_ms`](crate::NodeHealth::last_backup_unix_ms). A time in the
+    /// future counts as now. [`Database::backup`] calls this itself.
+    pub fn note_backup(&self, at_unix_ms: u64) {
+        self.engine.note_backup(at_unix_ms.min(unix_ms()));
     }
 
     /// Opens the folder of a closed database alone for reading, as for a backup or an export.

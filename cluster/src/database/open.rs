@@ -212,6 +212,8 @@ impl Database {
             doing: "drawing random bits",
             source: io::Error::other(error.to_string()),
         })?;
+        let own = NodeId(checked.params().node_id);
+        let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
         let watch = DiskWatch::default();
         let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
         let past = storage.as_ref().map_or(Past::None, Storage::past);

@@ -12,6 +12,7 @@ use crate::address::NetworkType;
 use crate::cancel::Canceller;
 use crate::error::MpiError;
 use crate::event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
+use crate::progress::Progress;
 use crate::secret::Secret;
 use crate::tls::TlsParams;
 use crate::transport;
@@ -157,6 +158,8 @@ pub struct ClusterParams {
     pub quorum_callback_limit_ms: u64,
     /// Can cancel an `open` that waits for the cluster; default none.
     pub canceller: Option<Canceller>,
+    /// Hears what an `open` waits for; default none.
+    pub progress: Option<Progress>,
     /// See [`ClusterParams::with_listen`].
     listen: Option<String>,
     /// See [`ClusterParams::with_secret`].
@@ -216,6 +219,7 @@ impl ClusterParams {
             quorum_callback: None,
             quorum_callback_limit_ms: 1_000,
             canceller: None,
+            progress: None,
             listen: None,
             secret: None,
             former_secret: None,
@@ -386,6 +390,12 @@ impl ClusterParams {
     /// Lets `canceller` end an `open` that waits for the cluster.
     pub fn with_canceller(mut self, canceller: &Canceller) -> Self {
         self.canceller = Some(canceller.clone());
+        self
+    }
+
+    /// Lets other threads ask `progress` what `open` is doing.
+    pub fn with_progress(mut self, progress: &Progress) -> Self {
+        self.progress = Some(progress.clone());
         self
     }
 

@@ -16,6 +16,8 @@ use tracing::{info, warn};
 
 use super::Runtime;
 use crate::health::{Latency, NodeHealth, StorageState};
+use crate::params::ClusterParams;
+use crate::progress::Progress;
 use crate::replica::Status;
 use crate::status::ClusterMember;
 use crate::wall_clock::unix_ms;
@@ -42,6 +44,9 @@ const OVERDUE: &str = "a write or sync is overdue";
 #[derive(Debug, Default)]
 pub(super) struct Checkups {
     pub(super) latency: Latency,
+    opened_unix_ms: u64,
+    /// Gets the status of each round, until `open` returns.
+    progress: Option<Progress>,
     /// Set by the thread that resolves this node's names.
     pub(super) misplaced_at: Arc<Mutex<Option<String>>>,
     /// When the next round begins.
@@ -52,7 +57,7 @@ pub(super) struct Checkups {
     stuck: Option<(u64, String)>,
     /// Since when the disk has not answered, ms since the Unix epoch, once that is overdue.
     overdue_since: Option<u64>,
-    /// When the applied transactions were counted last, how many there were, and their rate before.
+    /// When the applied transactions and calls were counted last, their number, and their rate.
     counted: (Ticks, u64, u64),
     /// The greatest log index of the last round.
     newest: Index,
@@ -72,6 +77,10 @@ struct Patient {
 }
 
 impl Checkups {
+    pub(super) fn new(params: &ClusterParams) -> Self {
+        Self { opened_unix_ms: unix_ms(), progress: params.progress.clone(), ..Self::default() }
+    }
+
     pub(super) fn note_disk(&mut self, trouble: Option<&str>) {
         let since = self.stuck.take().map_or_else(unix_ms, |(since, _)| since);
         self.stuck = trouble.map(|reason| (since, reason.to_owned()));
@@ -149,6 +158,7 @@ impl Runtime {
             return;
         }
         self.shared.excused_ms.store(self.replica.excused_ms(), Ordering::Relaxed);
+        self.report_progress();
         let question = Checkup { asked_us: self.now_us(), answer: None };
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);
@@ -156,7 +166,8 @@ impl Runtime {
         checkups.nodes.retain(|node, _| matches!(self.nodes.get(node.0 as usize), Some(Some(_))));
         checkups.settle(now);
         checkups.nodes.entry(self.own).or_default().index = Some(self.replica.applied());
-        let ((then, before, _), applied) = (checkups.counted, self.replica.counters().applied);
+        let ((then, before, _), counters) = (checkups.counted, self.replica.counters());
+        let applied = counters.applied + counters.calls;
         if now >= then + RATE_MS {
             let rate = (1_000 * applied.saturating_sub(before)).div_ceil(now - then);
             checkups.counted = (now, applied, rate);
@@ -172,6 +183,14 @@ impl Runtime {
         }
     }
 
+    /// A listener runs only after `open`, when the program may use its handle for another `open`.
+    fn report_progress(&mut self) {
+        self.checkups.progress.take_if(|_| !self.shared.is_parked());
+        if let Some(progress) = &self.checkups.progress {
+            progress.waits(self.waiting_for(), self.status());
+        }
+    }
+
     pub(super) fn hear_checkup(&mut self, node: NodeId, Checkup { asked_us, answer }: Checkup) {
         let Some(health) = answer else {
             let answer = Some(Box::new(self.health(&self.replica.status())));
@@ -182,6 +201,11 @@ impl Runtime {
         let now = self.now();
         if !health.ready && now < self.checkups.linked_at + NEW_LINK_MS {
             self.checkups.due_at = self.checkups.due_at.min(now + QUICK_MS);
+        }
+        // A backup of any node is one of the cluster, so a restart does not forget it. A time in
+        // the future would hide every later one.
+        if let Some(at) = health.last_backup_unix_ms.filter(|at| *at <= unix_ms()) {
+            self.applier.database().note_backup(at);
         }
         let patient = self.checkups.nodes.entry(node).or_default();
         (patient.index, patient.round_trip) = (Some(health.index), Some(round_trip));
@@ -197,7 +221,14 @@ impl Runtime {
             None => StorageState::Memory,
         };
         let (database, members) = (self.applier.database(), status.members.iter());
+        let (sync_latency, disk_free_bytes) =
+            self.keeper.as_ref().map(|keeper| keeper.watch.figures()).unwrap_or_default();
         NodeHealth {
+            opened_unix_ms: Some(self.checkups.opened_unix_ms),
+            sync_latency,
+            disk_free_bytes,
+            guests: self.guests.present(),
+            guest_list: Vec::new(),
             phase: status.phase,
             role: status.role,
             ready: status.ready,

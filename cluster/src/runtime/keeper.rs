@@ -30,6 +30,9 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 /// time, as long as they are no further apart than this.
 const MARK_EVERY_MAX: Duration = Duration::from_secs(10);
 
+/// How often the free room of the disk is measured.
+const MEASURE_EVERY: Duration = Duration::from_secs(5);
+
 /// Trouble with the disk that lasts longer than this is reported to the replica.
 const TELL_AFTER: Duration = Duration::from_millis(300);
 
@@ -66,6 +69,8 @@ impl Keeper {
         let keeping = Keeping {
             storage,
             shared,
+            watch: watch.clone(),
+            measure_at: now,
             queue: VecDeque::new(),
             waiting: Vec::new(),
             checkpoint: None,
@@ -134,6 +139,9 @@ impl Drop for Guard {
 struct Keeping {
     storage: Storage,
     shared: Arc<Shared>,
+    watch: DiskWatch,
+    /// When the free room is measured next.
+    measure_at: Instant,
     queue: VecDeque<Persist>,
     /// The senders of the [`Job::Hold`]s that wait until everything is stored.
     waiting: Vec<Sender<()>>,
@@ -190,6 +198,10 @@ impl Keeping {
     }
 
     fn turn(&mut self, jobs: &Receiver<Job>) -> Result<Next, LogError> {
+        if Instant::now() >= self.measure_at {
+            self.watch.measure_room();
+            self.measure_at = Instant::now() + MEASURE_EVERY;
+        }
         let mut next = Next::GoOn;
         match jobs.recv_timeout(self.patience()) {
             Ok(job) => {

@@ -168,7 +168,7 @@ impl Runtime {
             newest_reader: 0,
             waited_ms: 0,
             status_log: StatusLog::default(),
-            checkups: Checkups::default(),
+            checkups: Checkups::new(params),
             ends: Vec::new(),
             connected: BTreeSet::new(),
             older_nodes: BTreeSet::new(),

@@ -1,24 +1,36 @@
-//! Finds out that the disk of a node's log does not answer. It only measures, and must never delay
-//! or fail a call.
+//! Finds out that the disk of a node's log does not answer, how long it syncs, and how much room it
+//! has. It only measures, and must never delay or fail a call.
 //!
 //! A thread that hangs in a sync cannot report that. So each call notes when it began, and the
 //! listener reads the note. Single calls are timed, and not the keeper's jobs: a job of many calls
 //! on a slow disk takes long too, but that disk works.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quorate_durable::Disks;
 use quorate_log::{Disk, File};
 
+use crate::health::Latency;
+
 /// A call that takes this long is overdue. The longest call creates a file, with two syncs.
 const OVERDUE_AFTER: Duration = Duration::from_secs(3);
 
-/// When the call that is under way began. One thread at a time uses a log.
+/// The measurements of a log's disk. One thread at a time uses a log.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DiskWatch(Arc<Mutex<Option<Instant>>>);
+pub(crate) struct DiskWatch(Arc<Mutex<Notes>>);
+
+#[derive(Debug, Default)]
+struct Notes {
+    /// When the call that is under way began.
+    began: Option<Instant>,
+    syncs: Latency,
+    free_bytes: Option<u64>,
+    /// Weak, because the disk holds the folder's lock.
+    disk: Option<Weak<dyn Disk>>,
+}
 
 /// A disk or a file whose calls are timed.
 #[derive(Debug)]
@@ -30,7 +42,22 @@ struct Watched<T> {
 impl DiskWatch {
     /// These disks, with the log's under this watch.
     pub(crate) fn over(&self, Disks { log, checkpoints }: Disks) -> Disks {
-        Disks { log: Arc::new(self.wrap(log)), checkpoints }
+        let log: Arc<dyn Disk> = Arc::new(self.wrap(log));
+        self.0.lock().disk = Some(Arc::downgrade(&log));
+        Disks { log, checkpoints }
+    }
+
+    /// Asks the disk for its free room. It may block, so only the thread that uses the log asks.
+    pub(crate) fn measure_room(&self) {
+        let disk = self.0.lock().disk.as_ref().and_then(Weak::upgrade);
+        let free_bytes = disk.and_then(|disk| disk.free_bytes().ok());
+        self.0.lock().free_bytes = free_bytes.filter(|bytes| *bytes < u64::MAX);
+    }
+
+    /// The durations of all syncs, and the free bytes at the last measurement.
+    pub(crate) fn figures(&self) -> (Latency, Option<u64>) {
+        let notes = self.0.lock();
+        (notes.syncs.clone(), notes.free_bytes)
     }
 
     /// For how long the disk has not answered, if that is overdue.
@@ -39,7 +66,7 @@ impl DiskWatch {
     }
 
     fn overdue_at(&self, now: Instant) -> Option<Duration> {
-        let began = (*self.0.lock())?;
+        let began = self.0.lock().began?;
         Some(now.saturating_duration_since(began)).filter(|waited| *waited >= OVERDUE_AFTER)
     }
 
@@ -48,9 +75,9 @@ impl DiskWatch {
     }
 
     fn time<T>(&self, call: impl FnOnce() -> T) -> T {
-        *self.0.lock() = Some(Instant::now());
+        self.0.lock().began = Some(Instant::now());
         let result = call();
-        *self.0.lock() = None;
+        self.0.lock().began = None;
         result
     }
 }
@@ -100,7 +127,10 @@ impl File for Watched<Box<dyn File>> {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.watch.time(|| self.inner.sync())
+        let began = Instant::now();
+        let synced = self.watch.time(|| self.inner.sync());
+        self.watch.0.lock().syncs.note(began.elapsed());
+        synced
     }
 
     fn place(&self) -> io::Result<u128> {

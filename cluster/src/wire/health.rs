@@ -8,8 +8,9 @@ use quorate_consensus::NodeId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::admin::text;
-use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum};
-use crate::health::{Hindrance, Latency, NodeHealth, StorageState};
+use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
+use crate::expiry::Expiry;
+use crate::health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 use crate::limits::NODE_IDS_MAX;
 
 /// The longest health report, bytes. The reports of all nodes fit into one admin answer.
@@ -20,6 +21,15 @@ const TEXT_BYTES_MAX: usize = 512;
 
 /// The byte before a hindrance, which follows the figures of older versions.
 const HINDRANCE: u8 = 1;
+
+/// The byte before the figures from `opened_unix_ms` on. Earlier releases stop reading here.
+const OPERATION: u8 = 2;
+
+/// A report lists no further guest once it is this long, bytes. The rest is room for the last one.
+const GUESTS_UNTIL_BYTES: usize = 12 << 10;
+
+/// More than any node has.
+const CERTIFICATES_MAX: usize = 8;
 
 /// The payload of a frame of kind `Health`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +79,7 @@ impl Wire for NodeHealth {
             writer.u64(u64::try_from(waited.as_millis()).unwrap_or(u64::MAX));
             encode_text(cause, writer);
         }
+        encode_operation(self, writer);
         to.writer().bytes(writer.as_slice());
     }
 
@@ -78,7 +89,7 @@ impl Wire for NodeHealth {
             return Err(outer.malformed("a health report that is too long"));
         }
         let reader = &mut Reader::new(bytes);
-        Ok(Self {
+        let mut health = Self {
             name: text(reader)?,
             version: text(reader)?,
             phase: Wire::decode(reader)?,
@@ -97,9 +108,74 @@ impl Wire for NodeHealth {
             commits_per_second: Wire::decode(reader)?,
             misplaced_at: decode_option(reader, text)?,
             unreachable: decode_nodes(reader)?,
-            hindrance: decode_hindrance(reader),
-        })
+            hindrance: None,
+            opened_unix_ms: None,
+            last_backup_unix_ms: None,
+            sync_latency: Latency::default(),
+            disk_free_bytes: None,
+            certificates: Vec::new(),
+            guests: 0,
+            guest_list: Vec::new(),
+        };
+        let mut tag = reader.u8().ok();
+        if tag == Some(HINDRANCE) {
+            health.hindrance = decode_hindrance(reader);
+            tag = reader.u8().ok().filter(|_| health.hindrance.is_some());
+        }
+        if tag == Some(OPERATION) {
+            decode_operation(&mut health, reader)?;
+        }
+        Ok(health)
     }
+}
+
+wire_struct!(Expiry { is_ca, begins_unix_s, ends_unix_s });
+
+/// A node passes on the report of an earlier release as it got it.
+fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
+    let NodeHealth { opened_unix_ms, certificates, guest_list, .. } = health;
+    if opened_unix_ms.is_none() && certificates.is_empty() && guest_list.is_empty() {
+        return;
+    }
+    writer.u8(OPERATION);
+    opened_unix_ms.encode(writer);
+    health.last_backup_unix_ms.encode(writer);
+    let syncs = &health.sync_latency;
+    syncs.counts.into_iter().chain([syncs.sum_us]).for_each(|number| writer.u64(number));
+    health.disk_free_bytes.encode(writer);
+    certificates.encode(writer);
+    health.guests.encode(writer);
+    for GuestInfo { name, role, address, serial, since_unix_ms } in guest_list {
+        if writer.as_slice().len() >= GUESTS_UNTIL_BYTES {
+            break;
+        }
+        true.encode(writer);
+        [name, role, address].into_iter().for_each(|text| encode_text(text, writer));
+        serial.is_some().encode(writer);
+        serial.iter().for_each(|serial| encode_text(serial, writer));
+        since_unix_ms.encode(writer);
+    }
+    false.encode(writer);
+}
+
+fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    health.opened_unix_ms = Wire::decode(reader)?;
+    health.last_backup_unix_ms = Wire::decode(reader)?;
+    health.sync_latency = decode_latency(reader)?;
+    health.disk_free_bytes = Wire::decode(reader)?;
+    let too_many = "more certificates than a node has";
+    health.certificates = decode_list(reader, CERTIFICATES_MAX, too_many, Expiry::decode)?;
+    health.guests = reader.u32()?;
+    while bool::decode(reader)? {
+        health.guest_list.push(GuestInfo {
+            name: text(reader)?,
+            role: text(reader)?,
+            address: text(reader)?,
+            serial: decode_option(reader, text)?,
+            since_unix_ms: reader.u64()?,
+        });
+    }
+    Ok(())
 }
 
 wire_enum!(StorageState, "no such state of a disk", {
@@ -122,9 +198,7 @@ fn decode_latency(reader: &mut Reader<'_>) -> Result<Latency, Malformed> {
     Ok(latency)
 }
 
-/// None also if the report ends here, or goes on with figures of a later version.
 fn decode_hindrance(reader: &mut Reader<'_>) -> Option<Hindrance> {
-    reader.u8().ok().filter(|tag| *tag == HINDRANCE)?;
     let (node, waited_ms) = (NodeId::decode(reader).ok()?, reader.u64().ok()?);
     Some(Hindrance { node, waited: Duration::from_millis(waited_ms), cause: text(reader).ok()? })
 }

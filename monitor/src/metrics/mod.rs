@@ -1,13 +1,14 @@
 //! The metrics. Their names are a promise to dashboards; `docs/monitoring.md` lists each of them.
 
+mod resources;
 mod text;
 
-use quorate::{ClusterMember, ClusterStatus, Latency, Phase, ProblemKind, Role, StorageState};
+use quorate::{ClusterMember, ClusterStatus, NodeId, Phase, ProblemKind, Role, StorageState};
 
 pub(crate) use self::text::Format;
 use self::text::Text;
 use crate::document::{STATES, state};
-use crate::facts::Facts;
+use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
 const KINDS: [ProblemKind; 10] = [
@@ -26,29 +27,66 @@ const KINDS: [ProblemKind; 10] = [
 /// The body of `/metrics`. Without facts it only says that the node does not answer.
 pub(crate) fn exposition(facts: Option<&Facts>, format: Format) -> String {
     let mut text = Text::new(format);
-    text.gauge("responsive", "Whether the database answered within 2 s.").flag(facts.is_some());
+    responsive(&mut text, facts.is_some());
     if let Some(facts) = facts {
         condition(&mut text, facts);
         commits(&mut text, facts);
         memory(&mut text, facts);
+        resources::backup(&mut text, &facts.health);
         if let Some(cluster) = &facts.cluster {
             consensus(&mut text, facts, cluster);
             peers(&mut text, cluster);
-            latency(&mut text, &facts.health.latency);
+            let help = "The duration of this node's commits and calls.";
+            text.histogram("commit_latency_seconds", help, &facts.health.latency);
+            resources::node(&mut text, &facts.health);
         }
     }
+    resources::process(&mut text);
     text.finish()
+}
+
+/// The body of `/metrics` while there is no database.
+pub(crate) fn without_database(absence: &Absence, format: Format) -> String {
+    let mut text = Text::new(format);
+    responsive(&mut text, true);
+    if let Some((name, node)) = &absence.identity {
+        build_info(&mut text, env!("CARGO_PKG_VERSION"), name, Some(*node));
+    }
+    writable(&mut text, Some("starting"));
+    quorum(&mut text, None);
+    if let Some(health) = &absence.health {
+        resources::node(&mut text, health);
+    }
+    resources::process(&mut text);
+    text.finish()
+}
+
+fn responsive(text: &mut Text, is_responsive: bool) {
+    text.gauge("responsive", "Whether the database answered within 2 s.").flag(is_responsive);
+}
+
+fn build_info(text: &mut Text, version: &str, name: &str, node: Option<NodeId>) {
+    let node = node.map(|node| node.to_string()).unwrap_or_default();
+    text.gauge("build_info", "The version, the database's name and the node's id.");
+    text.sample("", &[("version", version), ("database", name), ("node", &node)], 1);
+}
+
+fn writable(text: &mut Text, obstacle: Option<&str>) {
+    text.gauge("writable", "Whether this node can commit; if not, the label says why.");
+    text.labelled("reason", obstacle.unwrap_or_default(), u8::from(obstacle.is_none()));
+}
+
+fn quorum(text: &mut Text, can_lose: Option<u32>) {
+    text.gauge("has_quorum", "Whether the working nodes that this node reaches are a quorum.");
+    text.flag(can_lose.is_some());
+    text.gauge("can_lose", "How many more nodes may fail; -1 without a quorum.");
+    text.value(can_lose.map_or(-1, i64::from));
 }
 
 fn condition(text: &mut Text, facts: &Facts) {
     let health = &facts.health;
-    let node = facts.cluster.as_ref().map(|it| it.node_id.to_string()).unwrap_or_default();
-    let labels = [("version", &*health.version), ("database", &health.name), ("node", &node)];
-    text.gauge("build_info", "The version, the database's name and the node's id.");
-    text.sample("", &labels, 1);
-    let reason = facts.obstacle().map(|(name, _)| name);
-    text.gauge("writable", "Whether this node can commit; if not, the label says why.");
-    text.labelled("reason", reason.unwrap_or_default(), u8::from(reason.is_none()));
+    build_info(text, &health.version, &health.name, facts.cluster.as_ref().map(|it| it.node_id));
+    writable(text, facts.obstacle().map(|(name, _)| name));
     text.gauge("problems", "The problems that this node sees on all nodes.");
     let mut kinds: Vec<_> = facts.problems.iter().map(|it| it.kind).chain(KINDS).collect();
     kinds.sort_unstable();
@@ -66,7 +104,7 @@ fn condition(text: &mut Text, facts: &Facts) {
 fn commits(text: &mut Text, facts: &Facts) {
     let Facts { health, statistics, .. } = facts;
     text.gauge("index", "The newest transaction that can be read here.").value(health.index.0);
-    text.counter("commits_total", "Commits of this node's program, by outcome.");
+    text.counter("commits_total", "Commits and calls of this node's program, by outcome.");
     text.labelled("result", "ok", health.commits).labelled("result", "conflict", health.conflicts);
     if let Some(cluster) = &facts.cluster {
         text.labelled("result", "quorum_lost", cluster.counters.no_quorum);
@@ -102,10 +140,7 @@ fn memory(text: &mut Text, facts: &Facts) {
 fn consensus(text: &mut Text, facts: &Facts, cluster: &ClusterStatus) {
     let has_ended = cluster.phase == Phase::Ended;
     text.gauge("has_ended", "Whether this node has left its cluster.").flag(has_ended);
-    text.gauge("has_quorum", "Whether the working nodes that this node reaches are a quorum.");
-    text.flag(facts.can_lose().is_some());
-    text.gauge("can_lose", "How many more nodes may fail; -1 without a quorum.");
-    text.value(facts.can_lose().map_or(-1, i64::from));
+    quorum(text, facts.can_lose());
     text.gauge("has_leader", "Whether this node knows a leader.");
     text.flag(cluster.leader.is_some() && !has_ended);
     text.gauge("is_leader", "Whether this node leads.");
@@ -143,16 +178,4 @@ fn peers(text: &mut Text, cluster: &ClusterStatus) {
     each(text, |it| Some(answering(it)?.lag? as f64));
     text.gauge("replication_lag_seconds", "For how long a node has not caught up.");
     each(text, |it| Some(answering(it)?.behind_for.as_secs_f64()));
-}
-
-fn latency(text: &mut Text, latency: &Latency) {
-    text.histogram("commit_latency_seconds", "The duration of this node's commits and calls.");
-    // Bounds are spelled as OpenMetrics wants them: `1.0` and `5e-05`.
-    let bounds = Latency::BOUNDS_US.iter().map(|us| format!("{:?}", *us as f64 / 1e6));
-    let mut total = 0;
-    for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(latency.counts) {
-        total += count;
-        text.sample("_bucket", &[("le", &bound.replace("5e-5", "5e-05"))], total);
-    }
-    text.sample("_count", &[], total).sample("_sum", &[], latency.sum_us as f64 / 1e6);
 }

@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write as _};
 
+use quorate::Latency;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     OpenMetrics,
@@ -50,8 +52,16 @@ impl Text {
         self.family(family, name, "counter", help)
     }
 
-    pub(super) fn histogram(&mut self, name: &'static str, help: &str) -> &mut Self {
-        self.family(name, name, "histogram", help)
+    pub(super) fn histogram(&mut self, name: &'static str, help: &str, latency: &Latency) {
+        self.family(name, name, "histogram", help);
+        // Bounds are spelled as OpenMetrics wants them: `1.0` and `5e-05`.
+        let bounds = Latency::BOUNDS_US.iter().map(|us| format!("{:?}", *us as f64 / 1e6));
+        let mut total = 0;
+        for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(latency.counts) {
+            total += count;
+            self.sample("_bucket", &[("le", &bound.replace("5e-5", "5e-05"))], total);
+        }
+        self.sample("_count", &[], total).sample("_sum", &[], latency.sum_us as f64 / 1e6);
     }
 
     fn family(&mut self, family: &str, name: &'static str, kind: &str, help: &str) -> &mut Self {
@@ -63,6 +73,13 @@ impl Text {
 
     pub(super) fn value(&mut self, value: impl Display) -> &mut Self {
         self.sample("", &[], value)
+    }
+
+    /// A value that is not known has no sample: a zero would be taken for a measurement.
+    pub(super) fn known(&mut self, value: Option<impl Display>) {
+        if let Some(value) = value {
+            self.value(value);
+        }
     }
 
     pub(super) fn flag(&mut self, is_set: bool) -> &mut Self {

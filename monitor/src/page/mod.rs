@@ -1,5 +1,6 @@
-//! The status page: one constant document. Its script fetches `status.json` and writes every
-//! value as text, so nothing that a node says can become markup.
+//! The status page: one document. Its script fetches `status.json` and writes every value as text,
+//! so nothing that a node says can become markup. Only the reason why there is no database is in
+//! the document itself, for callers that run no script.
 
 use std::sync::LazyLock;
 
@@ -11,9 +12,18 @@ const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
 pub(crate) struct Page {
-    pub(crate) html: String,
+    html: String,
     /// The directives that allow exactly this page's style and script, and its requests.
     pub(crate) allowed: String,
+}
+
+impl Page {
+    pub(crate) fn html(&self, reason: Option<&str>) -> String {
+        const DETAIL: &str = r#"<p id="detail">"#;
+        let Some(reason) = reason else { return self.html.clone() };
+        let text = reason.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+        self.html.replacen(DETAIL, &format!("{DETAIL}This node commits nothing: {text}."), 1)
+    }
 }
 
 pub(crate) fn page() -> &'static Page {

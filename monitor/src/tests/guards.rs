@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::support::*;
 use crate::http::{Hosts, Server};
+use crate::source::Source;
 use crate::{Error, MonitorOptions, listen, serve, server};
 
 const PATHS: [&str; 5] = ["/", "/metrics", "/health", "/health/cluster", "/status.json"];
@@ -108,10 +109,14 @@ fn a_reader_that_takes_nothing_holds_up_neither_commits_nor_other_readers() {
 #[test]
 fn a_database_that_hangs_is_reported_and_is_asked_only_once() {
     let port = listen("127.0.0.1:0", &MonitorOptions::default()).expect("a port");
-    let http = Server::new(port, server::site(Hosts::new("", Vec::new()))).expect("a server");
+    let source = Arc::new(Source::new());
+    source.set_database(Some(alone("shop").0));
+    let site = server::site(Hosts::new("", Vec::new()), Arc::clone(&source));
+    let http = Server::new(port, site).expect("a server");
     let (address, signal) = (http.address().expect("it listens"), Arc::clone(&http.signal));
     let ((sampler, unanswered), (_silent, samples)) = (mpsc::channel(), mpsc::channel());
-    let server = thread::spawn(move || server::run(http, &sampler, &samples).expect("it polls"));
+    let server =
+        thread::spawn(move || server::run(http, &source, &sampler, &samples).expect("it polls"));
     for path in ["/health", "/health/cluster", "/status.json"] {
         let response = send(address, &request(path));
         assert_eq!((response.status, &response.json()["status"]), (503, &"unresponsive".into()));

@@ -5,3 +5,4 @@ mod cluster;
 mod guards;
 mod life;
 mod support;
+mod waiting;

@@ -202,6 +202,11 @@ impl Shared {
         self.changed.notify_all();
     }
 
+    /// True until a thread runs the listener.
+    pub(super) fn is_parked(&self) -> bool {
+        matches!(self.inbox.lock().stage, Stage::Parked)
+    }
+
     /// How the listener ended, if it did.
     pub(crate) fn ended(&self) -> Option<Result<(), ClusterError>> {
         match &self.inbox.lock().stage {

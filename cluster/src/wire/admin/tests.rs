@@ -80,6 +80,23 @@ fn health() -> impl Strategy<Value = NodeHealth> {
             let (node, waited) = (NodeId(nodes[0]), Duration::from_millis(n[0]));
             NodeHealth {
                 hindrance: ready.then(|| crate::Hindrance { node, waited, cause: name.clone() }),
+                opened_unix_ms: commits_per_second,
+                last_backup_unix_ms: ready.then_some(n[1]),
+                sync_latency: Latency { counts, sum_us: n[2] },
+                disk_free_bytes: Some(n[3]),
+                certificates: vec![crate::Expiry {
+                    is_ca: ready,
+                    begins_unix_s: n[4],
+                    ends_unix_s: n[5],
+                }],
+                guests: nodes[1],
+                guest_list: vec![crate::GuestInfo {
+                    name: name.clone(),
+                    role: version.clone(),
+                    address: String::new(),
+                    serial: misplaced_at.clone(),
+                    since_unix_ms: n[6],
+                }],
                 name,
                 version,
                 phase: Phase::Joining,

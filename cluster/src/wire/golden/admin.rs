@@ -107,6 +107,13 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         misplaced_at: Some("a:1".into()),
         unreachable: vec![NODE],
         hindrance: None,
+        opened_unix_ms: None,
+        last_backup_unix_ms: None,
+        sync_latency: Latency::default(),
+        disk_free_bytes: None,
+        certificates: Vec::new(),
+        guests: 0,
+        guest_list: Vec::new(),
     }
 }
 
