@@ -163,6 +163,11 @@ pub use quorate_engine::{
 };
 
 pub use quorate_cluster::{
+    Caller, CertificateError, CertificateInfo, Denied, REVOKED_CLASS, ReloadError, Revocation,
+    Revoked, UnknownRole, UserRole,
+};
+
+pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,
     BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallContext, CallError, CallHandle,
     CallOptions, CallResult, Canceller, Checked, Cluster, ClusterError, ClusterEvent,

@@ -8,6 +8,7 @@ use quorate_engine::Index;
 use thiserror::Error;
 
 use crate::epoch::Epoch;
+use crate::rights::{Denied, UserRole};
 use crate::status::ClusterStatus;
 
 /// An operator's request to a node of a running cluster.
@@ -55,6 +56,21 @@ pub enum AdminRequest {
     /// Form the cluster again from this node, because a majority of rank is lost for good: in a new
     /// epoch, with this node's state and the nodes it is connected to.
     Recover,
+}
+
+impl AdminRequest {
+    /// The least role that may make this request.
+    pub fn needs(&self) -> UserRole {
+        match self {
+            Self::Status => UserRole::Monitor,
+            Self::AddNode { .. }
+            | Self::RemoveNode { .. }
+            | Self::SetRank { .. }
+            | Self::SetAddress { .. }
+            | Self::TransferLeadership { .. }
+            | Self::Recover => UserRole::Operator,
+        }
+    }
 }
 
 /// A node's answer to an [`AdminRequest`].
@@ -190,4 +206,7 @@ pub enum AdminError {
     /// No thread runs the listener, so the request cannot be answered.
     #[error("no listener is running; call listen() in a thread, or spawn_listener(), first")]
     NotListening,
+    /// The caller's role does not allow the request.
+    #[error("{0}; nothing was changed")]
+    Denied(Denied),
 }

@@ -180,14 +180,16 @@ impl AdminClient {
         Self::dial(addr, timeout, credentials, 0).map(|(client, _)| client)
     }
 
-    /// Connects as a guest; `None` if the node's release does not support guests.
+    /// Connects as a guest; `None` if the node's release does not support guests. `wanted` are
+    /// further capability bits for the hello; the result has those that the node granted.
     pub(crate) fn connect_guest(
         addr: &str,
         timeout: Duration,
         credentials: &Credentials,
-    ) -> Result<Option<Self>, AdminClientError> {
-        let (client, granted) = Self::dial(addr, timeout, credentials, READS_GUESTS)?;
-        Ok((granted & READS_GUESTS != 0).then_some(client))
+        wanted: u64,
+    ) -> Result<Option<(Self, u64)>, AdminClientError> {
+        let (client, granted) = Self::dial(addr, timeout, credentials, READS_GUESTS | wanted)?;
+        Ok((granted & READS_GUESTS != 0).then_some((client, granted)))
     }
 
     /// Sends a guest's first message, and returns the node's answer.

@@ -1,11 +1,11 @@
-//! Certificate and secret of an operator's program.
+//! Certificate and secret of a program that is not a node.
 
 use crate::error::ParamsError;
 use crate::secret::{Secret, Secrets};
 use crate::tls::{Tls, TlsParams, VerifyMode, Who};
 
-/// The certificate and secret with which an operator's program authenticates to nodes; for
-/// [`AdminClient::connect_as`](crate::AdminClient::connect_as).
+/// The certificate and secret with which a program authenticates to nodes, and which give it its
+/// [role](crate::UserRole); for [`AdminClient::connect_as`](crate::AdminClient::connect_as).
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {
     tls: Option<TlsParams>,
@@ -13,16 +13,17 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// For a cluster that uses TLS. The certificate must be an operator's, with the name
-    /// `operator.quorate`; `quorate cert operator` makes one. The node's certificate is always
+    /// For a cluster that uses TLS. The certificate must name a role, such as
+    /// `reader.quorate`; `quorate cert user` makes one. The node's certificate is always
     /// verified, regardless of `verify_mode`.
     pub fn with_tls(mut self, tls: TlsParams) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// For a cluster that has a secret ([`with_secret`](crate::ClusterParams::with_secret)). No
-    /// request is sent to a node that does not know the secret.
+    /// For a cluster that has a secret: [that secret](crate::ClusterParams::with_secret) or [a
+    /// role's](crate::ClusterParams::with_role_secret). No request is sent to a node that does not
+    /// know it.
     pub fn with_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.secret = Some(Secret::new(secret.as_ref()));
         self
@@ -32,7 +33,7 @@ impl Credentials {
     pub(crate) fn load(&self) -> Result<(Option<Tls>, Secrets), ParamsError> {
         let tls = self.tls.as_ref().map(|tls| {
             let tls = TlsParams { verify_mode: VerifyMode::Mutual, ..tls.clone() };
-            Tls::load(&tls, Who::Operator)
+            Tls::load(&tls, Who::User)
         });
         Ok((tls.transpose()?, Secrets::new(self.secret.as_ref(), None, false)?))
     }

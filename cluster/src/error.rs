@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::address::NetworkType;
 use crate::epoch::Epoch;
+use crate::rights::{Denied, UserRole};
 
 /// [`ClusterParams`](crate::ClusterParams) that cannot work. Nothing was opened.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -123,6 +124,14 @@ pub enum ParamsError {
         min: usize,
         /// The longest length allowed.
         max: usize,
+    },
+    /// The secrets of roles do not fit together.
+    #[error("the secret of the role {role} {why}")]
+    RoleSecret {
+        /// The role.
+        role: UserRole,
+        /// What is wrong, and the remedy.
+        why: String,
     },
     /// All ranks are zero.
     #[error("ClusterParams.nodes: every qrank is 0, so no quorum can exist; give one node a rank")]
@@ -330,9 +339,19 @@ pub enum RejectReason {
          node-<id>.quorate as a name in it"
     )]
     OtherCertificate,
-    /// Admin requests need an operator's certificate, and the caller showed another.
-    #[error("the certificate shown is not an operator's; make one with `quorate cert operator`")]
+    /// The caller's certificate has no role that the node knows. A node of a release without roles
+    /// knows only the operator's.
+    #[error(
+        "the certificate shown is not an operator's, and has no other role that the node knows; \
+         make one with `quorate cert operator` or `quorate cert user`"
+    )]
     NoOperator,
+    /// The caller's role does not let it be a guest.
+    #[error("{0}")]
+    Denied(Denied),
+    /// The certificate shown was revoked.
+    #[error("the certificate shown was revoked; ask the cluster's operator for a new one")]
+    Revoked,
     /// There is no encrypted connection.
     #[error(
         "there is no TLS connection: one side does not take the other's certificate, or only one \
@@ -390,6 +409,8 @@ impl RejectReason {
             | RejectReason::SelfConnection
             | RejectReason::OtherCertificate
             | RejectReason::NoOperator
+            | RejectReason::Denied(_)
+            | RejectReason::Revoked
             | RejectReason::NoSecret
             | RejectReason::WrongDirection => true,
             // The certificate files may be fixed meanwhile, and an attacker on the network path can
@@ -400,6 +421,26 @@ impl RejectReason {
             | RejectReason::TooManyConnections { .. } => false,
         }
     }
+}
+
+/// Why a node did not take new certificates and secrets. It goes on with the previous ones.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum ReloadError {
+    /// A file or a secret cannot be used.
+    #[error("{0}; the node keeps its previous certificates and secrets")]
+    Params(#[from] ParamsError),
+    /// The new parameters change something that a running node cannot change.
+    #[error(
+        "{what} changes only with a restart; the node keeps its previous certificates and secrets"
+    )]
+    NeedsRestart {
+        /// The setting.
+        what: &'static str,
+    },
+    /// No thread runs the listener, or the node has ended.
+    #[error("the node has ended, or no listener is running; nothing was changed")]
+    NotListening,
 }
 
 /// Why the cluster part of a node ended, or a call to it failed.

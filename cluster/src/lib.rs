@@ -43,6 +43,7 @@ mod procedure;
 mod progress;
 mod reason;
 pub mod replica;
+mod rights;
 mod runtime;
 mod secret;
 mod status;
@@ -63,7 +64,7 @@ pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
 pub use epoch::Epoch;
-pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason};
+pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason, ReloadError};
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
@@ -89,7 +90,8 @@ pub use quorate_durable::{
 pub use quorate_forks as forks;
 pub use quorate_log::{LogError, NewFile};
 pub use reason::QuorumReason;
+pub use rights::{Caller, Denied, REVOKED_CLASS, Revocation, Revoked, UnknownRole, UserRole};
 pub use secret::user_secret;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;
-pub use tls::{TlsParams, VerifyMode};
+pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};

@@ -18,7 +18,7 @@ const CLUSTER: Layers = &[
     // The types that all layers share.
     &["cancel", "counters", "epoch", "limits", "phase", "planted", "reason", "text", "wall_clock"],
     &["expiry"],
-    &["address", "event", "fresh", "health"],
+    &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],
     &["status"],

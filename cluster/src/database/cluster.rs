@@ -9,6 +9,8 @@ use quorate_engine::Index;
 
 use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
+use crate::error::ReloadError;
+use crate::params::ClusterParams;
 use crate::status::ClusterStatus;
 use crate::transport::posts::POST_BYTES_MAX;
 
@@ -141,6 +143,16 @@ impl Cluster {
             AdminAnswer::Recovered(recovery) => Ok(recovery),
             other => Err(refusal(other)),
         }
+    }
+
+    /// Takes the TLS files and the secrets of `params` from now on, and closes the connections that
+    /// they would refuse. The other parameters are checked, and have no effect.
+    ///
+    /// # Errors
+    ///
+    /// [`ReloadError`]; the node keeps its previous certificates and secrets.
+    pub fn reload_credentials(&self, params: &ClusterParams) -> Result<(), ReloadError> {
+        self.node.shared.reload(params.validate()?)
     }
 
     /// Sends any operator's request, and waits for the answer for about `stop_limit_ms` at most.

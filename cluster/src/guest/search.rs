@@ -61,7 +61,8 @@ fn ask(
     visit: &Visit,
 ) -> Result<Found, GuestError> {
     let (addr, asked_at) = (address.to_owned(), Instant::now());
-    let Some(mut client) = AdminClient::connect_guest(address, timeout, credentials)? else {
+    let Some((mut client, _)) = AdminClient::connect_guest(address, timeout, credentials, 0)?
+    else {
         return Err(GuestError::Unsupported { addr });
     };
     let answer = client.exchange(FromGuest::Visit(visit.clone()).encode())?;

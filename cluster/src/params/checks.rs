@@ -33,10 +33,21 @@ impl ClusterParams {
         self.check_ranks()?;
         self.check_times()?;
         self.check_sizes()?;
-        let tls = self.check_tls()?;
-        let (secret, former) = (self.secret.as_ref(), self.former_secret.as_ref());
-        let secrets = Secrets::new(secret, former, self.secret_optional)?;
+        let (tls, secrets) = (self.check_tls()?, self.check_secrets()?);
         Ok(Checked { params, addresses, listen, tls, secrets })
+    }
+
+    fn check_secrets(&self) -> Result<Secrets, ParamsError> {
+        let (secret, former) = (self.secret.as_ref(), self.former_secret.as_ref());
+        let mut secrets = Secrets::new(secret, former, self.secret_optional)?;
+        for (role, of_role) in &self.role_secrets {
+            if secret.is_none() {
+                let why = "needs a secret for the cluster itself, which the nodes share; give one";
+                return Err(ParamsError::RoleSecret { role: *role, why: why.to_owned() });
+            }
+            secrets.add_role(*role, of_role)?;
+        }
+        Ok(secrets)
     }
 
     /// Over MPI an address may be left out.

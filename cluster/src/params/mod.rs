@@ -13,6 +13,7 @@ use crate::cancel::Canceller;
 use crate::error::MpiError;
 use crate::event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 use crate::progress::Progress;
+use crate::rights::UserRole;
 use crate::secret::Secret;
 use crate::tls::TlsParams;
 use crate::transport;
@@ -166,6 +167,8 @@ pub struct ClusterParams {
     secret: Option<Secret>,
     /// See [`ClusterParams::with_former_secret`].
     former_secret: Option<Secret>,
+    /// See [`ClusterParams::with_role_secret`].
+    role_secrets: Vec<(UserRole, Secret)>,
     /// See [`ClusterParams::with_secret_optional`].
     secret_optional: bool,
     /// See [`ClusterParams::with_link_silence`].
@@ -223,6 +226,7 @@ impl ClusterParams {
             listen: None,
             secret: None,
             former_secret: None,
+            role_secrets: Vec::new(),
             secret_optional: false,
             link_silence_ms: 0,
             budget,
@@ -422,6 +426,16 @@ impl ClusterParams {
     /// the nodes one by one with both secrets, and then with the new secret alone.
     pub fn with_former_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.former_secret = Some(Secret::new(secret.as_ref()));
+        self
+    }
+
+    /// Gives this role to users that know `secret`, which admits no node. The cluster needs a
+    /// [secret of its own](ClusterParams::with_secret) too, and no two roles may share one.
+    ///
+    /// A second call for a role adds a secret, so that users can change over before the first is
+    /// withdrawn; see [`Cluster::reload_credentials`](crate::Cluster::reload_credentials).
+    pub fn with_role_secret(mut self, role: UserRole, secret: impl AsRef<[u8]>) -> Self {
+        self.role_secrets.push((role, Secret::new(secret.as_ref())));
         self
     }
 

@@ -1,8 +1,9 @@
 //! Admin requests: from a call inside the process or from an admin connection to the replica, and
 //! the answer back to the caller.
 //!
-//! A status request is answered at once. Every other request gets a token and a time limit here, so
-//! that the operator gets an answer even if the replica never gives one.
+//! Each request is checked against its caller's role here. A status request is answered at once.
+//! Every other request is logged, and gets a token and a time limit, so that the operator gets an
+//! answer even if the replica never gives one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,12 +11,16 @@ use std::sync::Arc;
 use mio::Token;
 use quorate_consensus::Ticks;
 use quorate_engine::CommitPath;
+use tracing::info;
 
 use super::Runtime;
 use super::slot::Slot;
 use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
+use crate::error::ReloadError;
+use crate::params::Checked;
 use crate::replica::Input;
+use crate::rights::{AUDIT, Caller, UserRole};
 use crate::transport::posts::Posts;
 
 /// Where an answer goes.
@@ -54,6 +59,12 @@ impl Runtime {
 
     /// Answers, or asks the replica.
     pub(super) fn admin(&mut self, now: Ticks, request: AdminRequest, reply: AdminReply) {
+        let Some(caller) = self.caller_of(&reply) else { return };
+        let Caller { address: from, role, serial, .. } = &caller;
+        if let Err(denied) = caller.require(request.needs()) {
+            info!(target: AUDIT, %caller, from, %role, serial, ?request, "refused a request");
+            return self.admin_reply(&reply, AdminAnswer::Refused(AdminError::Denied(denied)));
+        }
         if request == AdminRequest::Status {
             let answer = AdminAnswer::Status(Box::new(self.status()));
             return self.admin_reply(&reply, answer);
@@ -61,6 +72,11 @@ impl Runtime {
         if let Err(error) = self.check_addr(&request) {
             return self.admin_reply(&reply, AdminAnswer::Refused(error));
         }
+        let certificate = match reply {
+            AdminReply::Connection(token) => self.transport().certificate_at(token),
+            AdminReply::Slot(_) => None,
+        };
+        info!(target: AUDIT, %caller, from, certificate, ?request, "an operator asks");
         let requests = &mut self.admin_requests;
         let token = requests.next_token;
         requests.next_token += 1;
@@ -69,6 +85,24 @@ impl Runtime {
         let random = self.next_random();
         let input = Input::Admin { token, request, id, low_water, random };
         self.replica.step(now, input, &mut self.outputs);
+    }
+
+    /// Takes the certificates and secrets of other parameters.
+    pub(super) fn reload(&mut self, checked: &Checked) -> Result<(), ReloadError> {
+        if checked.params().node_id != self.own.0 {
+            return Err(ReloadError::NeedsRestart { what: "the node's id" });
+        }
+        self.transport().reload(checked.tls().cloned(), checked.secrets().clone())
+    }
+
+    /// The sender of a request; `None` if its connection has ended.
+    fn caller_of(&mut self, reply: &AdminReply) -> Option<Caller> {
+        match reply {
+            AdminReply::Slot(_) => {
+                Some(Caller::new("the program", "this node", UserRole::Operator))
+            }
+            AdminReply::Connection(token) => self.transport().caller_at(*token).cloned(),
+        }
     }
 
     /// An address in a request must be one this node's own parameters would allow.

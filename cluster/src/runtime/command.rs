@@ -7,8 +7,9 @@ use quorate_engine::{CommitOptions, TransactionId};
 use super::admin::AdminReply;
 use super::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::admin::AdminRequest;
-use crate::error::ClusterError;
+use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
+use crate::params::Checked;
 use crate::procedure::{CallRequest, RanBatch, Reply};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::status::ClusterStatus;
@@ -44,6 +45,8 @@ pub(super) enum Command {
     Standing(Arc<Slot<Standing>>),
     /// An operator's request.
     Admin(AdminRequest, AdminReply),
+    /// The program has read its certificates and secrets again.
+    Reload(Box<Checked>, Arc<Slot<Result<(), ReloadError>>>),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.
     Persisted { sequence: u64 },
     /// The newest memory of the replica is on disk, and does not put the node in question.

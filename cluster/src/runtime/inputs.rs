@@ -44,7 +44,7 @@ impl Runtime {
                     self.hear_checkup(node, checkup);
                     continue;
                 }
-                LinkEvent::Guest { token, version } => {
+                LinkEvent::Guest { token, version, .. } => {
                     self.guest_came(token, version);
                     continue;
                 }
@@ -131,6 +131,7 @@ impl Runtime {
                 Input::Veto { on: !allowed }
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
+            Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             #[cfg(test)]
             Command::Panic => panic!("planted"),
             Command::Status(slot) => return slot.fill(Some(self.status())),

@@ -18,6 +18,10 @@
 //! release without secrets, is refused by a side that demands one, and accepted by a side that does
 //! not. A node that was given no secret offers [its user's](user) where one is demanded.
 //!
+//! Each role may have secrets of its own. They count only in the hello of a user, and the answer is
+//! sealed with the secret that the user proved. So the holder of a role's secret passes neither for
+//! a node among nodes, nor for a node before a user of another role.
+//!
 //! Pure: bytes in, bytes out. The frames are defined in `wire`.
 
 mod user;
@@ -27,6 +31,7 @@ use std::fmt;
 use ring::hmac::{self, HMAC_SHA256, Key};
 
 use crate::error::ParamsError;
+use crate::rights::UserRole;
 use crate::wire::{Offer, PROOFS_MAX, Proof};
 
 pub use user::user_secret;
@@ -41,6 +46,12 @@ const BYTES_MAX: usize = 1_024;
 /// The first bytes of a caller's proof, and of the seal on an answer: neither passes for the other.
 const CALLS: &[u8] = b"quorate calls";
 const ANSWERS: &[u8] = b"quorate answers";
+
+/// What a secret signs to get its [`Proved::mark`].
+const MARKS: &[u8] = b"quorate marks";
+
+/// How many secrets a role may have: the present one, and the former while it is changed.
+const OF_A_ROLE_MAX: usize = 2;
 
 /// A secret as a program gave it. It is never shown.
 #[derive(Clone, PartialEq, Eq)]
@@ -67,10 +78,33 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The secrets that count for one node or operator; one of them is enough.
+/// Which secret the other side of a connection has proved.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Proved {
+    /// `None` for the cluster's own secret.
+    pub(crate) role: Option<UserRole>,
+    /// Tells the secret from all others.
+    mark: Proof,
+}
+
+impl Proved {
+    fn of(role: Option<UserRole>, key: &Key) -> Self {
+        Self { role, mark: sign(key, &[MARKS]) }
+    }
+}
+
+impl fmt::Debug for Proved {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a secret of {:?}", self.role)
+    }
+}
+
+/// The secrets that count for one node or user; one of them is enough.
 #[derive(Clone)]
 pub(crate) struct Secrets {
     keys: Vec<Key>,
+    /// The secrets that a node accepts from users only.
+    of_roles: Vec<(UserRole, Key)>,
     demands: bool,
 }
 
@@ -90,14 +124,58 @@ impl Secrets {
         let given = [("secret", secret), ("former_secret", former)];
         let given = given.into_iter().filter_map(|(field, secret)| Some(secret?.key(field)));
         let keys = given.collect::<Result<Vec<_>, _>>()?;
-        if keys.is_empty() { Ok(Self::of_user()) } else { Ok(Self { keys, demands: !is_optional }) }
+        if keys.is_empty() {
+            Ok(Self::of_user())
+        } else {
+            Ok(Self { keys, of_roles: Vec::new(), demands: !is_optional })
+        }
+    }
+
+    /// Also accepts this secret from users, and gives them the role.
+    pub(crate) fn add_role(&mut self, role: UserRole, secret: &Secret) -> Result<(), ParamsError> {
+        let refused = |why: String| ParamsError::RoleSecret { role, why };
+        let key = secret.key("").map_err(|_| {
+            let (bytes, advice) = (secret.0.len(), "`openssl rand -hex 32` makes a good one");
+            refused(format!(
+                "has {bytes} bytes, but {BYTES_MIN} to {BYTES_MAX} are needed; {advice}"
+            ))
+        })?;
+        let mark = Proved::of(None, &key).mark;
+        let is_taken =
+            |(of, key): &(_, &Key)| *of != Some(role) && Proved::of(*of, key).mark == mark;
+        if let Some((other, _)) = self.all().find(is_taken) {
+            let other = other.map_or("the cluster".to_owned(), |role| format!("the role {role}"));
+            return Err(refused(format!("is also that of {other}; give each a secret of its own")));
+        }
+        if self.of_roles.iter().filter(|(of, _)| *of == role).count() >= OF_A_ROLE_MAX {
+            return Err(refused(
+                "is given three times; give the present and the former one".into(),
+            ));
+        }
+        self.of_roles.push((role, key));
+        Ok(())
+    }
+
+    /// The role of each secret that is for users only.
+    pub(crate) fn roles(&self) -> Vec<&'static str> {
+        self.of_roles.iter().map(|(role, _)| role.name()).collect()
+    }
+
+    /// Whether a secret that was proved earlier still counts, and for the same role.
+    pub(crate) fn accepts(&self, proved: Proved) -> bool {
+        self.all().any(|(role, key)| Proved::of(role, key) == proved)
+    }
+
+    fn all(&self) -> impl Iterator<Item = (Option<UserRole>, &Key)> {
+        let of_roles = self.of_roles.iter().map(|(role, key)| (Some(*role), key));
+        self.keys.iter().map(|key| (None, key)).chain(of_roles)
     }
 
     /// The user's secrets, which the user's other programs may demand.
     pub(crate) fn of_user() -> Self {
         let key = |secret: String| Secret::new(secret.as_bytes()).key("").ok();
         let keys = user::known().into_iter().filter_map(key);
-        Self { keys: keys.take(PROOFS_MAX).collect(), demands: false }
+        Self { keys: keys.take(PROOFS_MAX).collect(), of_roles: Vec::new(), demands: false }
     }
 
     /// Whether peers must prove that they know one of the secrets.
@@ -111,8 +189,13 @@ impl Secrets {
         Some(Offer { random, demands: self.demands })
     }
 
-    /// Decides whether a caller with this hello, and this offer in it, has to prove a secret.
+    /// Decides whether a node with this hello, and this offer in it, has to prove a secret.
     pub(crate) fn greet(&self, offer: Option<Offer>, hello: &[u8]) -> Greeting {
+        Self { of_roles: Vec::new(), ..self.clone() }.greet_user(offer, hello)
+    }
+
+    /// The same for a user, which may prove the secret of a role.
+    pub(crate) fn greet_user(&self, offer: Option<Offer>, hello: &[u8]) -> Greeting {
         if !self.demands && !offer.is_some_and(|offer| offer.demands) {
             return Greeting::Welcome;
         }
@@ -144,21 +227,27 @@ pub(crate) struct Called {
     secrets: Secrets,
     said: Vec<u8>,
     /// The secret that the caller has too.
-    shared: Option<Key>,
+    shared: Option<(Option<UserRole>, Key)>,
 }
 
 impl Called {
     /// Whether one of a caller's proofs is good. They are compared in constant time.
     pub(crate) fn is_convinced(&mut self, proofs: &[Proof]) -> bool {
         let said = [CALLS, &self.said].concat();
-        let is_proved = |key: &&Key| proofs.iter().any(|one| hmac::verify(key, &said, one).is_ok());
-        self.shared = self.secrets.keys.iter().find(is_proved).cloned();
+        let is_proved = |key| proofs.iter().any(|one| hmac::verify(key, &said, one).is_ok());
+        let shared = self.secrets.all().find(|(_, key)| is_proved(*key));
+        self.shared = shared.map(|(role, key)| (role, key.clone()));
         self.shared.is_some()
+    }
+
+    /// The secret that convinced this side.
+    pub(crate) fn proved(&self) -> Option<Proved> {
+        self.shared.as_ref().map(|(role, key)| Proved::of(*role, key))
     }
 
     /// The seal that is appended to an answer; none before the caller's proof.
     pub(crate) fn seal(&self, answer: &[u8]) -> Option<Proof> {
-        self.shared.as_ref().map(|key| sign(key, &[ANSWERS, &self.said, answer]))
+        self.shared.as_ref().map(|(_, key)| sign(key, &[ANSWERS, &self.said, answer]))
     }
 }
 
@@ -190,16 +279,18 @@ impl Calling {
     /// An answer without its seal, and whether it can be believed: with a good seal, or if none is
     /// demanded here.
     pub(crate) fn open<'a>(&self, answer: &'a [u8]) -> (&'a [u8], bool) {
-        let Some((plain, seal)) = answer.split_last_chunk::<{ size_of::<Proof>() }>() else {
-            return (answer, !self.secrets.demands);
-        };
-        let said = [ANSWERS, &self.said, plain].concat();
-        let is_sealed = |key: &Key| hmac::verify(key, &said, seal).is_ok();
-        if self.is_challenged && self.secrets.keys.iter().any(is_sealed) {
-            (plain, true)
-        } else {
-            (answer, !self.secrets.demands)
+        match self.proved_by(answer) {
+            Some(_) => (&answer[..answer.len() - size_of::<Proof>()], true),
+            None => (answer, !self.secrets.demands),
         }
+    }
+
+    /// The secret that sealed an answer.
+    pub(crate) fn proved_by(&self, answer: &[u8]) -> Option<Proved> {
+        let (plain, seal) = answer.split_last_chunk::<{ size_of::<Proof>() }>()?;
+        let said = [ANSWERS, &self.said, plain].concat();
+        let is_sealed = |key: &&Key| self.is_challenged && hmac::verify(key, &said, seal).is_ok();
+        self.secrets.keys.iter().find(is_sealed).map(|key| Proved::of(None, key))
     }
 }
 
@@ -231,7 +322,7 @@ mod tests {
     fn secrets(given: &[&str], is_optional: bool) -> Secrets {
         let given: Vec<Secret> = given.iter().map(|one| Secret::new(one.as_bytes())).collect();
         if given.is_empty() {
-            return Secrets { keys: Vec::new(), demands: false };
+            return Secrets { keys: Vec::new(), of_roles: Vec::new(), demands: false };
         }
         Secrets::new(given.first(), given.get(1), is_optional).unwrap()
     }

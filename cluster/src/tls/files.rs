@@ -14,16 +14,19 @@ use std::sync::Arc;
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::NoServerSessionStorage;
-use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
+use rustls::{CertificateError, ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use tracing::{info, warn};
 use webpki::KeyUsage;
 
 use super::error::told;
 use super::pem;
 use super::suites::Suites;
-use super::who::{Authorities, Verifier};
-use super::{CERT_LIST_BYTES_MAX, DEPTH_MAX, TlsError, TlsParams, VerifyMode, Who};
+use super::who::{Authorities, Verifier, dates};
+use super::{
+    CERT_LIST_BYTES_MAX, CertificateInfo, DEPTH_MAX, TlsError, TlsParams, VerifyMode, Who,
+};
 use crate::error::ParamsError;
+use crate::rights::{AUDIT, Validity};
 
 /// How long to wait before files that could not be used are read again although none changed,
 /// seconds.
@@ -39,13 +42,18 @@ pub(crate) struct Tls {
     /// The time and the reason, if that attempt failed.
     failure: Option<(UnixTime, String)>,
     configs: Configs,
+    /// How often the files were read anew.
+    generation: u64,
 }
 
 #[derive(Clone, Debug)]
 struct Configs {
-    /// `None` for an operator, which is never dialled.
+    /// `None` for a user, which is never dialled.
     server: Option<Arc<ServerConfig>>,
     client: Arc<ClientConfig>,
+    verifier: Arc<Verifier>,
+    /// Of this side's own certificate; `None` if it is not verified.
+    validity: Option<Validity>,
 }
 
 /// The metadata that reveals a change to a file: its ctime (seconds, nanoseconds), which also
@@ -57,12 +65,54 @@ impl Tls {
     pub(crate) fn load(params: &TlsParams, own: Who) -> Result<Self, ParamsError> {
         let seen = look(params); // first, so that a change while they are read is noticed
         let configs = read(params, own, UnixTime::now())?;
-        Ok(Self { params: independent(params), own, seen, failure: None, configs })
+        Ok(Self { params: independent(params), own, seen, failure: None, configs, generation: 0 })
     }
 
     /// Whether the other side's certificate has to name it.
     pub(crate) fn is_mutual(&self) -> bool {
         self.params.verify_mode == VerifyMode::Mutual
+    }
+
+    pub(crate) fn verify_mode(&self) -> VerifyMode {
+        self.params.verify_mode
+    }
+
+    /// Whether the other side has to show a certificate that the files allow.
+    pub(crate) fn verifies(&self) -> bool {
+        self.params.verify_mode != VerifyMode::None
+    }
+
+    /// Changes whenever new files are in use.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Until when this side's own certificate is accepted.
+    pub(crate) fn validity(&self) -> Option<Validity> {
+        self.configs.validity
+    }
+
+    /// Judges a user's certificates by the present files. The error says why they are refused.
+    pub(crate) fn judge_user(
+        &self,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<Validity, String> {
+        let (end, between) = chain.split_first().ok_or("it shows no certificate")?;
+        let judged = self.configs.verifier.judge(end, between, now, KeyUsage::client_auth());
+        judged.map_err(|error| told(&error))
+    }
+
+    /// Whether the CA that issued a node's certificates is gone from the files. Dates do not count.
+    pub(crate) fn lacks_ca_of(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let Some((end, between)) = chain.split_first().filter(|_| self.is_mutual()) else {
+            return false;
+        };
+        // The library looks for the issuer only at a time when the certificates are valid.
+        let ends = chain.iter().filter_map(|one| dates(one).ok()).map(|(_, end)| end);
+        let time = ends.fold(UnixTime::now(), Ord::min);
+        let judged = self.configs.verifier.judge(end, between, time, KeyUsage::client_auth());
+        matches!(judged, Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)))
     }
 
     /// The session of an accepted connection.
@@ -80,7 +130,7 @@ impl Tls {
     }
 
     /// Reloads the files if they changed, or if a retry is due.
-    fn refresh(&mut self, now: UnixTime) {
+    pub(crate) fn refresh(&mut self, now: UnixTime) {
         let seen = look(&self.params);
         let is_due = |(at, _): &(UnixTime, String)| now.as_secs().abs_diff(at.as_secs()) >= RETRY_S;
         if seen == self.seen && !self.failure.as_ref().is_some_and(is_due) {
@@ -89,7 +139,8 @@ impl Tls {
         self.seen = seen;
         match read(&self.params, self.own, now) {
             Ok(configs) => {
-                info!("the TLS certificates were renewed; new connections use them");
+                info!(target: AUDIT, "the TLS certificates were renewed; new connections use them");
+                self.generation += 1;
                 (self.configs, self.failure) = (configs, None);
             }
             Err(error) => {
@@ -148,10 +199,10 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
             CERT_LIST_BYTES_MAX,
         )?,
     });
-    if params.verify_mode != VerifyMode::None {
-        check_own(&verifier, &chain, own, now)
-            .map_err(|why| wrong("cert_file_pem", &params.cert_file_pem, why))?;
-    }
+    let validity = (params.verify_mode != VerifyMode::None)
+        .then(|| check_own(&verifier, &chain, own, now))
+        .transpose()
+        .map_err(|why| wrong("cert_file_pem", &params.cert_file_pem, why))?;
     let unfit = |error: rustls::Error| wrong("pkey_file_pem", &params.pkey_file_pem, told(&error));
     let no_suites = |error: rustls::Error| wrong("cipher_list", Path::new(""), error);
     let client = ClientConfig::builder_with_provider(Arc::clone(&suites.provider))
@@ -162,20 +213,22 @@ fn read(params: &TlsParams, own: Who, now: UnixTime) -> Result<Configs, ParamsEr
     let mut client = client.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(unfit)?;
     client.enable_sni = false; // the name would reveal the node's id to an eavesdropper
     client.resumption = Resumption::disabled(); // certificates are judged on each connection
-    if own == Who::Operator {
-        return Ok(Configs { server: None, client: Arc::new(client) });
+    if own == Who::User {
+        return Ok(Configs { server: None, client: Arc::new(client), verifier, validity });
     }
     let server = ServerConfig::builder_with_provider(suites.provider)
         .with_protocol_versions(&suites.versions)
         .map_err(no_suites)?;
     let server = match params.verify_mode {
-        VerifyMode::Mutual | VerifyMode::Pinned => server.with_client_cert_verifier(verifier),
+        VerifyMode::Mutual | VerifyMode::Pinned => {
+            server.with_client_cert_verifier(Arc::clone(&verifier) as _)
+        }
         VerifyMode::None => server.with_no_client_auth(),
     };
     let mut server = server.with_single_cert(chain, key).map_err(unfit)?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
-    Ok(Configs { server: Some(Arc::new(server)), client: Arc::new(client) })
+    Ok(Configs { server: Some(Arc::new(server)), client: Arc::new(client), verifier, validity })
 }
 
 /// Verifies this side's own certificate, to report problems here before peers refuse it.
@@ -184,18 +237,17 @@ fn check_own(
     chain: &[CertificateDer<'_>],
     own: Who,
     now: UnixTime,
-) -> Result<(), String> {
+) -> Result<Validity, String> {
     let (end, between) = chain.split_first().expect("an empty file was refused");
-    let mut usages = vec![KeyUsage::client_auth()];
-    if own != Who::Operator {
-        usages.push(KeyUsage::server_auth());
-    }
-    for usage in usages {
-        let judged = verifier.judge(end, between, now, usage);
-        judged.map_err(|error| told(&error))?;
+    let judge = |usage| verifier.judge(end, between, now, usage).map_err(|error| told(&error));
+    let validity = judge(KeyUsage::client_auth())?;
+    if own != Who::User {
+        judge(KeyUsage::server_auth())?;
+    } else if !CertificateInfo::of(end)?.nodes.is_empty() {
+        return Ok(validity); // a node may ask for the status
     }
     if own.is_named_by(end) || verifier.mode == VerifyMode::Pinned {
-        Ok(())
+        Ok(validity)
     } else {
         Err(format!("it does not have the name {own}, by which the others know its owner"))
     }
@@ -257,7 +309,7 @@ mod tests {
     fn a_certificate_of_the_wrong_kind_is_refused_with_advice() {
         let ca = Ca::new();
         let tls = issue(&ca, (2020, 3000));
-        let refused = |tls: &TlsParams| Tls::load(tls, Who::Operator).err().unwrap().to_string();
+        let refused = |tls: &TlsParams| Tls::load(tls, Who::User).err().unwrap().to_string();
         fs::write(&tls.pkey_file_pem, &ca.root.key).unwrap();
         let why = refused(&TlsParams::new(&tls.ca_file_pem, &tls.pkey_file_pem, &tls.ca_file_pem));
         assert!(why.contains("that of a CA") && why.contains("`quorate cert node`"), "{why}");
@@ -275,7 +327,7 @@ mod tests {
     #[test]
     fn a_certificate_that_is_not_valid_yet_is_used_once_it_is() {
         let ca = Ca::new();
-        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::Operator).unwrap();
+        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::User).unwrap();
         let before = Arc::clone(&tls.configs.client);
         issue(&ca, (2900, 3000));
         let log = Log::default();
@@ -312,7 +364,7 @@ mod tests {
         }
         std::env::set_current_dir(place.path()).unwrap();
         let params = TlsParams::new("own.pem", "./own.key", "ca.pem");
-        let mut tls = Tls::load(&params, Who::Operator).unwrap();
+        let mut tls = Tls::load(&params, Who::User).unwrap();
         std::env::set_current_dir("/").unwrap();
         let before = Arc::clone(&tls.configs.client);
         tls.refresh(begin_of(2500));
@@ -325,7 +377,7 @@ mod tests {
     #[test]
     fn files_that_cannot_be_used_are_not_read_for_every_connection() {
         let ca = Ca::new();
-        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::Operator).unwrap();
+        let mut tls = Tls::load(&issue(&ca, (2020, 2900)), Who::User).unwrap();
         issue(&ca, (2900, 3000));
         let at = |seconds| {
             let valid = begin_of(2900).as_secs();
@@ -355,22 +407,22 @@ mod tests {
     fn a_certificate_is_accepted_only_while_its_ca_is_valid() {
         let ca = Ca::valid_in((2020, 2900));
         let params = issue(&ca, (2020, 3000));
-        read(&params, Who::Operator, begin_of(2899)).unwrap();
+        read(&params, Who::User, begin_of(2899)).unwrap();
         for (year, why) in [(2019, "is not valid yet"), (2901, "expired")] {
-            let error = read(&params, Who::Operator, begin_of(year)).unwrap_err().to_string();
+            let error = read(&params, Who::User, begin_of(year)).unwrap_err().to_string();
             assert!(error.contains(why), "{error}");
         }
-        let error = read(&params, Who::Operator, begin_of(2901)).unwrap_err().to_string();
+        let error = read(&params, Who::User, begin_of(2901)).unwrap_err().to_string();
         assert!(error.contains("the CA that issued the certificate expired"), "{error}");
         // The CA may be renewed with the same key.
         let longer = ca.root.renewed(|params| set_years(params, (2020, 3000)));
         fs::write(&params.ca_file_pem, ca.root.pem + &longer.pem).unwrap();
-        read(&params, Who::Operator, begin_of(2901)).unwrap();
+        read(&params, Who::User, begin_of(2901)).unwrap();
         // An expired CA beside its successor does no harm.
         let new = Ca::new();
         let renewed = issue(&new, (2020, 3000));
         let both = fs::read_to_string(&params.ca_file_pem).unwrap() + &new.root.pem;
         fs::write(&renewed.ca_file_pem, both).unwrap();
-        read(&renewed, Who::Operator, begin_of(2901)).unwrap();
+        read(&renewed, Who::User, begin_of(2901)).unwrap();
     }
 }

@@ -7,12 +7,13 @@
 //! ```
 //!
 //! A certificate identifies its owner by a DNS name, which is never sent to a name server:
-//! `node-<id>.quorate` for a node, `operator.quorate` for an operator. The name must match the
-//! claim in the hello that follows, so that one node's key is useless under another node's id. This
-//! module holds the parameters, the files and the verification of certificates. It uses no socket.
+//! `node-<id>.quorate` for a node, `<role>.quorate` for a user. The name must match the claim in
+//! the hello that follows, so that one node's key is useless under another node's id. This module
+//! holds the parameters, the files and the verification of certificates. It uses no socket.
 
 mod error;
 mod files;
+mod info;
 mod pem;
 mod suites;
 mod who;
@@ -22,6 +23,7 @@ use std::path::PathBuf;
 
 pub(crate) use error::TlsError;
 pub(crate) use files::Tls;
+pub use info::{CertificateError, CertificateInfo};
 pub(crate) use who::{Who, described};
 
 /// The upper bound of `verify_depth`, certificates.
@@ -33,9 +35,10 @@ const CERT_LIST_BYTES_MAX: u64 = 65_536;
 /// How the connections of a cluster are encrypted, and which certificates they trust. `docs/tls.md`
 /// shows how to set it up.
 ///
-/// The three files are read when the database is opened, and again for a new connection whenever
-/// one of them has changed: to renew a certificate, replace the files. If the new files are
-/// unusable, the node logs a warning and keeps using the previous ones.
+/// The three files are read when the database is opened, and again within a second whenever one of
+/// them has changed: to renew a certificate, replace the files. Connections whose CA is no longer
+/// among them are closed. If the new files are unusable, the node logs a warning and keeps using
+/// the previous ones.
 ///
 /// Instead of a path, a field may hold the PEM text itself, from `-----BEGIN` to the end. That
 /// suits keys in environment variables and secret stores. Errors and `Debug` never show such a

@@ -19,10 +19,14 @@ use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use x509_cert::der::{AnyRef, Decode as _};
 use x509_cert::time::Validity;
 
-use super::VerifyMode;
+use super::{CertificateInfo, VerifyMode};
+use crate::rights::{self, UserRole};
 
 /// The end of every name.
-const DOMAIN: &str = ".quorate";
+pub(super) const DOMAIN: &str = ".quorate";
+
+/// The start and the end of a period of validity.
+type Dates = (UnixTime, UnixTime);
 
 /// The owner of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,8 +35,8 @@ pub(crate) enum Who {
     Node(NodeId),
     /// Any node. No certificate needs this name.
     AnyNode,
-    /// An operator.
-    Operator,
+    /// A program that is not a node, of any role.
+    User,
 }
 
 impl fmt::Display for Who {
@@ -40,7 +44,9 @@ impl fmt::Display for Who {
         match self {
             Who::Node(node) => write!(f, "node-{node}{DOMAIN}"),
             Who::AnyNode => write!(f, "node{DOMAIN}"),
-            Who::Operator => write!(f, "operator{DOMAIN}"),
+            Who::User => {
+                write!(f, "operator{DOMAIN}, writer{DOMAIN}, reader{DOMAIN} or monitor{DOMAIN}")
+            }
         }
     }
 }
@@ -55,7 +61,10 @@ impl Who {
     pub(crate) fn is_named_by(self, certificate: &CertificateDer<'_>) -> bool {
         names(certificate).iter().any(|name| match self {
             Who::AnyNode => is_node(name),
-            _ => *name == self.to_string(),
+            Who::Node(_) => *name == self.to_string(),
+            Who::User => {
+                name.strip_suffix(DOMAIN).is_some_and(|role| role.parse::<UserRole>().is_ok())
+            }
         })
     }
 }
@@ -63,15 +72,17 @@ impl Who {
 /// Describes a certificate for the log: its names, and its serial number as `openssl x509 -serial`
 /// prints it.
 pub(crate) fn described(certificate: &CertificateDer<'_>) -> String {
-    let serial = EndEntityCert::try_from(certificate).map(|end| end.serial().to_vec());
-    let serial: String = serial.iter().flatten().map(|byte| format!("{byte:02X}")).collect();
-    let serial = serial.strip_prefix("00").unwrap_or(&serial); // DER's sign byte
+    let serial = CertificateInfo::of(certificate).map(|info| info.serial).unwrap_or_default();
     format!("{}, serial {serial}", names(certificate).join(" "))
 }
 
 fn is_node(name: &str) -> bool {
-    let id = name.strip_prefix("node-").and_then(|rest| rest.strip_suffix(DOMAIN));
-    id.is_some_and(|id| id.parse::<u32>().is_ok())
+    node_named(name).is_some()
+}
+
+/// The node that a DNS name stands for.
+pub(super) fn node_named(name: &str) -> Option<NodeId> {
+    name.strip_prefix("node-")?.strip_suffix(DOMAIN)?.parse().ok().map(NodeId)
 }
 
 /// The valid DNS names in a certificate.
@@ -89,7 +100,7 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 pub(super) struct Authorities {
     anchors: Vec<TrustAnchor<'static>>,
     /// The period of validity of each anchor.
-    dates: Vec<(UnixTime, UnixTime)>,
+    dates: Vec<Dates>,
     /// The certificate of each anchor.
     certificates: Vec<Vec<u8>>,
 }
@@ -104,8 +115,8 @@ impl Authorities {
         })
     }
 
-    /// Whether this very certificate is listed, and valid now.
-    fn expect_listed(&self, end: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+    /// The dates of this very certificate, if it is listed and valid now.
+    fn expect_listed(&self, end: &CertificateDer<'_>, now: UnixTime) -> Result<Dates, Error> {
         let Some(at) = self.certificates.iter().position(|one| **one == **end) else {
             return Err(refusal("the certificate is none of those in ca_file_pem".to_owned()));
         };
@@ -116,17 +127,27 @@ impl Authorities {
         if time > not_after {
             return Err(CertificateError::ExpiredContext { time, not_after }.into());
         }
-        Ok(())
+        let role = CertificateInfo::of(end).map_err(refusal)?.role;
+        if let Some(role) = role.filter(|role| *role < UserRole::Operator) {
+            let why = format!("the certificate is a {role}'s, and a pinned one acts as every node");
+            return Err(refusal(why));
+        }
+        Ok((not_before, not_after))
+    }
+
+    /// The dates of a CA. One that was renewed with the same key appears more than once.
+    fn dates_of<'a>(&'a self, anchor: &'a TrustAnchor<'_>) -> impl Iterator<Item = Dates> + Clone {
+        let same = self.anchors.iter().zip(&self.dates).filter(move |(one, _)| *one == anchor);
+        same.map(|(_, dates)| *dates)
     }
 
     /// Why a CA is not valid now; `None` if it is valid. A CA that was renewed with the same key
     /// appears twice, and is valid if either entry is.
     fn outdated(&self, anchor: &TrustAnchor<'_>, now: UnixTime) -> Option<&'static str> {
-        let all = self.anchors.iter().zip(&self.dates);
-        let mut dates = all.filter(|(one, _)| *one == anchor).map(|(_, dates)| dates);
-        if dates.clone().any(|(begin, end)| (begin..=end).contains(&&now)) {
+        let mut dates = self.dates_of(anchor);
+        if dates.clone().any(|(begin, end)| (begin..=end).contains(&now)) {
             None
-        } else if dates.any(|(_, end)| now > *end) {
+        } else if dates.any(|(_, end)| now > end) {
             Some("the CA that issued the certificate expired")
         } else {
             Some("the CA that issued the certificate is not valid yet")
@@ -136,7 +157,9 @@ impl Authorities {
 
 /// A certificate's period of validity. Only that field is decoded, because `x509-cert` is stricter
 /// than webpki about the others.
-fn dates(certificate: &CertificateDer<'_>) -> Result<(UnixTime, UnixTime), webpki::Error> {
+pub(super) fn dates(
+    certificate: &CertificateDer<'_>,
+) -> Result<(UnixTime, UnixTime), webpki::Error> {
     EndEntityCert::try_from(certificate)?; // demands version 3, where validity is the fifth field
     let validity = || {
         let body = *Vec::<AnyRef<'_>>::from_der(certificate).ok()?.first()?;
@@ -160,16 +183,17 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    /// Whether a chain leads to a CA, now and for this use.
+    /// Whether a chain leads to a CA, now and for this use, and how long it will.
     pub(super) fn judge(
         &self,
         end: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
         now: UnixTime,
         usage: KeyUsage,
-    ) -> Result<(), Error> {
+    ) -> Result<rights::Validity, Error> {
         if self.mode == VerifyMode::Pinned {
-            return self.authorities.expect_listed(end, now);
+            let dates = in_seconds(self.authorities.expect_listed(end, now)?);
+            return Ok(rights::Validity::new(dates, dates));
         }
         let shown = 1 + between.len();
         if shown > self.depth {
@@ -200,11 +224,23 @@ impl Verifier {
         let path =
             end.verify_for_usage(algorithms, anchors, between, now, usage, None, Some(&is_good));
         match (path, outdated.get()) {
-            (Ok(_), _) => Ok(()),
+            (Ok(path), _) => Ok(self.validity(&path)),
             (Err(_), Some(why)) => Err(refusal(why.to_owned())),
             (Err(error), None) => Err(explained(error)),
         }
     }
+
+    fn validity(&self, path: &VerifiedPath<'_>) -> rights::Validity {
+        let of = |one: CertificateDer<'_>| dates(&one).map_or((0, u64::MAX), in_seconds);
+        let root = self.authorities.dates_of(path.anchor()).map(in_seconds).max_by_key(|it| it.1);
+        let cas = path.intermediate_certificates().map(|one| of(one.der())).chain(root);
+        let ca = cas.min_by_key(|(_, end)| *end).unwrap_or_default();
+        rights::Validity::new(of(path.end_entity().der()), ca)
+    }
+}
+
+fn in_seconds((begin, end): Dates) -> (u64, u64) {
+    (begin.as_secs(), end.as_secs())
 }
 
 fn refusal(why: String) -> Error {

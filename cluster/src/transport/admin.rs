@@ -4,10 +4,9 @@
 //! request is in progress or its answer is unsent. At most [`ADMIN_MAX`] are open, and an idle
 //! connection gives way to a new one. A connection without a request for [`ADMIN_IDLE_MS`] is
 //! closed. At most [`ADMIN_STRANGERS_MAX`] may come from addresses of [strangers](super::room), so
-//! strangers cannot lock out an operator on a node's machine. With TLS the caller needs an
-//! operator's certificate, and with a secret it has to know the secret. Without either, any program
-//! that can reach the address may send requests, just as it could join as a node. Each requested
-//! change is logged with the caller's address and certificate.
+//! strangers cannot lock out an operator on a node's machine. The caller's certificate and secret
+//! give it its [role](super::rights). Without either, any program that can reach the address is an
+//! operator, just as it could join as a node. The runtime checks and logs each request.
 
 use mio::Token;
 use quorate_consensus::Ticks;
@@ -19,7 +18,7 @@ use super::state::State;
 use super::{LinkEvent, NEVER, Transport};
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::RejectReason;
-use crate::tls::Who;
+use crate::rights::UserRole;
 use crate::wire::{
     AdminHello, AdminWelcome, FrameWriter, Kind, READS_GUESTS, VERSION, VERSION_MIN,
     encode_admin_answer_for,
@@ -72,12 +71,18 @@ impl Transport {
             let reason = RejectReason::VersionUnsupported { min: VERSION_MIN, max: VERSION };
             return self.refuse_admin(token, reason);
         };
-        if !self.is_certified(token, Who::Operator) {
-            return self.refuse_admin(token, RejectReason::NoOperator);
-        }
+        let pass = match self.issue_pass(token) {
+            Ok(pass) => pass,
+            Err(reason) => return self.refuse_admin(token, reason),
+        };
+        let may_visit = pass.caller.require(UserRole::Reader);
+        self.connection(token).pass = Some(pass);
         if hello.reads & READS_GUESTS != 0 {
+            if let Err(denied) = may_visit {
+                return self.refuse_admin(token, RejectReason::Denied(denied));
+            }
             self.connection(token).state = State::Admin(AdminState::Busy);
-            return self.events.push_back(LinkEvent::Guest { token, version });
+            return self.events.push_back(LinkEvent::Guest { token, version, reads: hello.reads });
         }
         if let Err(limit) = self.make_admin_room(token) {
             return self.refuse_admin(token, RejectReason::TooManyConnections { limit });
@@ -92,22 +97,11 @@ impl Transport {
         let connection = self.connection(token);
         connection.state = State::Admin(AdminState::Idle { since });
         connection.epoch = connection_epoch;
-        connection.reads = hello.reads;
         connection.called = None;
     }
 
     pub(super) fn admin_request(&mut self, token: Token, request: AdminRequest) {
-        let connection = self.connection(token);
-        connection.state = State::Admin(AdminState::Busy);
-        if request != AdminRequest::Status {
-            let from = connection.socket.whence();
-            info!(
-                from,
-                certificate = connection.socket.certificate(),
-                ?request,
-                "an operator asks"
-            );
-        }
+        self.connection(token).state = State::Admin(AdminState::Busy);
         self.events.push_back(LinkEvent::Admin { token, request });
     }
 

@@ -14,16 +14,18 @@ use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, VERSION, VERSION_MIN, Welcome, encode_reject,
+    Card, FrameWriter, Hello, Kind, READS, VERSION, VERSION_MIN, Welcome, encode_reject, reject_for,
 };
 
 impl Transport {
     pub(super) fn answer(&mut self, token: Token, hello: &Hello) {
         let node = hello.card.identity.node;
-        let judged = if self.is_certified(token, Who::Node(node)) {
-            self.judge(hello)
-        } else {
+        let judged = if !self.is_certified(token, Who::Node(node)) {
             Err(RejectReason::OtherCertificate) // the rest of the hello is not trusted
+        } else if self.is_revoked_node(&self.connections[&token]) {
+            Err(RejectReason::Revoked)
+        } else {
+            self.judge(hello)
         };
         match judged {
             Ok(version) => self.welcome(token, hello, version),
@@ -49,9 +51,10 @@ impl Transport {
 
     /// Queues a refusal. The connection closes once the refusal is sent.
     pub(super) fn refuse(&mut self, token: Token, reason: RejectReason) {
-        self.connection(token).state = State::Refused;
+        let connection = self.connection(token);
+        (connection.state, connection.pass) = (State::Refused, None);
         let mut frame = FrameWriter::new();
-        encode_reject(&reason, frame.writer());
+        encode_reject(&reject_for(connection.reads, reason), frame.writer());
         self.queue(token, Kind::Reject, frame);
     }
 
@@ -121,6 +124,9 @@ impl Transport {
 
     /// The caller received the welcome, so its hello was no replay: adds the connection to a link.
     pub(super) fn proved(&mut self, token: Token, peer: Peer) {
+        if let Some(why) = self.distrust(&self.connections[&token]) {
+            return self.end(token, &Ended::Distrusted(why));
+        }
         // Another process may have connected since the hello.
         if let Err(reason) = self.judge_duplicate(peer.process()) {
             return self.end(token, &Ended::Refused(reason));
@@ -149,6 +155,9 @@ impl Transport {
         let known = self.links[route.node.0 as usize].peer;
         if identity.node != route.node || known.is_some_and(|known| known != peer.process()) {
             return self.end(token, &Ended::OtherNode);
+        }
+        if let Some(why) = self.distrust(&self.connections[&token]) {
+            return self.end(token, &Ended::Distrusted(why));
         }
         // This node may have changed its cluster or epoch since it sent the hello.
         if self.judge_cluster(&welcome.card).is_err() {
@@ -225,6 +234,8 @@ fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
         | RejectReason::OtherDictionary { .. } // detected after the handshake
         | RejectReason::OtherCertificate
         | RejectReason::NoOperator
+        | RejectReason::Denied(_)
+        | RejectReason::Revoked
         | RejectReason::NoSecret
         | RejectReason::NoTls // detected before the handshake
         | RejectReason::ShuttingDown

@@ -4,6 +4,7 @@
 //! welcome.
 
 use std::io;
+use std::sync::Arc;
 
 use mio::Token;
 use quorate_consensus::{Identity, NodeId, Ticks};
@@ -13,6 +14,7 @@ use thiserror::Error;
 
 use super::admin::AdminState;
 use super::aside::{Aside, Sealing};
+use super::rights::Pass;
 use super::room::Caller;
 use super::secrets::Visitor;
 use super::socket::Socket;
@@ -20,7 +22,7 @@ use super::state::{Peer, Route, State};
 use crate::admin::AdminRequest;
 use crate::error::RejectReason;
 use crate::replica::{Channel, PeerMessage};
-use crate::secret::Called;
+use crate::secret::{Called, Proved};
 use crate::wire::{
     self, ADMIN_REQUEST_BYTES_MAX, AdminHello, FrameError, HANDSHAKE_BYTES_MAX, Hello, Incoming,
     Kind, LONG_PAYLOAD_BYTES, Misplaced, Outgoing, PAYLOAD_BYTES_MAX, Proof, Stamp, Welcome,
@@ -40,6 +42,10 @@ pub(super) struct Connection {
     pub(super) reads: u64,
     /// The challenge sent on an accepted connection: checks the proofs, then seals the answer.
     pub(super) called: Option<Box<Called>>,
+    /// The secret that the other side has proved, if one was demanded.
+    pub(super) secret: Option<Proved>,
+    /// The rights of a user, from its hello on.
+    pub(super) pass: Option<Arc<Pass>>,
     /// The connection epoch agreed in the handshake; 0 before.
     pub(super) epoch: u64,
     pub(super) born: Ticks,
@@ -123,6 +129,8 @@ pub(super) enum Ended {
     Moved,
     #[error("this node belongs to another cluster or epoch now")]
     OtherLife,
+    #[error("{0}")]
+    Distrusted(&'static str),
 }
 
 impl Ended {
@@ -147,6 +155,8 @@ impl Connection {
             caller: Caller::Neighbour(None),
             reads: 0,
             called: None,
+            secret: None,
+            pass: None,
             epoch: 0,
             born: now,
             heard: now,
@@ -220,7 +230,10 @@ impl Connection {
         *left = left.saturating_sub(payload.len());
         header.stamp.check(ours, open)?;
         let (payload, is_believed) = match &self.state {
-            State::AwaitWelcome(_, calling) => calling.open(payload),
+            State::AwaitWelcome(_, calling) => {
+                self.secret = calling.proved_by(payload);
+                calling.open(payload)
+            }
             _ => (payload, true),
         };
         let reader = &mut Reader::new(payload);

@@ -14,10 +14,12 @@ use rustls::ClientConnection;
 use tracing::info;
 
 use super::poller::Poller;
+use super::rights::Pass;
 use super::socket::Socket;
 use super::tls::TlsSocket;
 use super::{Transport, WAKER, Waker};
 use crate::error::RejectReason;
+use crate::rights::Caller;
 use crate::wire::{
     AdminWelcome, FrameWriter, Incoming, Kind, Outgoing, PAYLOAD_BYTES_MAX, READS_GUESTS, Stamp,
 };
@@ -38,6 +40,8 @@ pub(crate) struct Line {
     outgoing: Outgoing,
     scratch: Vec<u8>,
     heard: Instant,
+    /// The guest's rights; only the node's end has them.
+    pass: Option<Arc<Pass>>,
 }
 
 /// A connected socket of a guest.
@@ -81,11 +85,25 @@ impl Line {
 
     fn new(socket: Socket, connection_epoch: u64, incoming: Incoming, outgoing: Outgoing) -> Self {
         let (_unshared, scratch, heard) = (socket.unshared(), Vec::new(), Instant::now());
-        Self { _unshared, socket, connection_epoch, incoming, outgoing, scratch, heard }
+        Self { _unshared, socket, connection_epoch, incoming, outgoing, scratch, heard, pass: None }
+    }
+
+    /// The guest. Only the node's end may ask.
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.pass.as_ref().expect("the node's end has a pass").caller
+    }
+
+    /// Fails once the guest's rights have ended. So does every read and every flush.
+    pub(crate) fn check_rights(&self) -> io::Result<()> {
+        match self.pass.as_ref().and_then(|pass| pass.ended.get()) {
+            None => Ok(()),
+            Some(why) => Err(io::Error::new(ErrorKind::PermissionDenied, why.clone())),
+        }
     }
 
     /// Reads once. False if nothing is available; the watch reports when that changes.
     pub(crate) fn read(&mut self) -> io::Result<bool> {
+        self.check_rights()?;
         self.scratch.resize(READ_BYTES, 0);
         match self.socket.read(&mut self.scratch) {
             Ok(0) => Err(io::Error::other("the other side closed the connection")),
@@ -103,6 +121,7 @@ impl Line {
 
     /// The payload of the next frame that was read whole.
     pub(crate) fn next_payload(&mut self) -> io::Result<Option<&[u8]>> {
+        self.check_rights()?;
         let frame = self.incoming.next_frame(PAYLOAD_BYTES_MAX).map_err(io::Error::other)?;
         let Some((header, payload)) = frame else { return Ok(None) };
         if header.kind != Kind::Guest || header.stamp.connection_epoch != self.connection_epoch {
@@ -120,6 +139,7 @@ impl Line {
 
     /// Writes as much as the socket takes.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
+        self.check_rights()?;
         while !self.outgoing.is_empty() {
             match self.socket.write(&self.outgoing.slices()) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
@@ -180,8 +200,14 @@ impl Watch {
 
 impl Transport {
     /// Welcomes the guest of a [`LinkEvent::Guest`](super::LinkEvent::Guest), and hands its
-    /// connection over; `None` if the connection is refused or has ended meanwhile.
-    pub(crate) fn release_guest(&mut self, token: Token, version: u16) -> Option<Line> {
+    /// connection over; `None` if the connection is refused or has ended meanwhile. `granted`
+    /// are further capability bits for the welcome.
+    pub(crate) fn release_guest(
+        &mut self,
+        token: Token,
+        version: u16,
+        granted: u64,
+    ) -> Option<Line> {
         let socket = &self.connections.get(&token)?.socket;
         if socket.unshared().is_none() {
             // Streams over MPI have no descriptor that another thread could wait for.
@@ -192,13 +218,18 @@ impl Transport {
         let node = self.settings.card.identity.node;
         let mut frame = FrameWriter::new();
         AdminWelcome { version, node, connection_epoch }.encode(frame.writer());
-        AdminWelcome::encode_granted(READS_GUESTS, frame.writer());
+        AdminWelcome::encode_granted(READS_GUESTS | granted, frame.writer());
         self.queue(token, Kind::AdminWelcome, frame);
-        let (mut socket, incoming, outgoing) = self.connections.remove(&token)?.into_parts();
+        let mut connection = self.connections.remove(&token)?;
+        let pass = connection.pass.take()?;
+        let (mut socket, incoming, outgoing) = connection.into_parts();
         // If that fails, the listener gets events of a token that it ignores.
         let _ = socket.deregister(&self.registry);
-        info!(from = socket.whence(), certificate = socket.certificate(), "a guest came");
-        Some(Line::new(socket, connection_epoch, incoming, outgoing))
+        let mut line = Line::new(socket, connection_epoch, incoming, outgoing);
+        line.pass = Some(pass);
+        let Caller { name, address: from, role, serial, .. } = line.caller();
+        info!(caller = %name, from, %role, serial, "a guest came");
+        Some(line)
     }
 
     /// Refuses a guest because the node has reached its `limit` of guests.

@@ -23,6 +23,7 @@
 //!   see [`secrets`];
 //! * a program that is not a node may send an admin hello instead, and then requests; see
 //!   [`admin`]; a guest's connection is handed to another thread; see [`line`](mod@line);
+//! * a connection is closed once its certificate or secret no longer counts; see [`rights`];
 //! * other threads work on long messages, which keep their order; see [`aside`];
 //! * any other fault on a connection closes that link only;
 //! * a forked child keeps none of the descriptors, so a killed node disappears at once even if its
@@ -49,6 +50,7 @@ pub(crate) mod posts;
 mod protocol;
 mod reach;
 mod reading;
+mod rights;
 mod room;
 mod secrets;
 mod sending;
@@ -84,6 +86,7 @@ use link::Link;
 use listener::Listener;
 use nodes::Claim;
 use poller::{Poller, Ready};
+use rights::Rights;
 use room::{Names, StrangerLogLimit};
 use state::State;
 
@@ -161,9 +164,9 @@ pub(crate) enum LinkEvent {
     Checkup(NodeId, Checkup),
     /// An operator's request; answer it with [`Transport::answer_admin`].
     Admin { token: Token, request: AdminRequest },
-    /// A guest has shown an operator's credentials, and speaks this version of the protocol; to be
+    /// A guest has at least a reader's role, and speaks this version of the protocol; to be
     /// answered with [`Transport::release_guest`] or [`Transport::refuse_guest`].
-    Guest { token: Token, version: u16 },
+    Guest { token: Token, version: u16, reads: u64 },
     /// `node` belongs to this cluster, and is in a later epoch.
     NewerEpoch { node: NodeId, epoch: Epoch },
     /// Another process claims the id `node`, which belongs to a connected node or to this node.
@@ -209,6 +212,7 @@ pub(crate) struct Transport {
     /// resources.
     accept_at: Ticks,
     names: Names,
+    rights: Rights,
     stranger_log: StrangerLogLimit,
     /// Why the latest accepted connection ended that sent no valid hello or belonged to another
     /// user.
@@ -255,6 +259,7 @@ impl Transport {
             unwritten: Vec::new(),
             accept_at: NEVER,
             names: Names::default(),
+            rights: Rights::default(),
             stranger_log: StrangerLogLimit::default(),
             stranger: None,
             scratch: vec![0; settings.turn_bytes.min(1 << 18)],
@@ -363,6 +368,7 @@ impl Transport {
         self.now = now;
         self.collect_aside();
         self.end_overdue();
+        self.watch_rights();
         self.ping_idle();
         for node in 0..self.links.len() {
             self.links[node].assert_invariants(NodeId(node as u32));
@@ -381,7 +387,7 @@ impl Transport {
     pub(crate) fn next_deadline(&self) -> Ticks {
         let settings = &self.settings;
         let dials = self.links.iter().filter_map(Link::next_dial);
-        let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at);
+        let mut next = dials.min().unwrap_or(NEVER).min(self.accept_at).min(self.next_look());
         for connection in self.connections.values() {
             next = next.min(match connection.state {
                 _ if connection.has_work_aside() => self.now + aside::LOOK_EVERY_MS,

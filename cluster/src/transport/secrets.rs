@@ -7,14 +7,14 @@
 
 use mio::Token;
 use quorate_consensus::NodeId;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::connection::Ended;
 use super::state::State;
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::secret::Greeting;
-use crate::wire::{AdminHello, FrameWriter, Hello, Kind, Proof, READS_SECRETS, encode_proofs};
+use crate::wire::{AdminHello, FrameWriter, Hello, Kind, Proof, encode_proofs};
 
 /// A caller, and its hello.
 #[derive(Clone, Copy, Debug)]
@@ -26,11 +26,13 @@ pub(super) enum Visitor {
 impl Transport {
     /// Challenges the visitor if a secret is required; `said` holds the hello's bytes.
     pub(super) fn greet(&mut self, token: Token, visitor: Visitor, said: &[u8]) {
-        let offer = match &visitor {
-            Visitor::Node(hello) => hello.offer,
-            Visitor::Operator(hello) => hello.offer,
+        let secrets = &self.settings.secrets;
+        let (greeting, reads) = match &visitor {
+            Visitor::Node(hello) => (secrets.greet(hello.offer, said), hello.reads),
+            Visitor::Operator(hello) => (secrets.greet_user(hello.offer, said), hello.reads),
         };
-        match self.settings.secrets.greet(offer, said) {
+        self.connection(token).reads = reads;
+        match greeting {
             Greeting::Welcome => self.meet(token, &visitor),
             Greeting::Refuse => self.refuse_without_secret(token, &visitor),
             Greeting::Challenge(random, called) => {
@@ -46,8 +48,11 @@ impl Transport {
 
     /// The caller answers the challenge.
     pub(super) fn hear_proofs(&mut self, token: Token, visitor: &Visitor, proofs: &[Proof]) {
-        let called = self.connection(token).called.as_mut();
-        if called.is_some_and(|called| called.is_convinced(proofs)) {
+        let connection = self.connection(token);
+        if let Some(called) = &mut connection.called
+            && called.is_convinced(proofs)
+        {
+            connection.secret = called.proved();
             self.meet(token, visitor);
         } else {
             self.refuse_without_secret(token, visitor);
@@ -63,24 +68,12 @@ impl Transport {
 
     fn refuse_without_secret(&mut self, token: Token, visitor: &Visitor) {
         let reason = RejectReason::NoSecret;
-        let reads = match visitor {
-            Visitor::Operator(hello) => {
-                if self.stranger_log.allows(self.now) {
-                    info!(%reason, "refused an admin connection");
-                }
-                hello.reads
-            }
-            Visitor::Node(hello) => {
-                let node = hello.card.identity.node;
-                if self.is_news_of(node.0, reason) && self.stranger_log.allows(self.now) {
-                    warn!(node = node.0, %reason, "refused a connection");
-                }
-                hello.reads
-            }
-        };
-        // The first release does not know this reason. It is sent one whose text points to the log.
-        let knows = reads & READS_SECRETS != 0;
-        self.refuse(token, if knows { reason } else { RejectReason::NoTls });
+        let Visitor::Node(hello) = visitor else { return self.refuse_admin(token, reason) };
+        let node = hello.card.identity.node;
+        if self.is_news_of(node.0, reason) && self.stranger_log.allows(self.now) {
+            warn!(node = node.0, %reason, "refused a connection");
+        }
+        self.refuse(token, reason);
     }
 
     /// Records the reason for the status, if the claimed node is expected to dial and is not

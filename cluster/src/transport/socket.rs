@@ -12,6 +12,7 @@ use mio::event::Source;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 use quorate_forks::{Unshared, send};
+use rustls::pki_types::CertificateDer;
 use socket2::{Domain, Protocol, Socket as RawSocket, Type};
 
 use super::mpi;
@@ -93,9 +94,9 @@ impl Socket {
         }
     }
 
-    /// The certificate that the other end showed, described for the log.
-    pub(super) fn certificate(&self) -> Option<String> {
-        if let Socket::Tls(tls) = self { tls.certificate() } else { None }
+    /// The certificates that the other end showed, its own first.
+    pub(super) fn chain(&self) -> &[CertificateDer<'static>] {
+        if let Socket::Tls(tls) = self { tls.chain() } else { &[] }
     }
 
     /// Whether the connection attempt has succeeded: `Ok(false)` while it is in progress.

@@ -15,13 +15,14 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use mio::Token;
 use quorate_consensus::NodeId;
 use rustls::Connection as Session;
+use rustls::pki_types::CertificateDer;
 use tracing::warn;
 
 use super::connection::Ended;
 use super::socket::Socket;
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
-use crate::tls::{TlsError, Who, described};
+use crate::tls::{TlsError, Who};
 
 /// How much is read from the operating system at once: two full records.
 const ARRIVED_BYTES: usize = 32 << 10;
@@ -163,13 +164,12 @@ impl TlsSocket {
     }
 
     fn is_of(&self, who: Who) -> bool {
-        let shown = self.session.peer_certificates().and_then(|chain| chain.first());
-        shown.is_some_and(|certificate| who.is_named_by(certificate))
+        self.chain().first().is_some_and(|certificate| who.is_named_by(certificate))
     }
 
-    /// The certificate that the other side presented, described for the log.
-    pub(super) fn certificate(&self) -> Option<String> {
-        self.session.peer_certificates()?.first().map(described)
+    /// The certificates that the other side presented, its own first.
+    pub(super) fn chain(&self) -> &[CertificateDer<'static>] {
+        self.session.peer_certificates().unwrap_or_default()
     }
 
     /// Reads more from the operating system; false at the end.

@@ -62,6 +62,17 @@ pub const READS_AUTOIDS: u64 = 1 << 8;
 /// without a leader. A peer without it is sent neither.
 pub const READS_WORKING: u64 = 1 << 9;
 
+/// Capability: the program reads refusals that name roles or a revocation. As a node it also
+/// enforces revocations, and takes the requests about them.
+pub const READS_ROLES: u64 = 1 << 10;
+
+/// In a guest's hello and in its welcome: the program knows schema changes by guests, and refusals
+/// for lack of rights.
+pub const READS_GUEST_CHANGES: u64 = 1 << 12;
+
+/// In a guest's hello: the guest wants only a backup. In the welcome: the node sends one.
+pub const WANTS_BACKUP: u64 = 1 << 13;
+
 /// The capabilities that this program has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
@@ -70,6 +81,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_CALL_LIMITS
     | READS_HEALTH
     | READS_PATCHES
+    | READS_ROLES
     | READS_AUTOIDS
     | READS_WORKING;
 
@@ -235,11 +247,24 @@ wire_enum!(RejectReason, "no such reason", {
     16 => NoOperator,
     17 => NoTls,
     18 => NoSecret,
+    19 => Denied(denied),
+    20 => Revoked,
 });
 
 /// Appends the reason for a refusal.
 pub fn encode_reject(reason: &RejectReason, writer: &mut Writer) {
     reason.encode(writer);
+}
+
+/// The closest reason that a program with the capabilities `reads` knows.
+pub(crate) fn reject_for(reads: u64, reason: RejectReason) -> RejectReason {
+    match reason {
+        RejectReason::Denied(_) if reads & READS_ROLES == 0 => RejectReason::NoOperator,
+        // The text of `NoTls` points to the log.
+        RejectReason::Revoked if reads & READS_ROLES == 0 => RejectReason::NoTls,
+        RejectReason::NoSecret if reads & READS_SECRETS == 0 => RejectReason::NoTls,
+        known => known,
+    }
 }
 
 /// Reads the reason for a refusal.

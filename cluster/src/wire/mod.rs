@@ -29,12 +29,13 @@ pub use frame::{
 };
 pub use handshake::{
     Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_COMPRESSED, READS_DISKS,
-    READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_PATCHES, READS_SECRETS, READS_WORKING, Welcome,
-    decode_reject, encode_reject,
+    READS_GUEST_CHANGES, READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_PATCHES, READS_ROLES,
+    READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome, decode_reject, encode_reject,
 };
 pub use message::{decode, encode, encode_for};
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};
 
 pub(crate) use core::{decode_config, encode_config};
+pub(crate) use handshake::reject_for;
 pub(crate) use health::Checkup;
 pub(crate) use message::{decode_head, encode_head};

@@ -229,12 +229,12 @@ fn a_certificate_is_of_no_use_under_another_node_id() {
         assert_eq!(reason, RejectReason::OtherCertificate);
         add(&mut nodes[1].db.connect().unwrap(), "a", 1).unwrap();
     }
-    // Nor is a node an operator, or a guest.
+    // A certificate without a role makes no operator, and no guest.
     for reads in [READS, READS | READS_GUESTS] {
         let mut frame = FrameWriter::new();
         AdminHello { reads, ..AdminHello::default() }.encode(frame.writer());
         let hello = joined(frame, Kind::AdminHello);
-        let reason = refusal(&address(&nodes[0]), &ca.node(1), &hello);
+        let reason = refusal(&address(&nodes[0]), &ca.named("app"), &hello);
         assert_eq!(reason, RejectReason::NoOperator);
     }
     crate::support::stop(nodes);
@@ -296,8 +296,8 @@ fn operators_need_a_certificate_of_their_own() {
     for _ in 0..3 {
         client.request(&AdminRequest::Status).unwrap();
     }
-    // A client with a node's certificate is refused before it can send a request.
-    let error = AdminClient::connect_tls(&one, PATIENCE, &ca.node(1)).unwrap_err();
+    // A client whose certificate has no role is refused before it can send a request.
+    let error = AdminClient::connect_tls(&one, PATIENCE, &ca.named("app")).unwrap_err();
     assert!(error.to_string().contains("operator.quorate"), "{error}");
     let both = ["operator.quorate".to_owned()];
     let other = Ca::new();

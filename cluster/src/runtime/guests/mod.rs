@@ -61,7 +61,7 @@ impl Runtime {
         if self.guests.present() >= limit {
             return self.transport().refuse_guest(token, limit);
         }
-        let Some(line) = self.transport().release_guest(token, version) else { return };
+        let Some(line) = self.transport().release_guest(token, version, 0) else { return };
         self.guests.count += 1;
         let started = Watch::new().and_then(|(watch, waker)| {
             let host = Host {

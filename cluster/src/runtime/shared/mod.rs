@@ -31,7 +31,7 @@ use super::wakeups::cohort::Cohorts;
 use super::wakeups::idle::IdleRuntime;
 use super::wakeups::lease::Lease;
 use crate::admin::{AdminAnswer, AdminError};
-use crate::error::{ClusterError, OutcomeError};
+use crate::error::{ClusterError, OutcomeError, ReloadError};
 use crate::event::NodeInfo;
 use crate::fresh::FreshError;
 use crate::procedure::{CallError, Called, RanBatch, Reply};
@@ -308,6 +308,7 @@ impl Shared {
                 Command::Status(slot) => slot.fill(status.clone()),
                 Command::Borrow(_, is_lent) => is_lent.fill(false),
                 Command::Change(.., slot) => slot.fill(None),
+                Command::Reload(_, slot) => slot.fill(Err(ReloadError::NotListening)),
                 Command::End { slot, .. } => slot.fill(result.clone()),
                 Command::Admin(_, AdminReply::Slot(slot)) => {
                     slot.fill(AdminAnswer::Refused(AdminError::Stopped));

@@ -12,8 +12,9 @@ use super::super::command::Command;
 use super::super::slot::Slot;
 use super::{Absent, Inbox, LIMIT_MAX, Shared};
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
-use crate::error::{ClusterError, OutcomeError};
+use crate::error::{ClusterError, OutcomeError, ReloadError};
 use crate::fresh::{FreshError, Freshness};
+use crate::params::Checked;
 use crate::replica::{ChangeRequest, Progress};
 use crate::status::ClusterStatus;
 
@@ -59,6 +60,13 @@ impl Shared {
         answer.unwrap_or_else(|absent| {
             AdminAnswer::Refused(absent.choose(AdminError::NotListening, AdminError::Stopped))
         })
+    }
+
+    /// Hands new certificates and secrets to the listener.
+    pub(crate) fn reload(&self, checked: Checked) -> Result<(), ReloadError> {
+        let deadline = Instant::now() + self.limits.wait;
+        let answer = self.ask(deadline, |_, slot| Command::Reload(Box::new(checked), slot));
+        answer.unwrap_or(Err(ReloadError::NotListening))
     }
 
     /// The progress of a schema change; `None` while no listener runs.

@@ -7,7 +7,7 @@ use super::text;
 use crate::admin::{AdminAnswer, AdminError, Recovery};
 use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::error::RejectReason;
-use crate::wire::handshake::{READS, READS_HEALTH, READS_SECRETS};
+use crate::wire::handshake::{READS, READS_HEALTH, READS_ROLES, READS_SECRETS, reject_for};
 
 /// The longest answer, bytes.
 pub const ADMIN_ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -28,7 +28,8 @@ pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
 
 /// As [`encode_admin_answer`], for a program that announced the capabilities `reads` in its hello.
 pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Writer) {
-    match answer {
+    let older = (reads & READS_ROLES == 0).then(|| without_roles(answer));
+    match older.as_ref().unwrap_or(answer) {
         AdminAnswer::Status(status) if reads & READS_SECRETS == 0 => {
             let mut status = status.clone();
             for refusal in status.members.iter_mut().map(|member| &mut member.refusal) {
@@ -64,6 +65,25 @@ pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Wr
             error.encode(writer);
         }
     }
+}
+
+/// An answer in the terms of a program that knows no roles.
+fn without_roles(answer: &AdminAnswer) -> AdminAnswer {
+    let mut answer = answer.clone();
+    match &mut answer {
+        AdminAnswer::Refused(error) => {
+            if let AdminError::Denied(denied) = error {
+                *error = AdminError::Invalid { what: denied.to_string() };
+            }
+        }
+        AdminAnswer::Status(status) => {
+            for refusal in status.members.iter_mut().filter_map(|member| member.refusal.as_mut()) {
+                *refusal = reject_for(READS_SECRETS, *refusal);
+            }
+        }
+        _ => {}
+    }
+    answer
 }
 
 /// Reads an answer that fills `bytes`.
@@ -117,6 +137,7 @@ wire_enum!(AdminError, "no such refusal", {
     13 => TimedOut { limit_ms },
     14 => Stopped,
     15 => NotListening,
+    16 => Denied(denied),
 });
 
 fn encode_limit(limit: &usize, writer: &mut Writer) {

@@ -7,6 +7,7 @@
 mod answer;
 mod hello;
 mod request;
+mod rights;
 mod status;
 #[cfg(test)]
 mod tests;

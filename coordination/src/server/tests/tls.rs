@@ -217,6 +217,7 @@ fn guard_2_no_certificate_opens_both_the_nodes_port_and_the_clients_port() {
     assert!(
         counts_at(&client, &server) && !counts_at(&node, &server) && !counts_at(&operator, &server)
     );
+    assert!(!counts_at(&Certificate::new("monitor.quorate", Some(&ca), |_| {}), &server));
     assert!(log.count(&["127.0.0.1", "does not count here"]) > 0);
 
     let files = |made: &Certificate| TlsParams::new(&made.chain, &made.key, &ca.chain);

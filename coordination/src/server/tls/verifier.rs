@@ -107,7 +107,7 @@ impl ClientCertVerifier for Verifier {
         }
         let certificate = Certificate::from_der(end).map_err(malformed)?;
         if certificate.dns_names().map_err(malformed)?.into_iter().any(is_name_within_cluster) {
-            return Err(refusal("a node's or an operator's certificate does not count here"));
+            return Err(refusal("the certificate of a node or of a role does not count here"));
         }
         if !certificate.validity().map_err(malformed)?.contains(&now.as_secs()) {
             return Err(refusal("the certificate has expired or is not valid yet"));
@@ -161,7 +161,8 @@ fn public_key(certificate: &[u8]) -> Result<SubjectPublicKeyInfoDer<'static>, Er
 fn is_name_within_cluster(mut name: String) -> bool {
     name.make_ascii_lowercase();
     let node = name.strip_prefix("node-").and_then(|rest| rest.strip_suffix(".quorate"));
-    name == "operator.quorate" || node.is_some_and(|id| id.parse::<u32>().is_ok())
+    let role = name.strip_suffix(".quorate").map(str::parse::<quorate::UserRole>);
+    role.is_some_and(|role| role.is_ok()) || node.is_some_and(|id| id.parse::<u32>().is_ok())
 }
 
 /// See the module.

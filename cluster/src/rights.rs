@@ -1,0 +1,244 @@
+//! Who calls a node, and what that caller may do: roles, callers, refusals and revocations.
+//!
+//! These are plain values. Certificates and secrets give a caller its role, the transport admits
+//! and expels callers, and the code that carries out a request checks it with [`Caller::require`].
+
+use std::fmt;
+use std::str::FromStr;
+
+use thiserror::Error;
+
+use crate::text::printable;
+
+/// The log target of the events that commands show by default.
+pub(crate) const AUDIT: &str = "quorate::audit";
+
+/// The class that holds a cluster's revocations. The first revocation creates it.
+pub const REVOKED_CLASS: &str = "quorate_revoked";
+
+/// What a program that is not a node may do. Each role includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum UserRole {
+    /// Reads the status.
+    Monitor,
+    /// Also reads records as a guest, and makes backups. A certificate may limit it to some
+    /// classes.
+    Reader,
+    /// Also commits.
+    Writer,
+    /// Also changes the schema and the members, revokes certificates, and recovers the cluster.
+    Operator,
+}
+
+impl UserRole {
+    /// All roles, the least first.
+    pub const ALL: [Self; 4] = [Self::Monitor, Self::Reader, Self::Writer, Self::Operator];
+
+    /// The role's name in certificates, settings and commands, such as `reader`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Monitor => "monitor",
+            Self::Reader => "reader",
+            Self::Writer => "writer",
+            Self::Operator => "operator",
+        }
+    }
+}
+
+impl fmt::Display for UserRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for UserRole {
+    type Err = UnknownRole;
+
+    fn from_str(name: &str) -> Result<Self, UnknownRole> {
+        Self::ALL.into_iter().find(|role| role.name() == name).ok_or(UnknownRole)
+    }
+}
+
+/// A text that names no [`UserRole`]. It is not quoted, as it may be a secret in the wrong place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error("no such role; the roles are monitor, reader, writer and operator")]
+#[non_exhaustive]
+pub struct UnknownRole;
+
+/// A request that the caller's role does not allow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Error)]
+#[error(
+    "the caller has the role {has}, and this needs the role {needs}; use a certificate or a secret \
+     of that role"
+)]
+#[non_exhaustive]
+pub struct Denied {
+    /// The caller's role.
+    pub has: UserRole,
+    /// The least role that may make the request.
+    pub needs: UserRole,
+}
+
+/// A program that is connected to a node and is not a node itself. All texts are [`printable`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Caller {
+    /// The common name in its certificate. Without a certificate, the secret that it proved, such
+    /// as `the reader's secret`, or `anonymous`.
+    pub name: String,
+    /// Its address, or at a unix socket its user.
+    pub address: String,
+    /// Its role: the lesser one if it showed both a certificate and a secret.
+    pub role: UserRole,
+    /// The only classes that it may read; `None` for all.
+    pub classes: Option<Vec<String>>,
+    /// The serial number of its certificate, in hexadecimal digits.
+    pub serial: Option<String>,
+    /// When its certificate expires, seconds since the Unix epoch.
+    pub expires_unix_s: Option<u64>,
+}
+
+impl Caller {
+    /// A caller without a certificate.
+    #[doc(hidden)]
+    pub fn new(name: &str, address: &str, role: UserRole) -> Self {
+        let [name, address] = [name, address].map(|text| printable(text).into_owned());
+        Self { name, address, role, classes: None, serial: None, expires_unix_s: None }
+    }
+
+    /// Checks that the caller has this role or a higher one.
+    ///
+    /// # Errors
+    ///
+    /// [`Denied`] names both roles.
+    pub fn require(&self, needs: UserRole) -> Result<(), Denied> {
+        if self.role >= needs { Ok(()) } else { Err(Denied { has: self.role, needs }) }
+    }
+
+    /// Whether the caller may read the class that has this name now.
+    pub fn may_read(&self, class: &str) -> bool {
+        let is_listed = |classes: &Vec<String>| classes.iter().any(|listed| listed == class);
+        self.role >= UserRole::Reader && self.classes.as_ref().is_none_or(is_listed)
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.name)
+    }
+}
+
+/// From when and until when a certificate is accepted, seconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Validity {
+    pub(crate) certificate_begins_unix_s: u64,
+    pub(crate) certificate_ends_unix_s: u64,
+    /// Of the CA that issued it, or of an intermediate CA if that ends first.
+    pub(crate) ca_begins_unix_s: u64,
+    pub(crate) ca_ends_unix_s: u64,
+}
+
+impl Validity {
+    /// From the start and the end of each.
+    pub(crate) fn new(certificate: (u64, u64), ca: (u64, u64)) -> Self {
+        Self {
+            certificate_begins_unix_s: certificate.0,
+            certificate_ends_unix_s: certificate.1,
+            ca_begins_unix_s: ca.0,
+            ca_ends_unix_s: ca.1,
+        }
+    }
+
+    /// The earlier of the two ends.
+    pub(crate) fn ends_unix_s(self) -> u64 {
+        self.certificate_ends_unix_s.min(self.ca_ends_unix_s)
+    }
+}
+
+/// The longest name of a user, bytes: 64 characters, which is the limit of a common name.
+pub(crate) const NAME_BYTES_MAX: usize = 256;
+
+/// The longest serial number, hexadecimal digits. The standard allows 40, and some CAs take more.
+const SERIAL_DIGITS_MAX: usize = 128;
+
+/// The certificates that a revocation concerns.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Revoked {
+    /// The certificate with this serial number, a user's or a node's. The digits are hexadecimal,
+    /// as `quorate cert show` and `openssl x509 -serial` print them; colons may separate them.
+    Serial(String),
+    /// All users' certificates with this common name, also those that are issued later.
+    User(String),
+}
+
+impl Revoked {
+    /// The one spelling that is stored and compared. The error says why there is none.
+    pub(crate) fn normal(&self) -> Result<Self, String> {
+        match self {
+            Self::Serial(serial) => {
+                let digits = serial.strip_prefix("0x").unwrap_or(serial).replace(':', "");
+                let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+                if !is_hex || !(1..=SERIAL_DIGITS_MAX).contains(&digits.len()) {
+                    return Err(format!(
+                        "a serial number has 1 to {SERIAL_DIGITS_MAX} hexadecimal digits, as \
+                         `quorate cert show` prints it"
+                    ));
+                }
+                Ok(Self::Serial(normal_serial(&digits)))
+            }
+            Self::User(name) => {
+                let name = printable(name);
+                if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
+                    return Err(format!("the name of a user has 1 to {NAME_BYTES_MAX} bytes"));
+                }
+                Ok(Self::User(name.into_owned()))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Revoked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Serial(serial) => write!(f, "serial {}", printable(serial)),
+            Self::User(name) => write!(f, "user {}", printable(name)),
+        }
+    }
+}
+
+/// Hexadecimal digits as OpenSSL prints a serial number: capitals, whole bytes, no zero byte first.
+pub(crate) fn normal_serial(digits: &str) -> String {
+    let digits = digits.trim_start_matches('0').to_ascii_uppercase();
+    format!("{digits:0>width$}", width = digits.len().next_multiple_of(2).max(2))
+}
+
+/// An entry of a cluster's list of revocations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Revocation {
+    /// What was revoked.
+    pub revoked: Revoked,
+    /// The name of the caller that revoked it.
+    pub by: String,
+    /// When, by the clock of the node that was asked, seconds since the Unix epoch.
+    pub at_unix_s: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_serial_number_has_one_stored_spelling() {
+        let normal = |serial: &str| Revoked::Serial(serial.to_owned()).normal();
+        for spelling in ["0A1B", "a1b", "00:0a:1b", "0x0A1b"] {
+            assert_eq!(normal(spelling), Ok(Revoked::Serial("0A1B".to_owned())));
+        }
+        assert_eq!(normal("000"), Ok(Revoked::Serial("00".to_owned())));
+        for wrong in ["", ":", "ann.pem", "0A 1B", &"1".repeat(129)] {
+            assert!(normal(wrong).is_err(), "{wrong}");
+        }
+    }
+}
