@@ -167,6 +167,8 @@ pub use quorate_cluster::{
     Revoked, UnknownRole, UserRole,
 };
 
+pub use quorate_cluster::{JoinError, Membership};
+
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,
     BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallContext, CallError, CallHandle,

@@ -479,6 +479,20 @@ pub enum ClusterError {
         /// The member of the running cluster that answered.
         peer: NodeId,
     },
+    /// Two nodes were given different backups for one cluster.
+    #[error(
+        "node {peer} was given another backup (up to index {index}) than this node (up to index \
+         {own_index}), and a cluster begins with one; nothing was restored; give all nodes the \
+         same backup, or give it to one node only"
+    )]
+    BackupsDiffer {
+        /// The other node.
+        peer: NodeId,
+        /// The newest transaction in its backup.
+        index: Index,
+        /// The newest transaction in this node's backup.
+        own_index: Index,
+    },
     /// The orderly end could not be agreed on in time.
     #[error(
         "no quorum within the time limit: the other nodes may go on without this one; its data \

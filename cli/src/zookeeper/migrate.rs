@@ -267,14 +267,15 @@ fn expect_no_later_log(file: &Path, log_dir: &Path) -> Result<(), Failure> {
     }
 }
 
+const TWO_IMPORTS: &str = "another server has an import too. Keep the one with the greatest last \
+                           zxid, and delete this file on all other servers";
+
 fn explain(file: &Path, failure: Failure) -> Failure {
     let Failure::Open(error) = &failure else { return failure };
     let reason = match error {
         // Choosing one of the imports could drop writes that only another one has.
-        OpenError::Timeout { waiting_for, .. } if waiting_for.iter().any(has_import) => {
-            "another server has an import too. Keep the one with the greatest last zxid, and \
-             delete this file on all other servers"
-        }
+        OpenError::Timeout { waiting_for, .. } if waiting_for.iter().any(has_import) => TWO_IMPORTS,
+        OpenError::Cluster(ClusterError::BackupsDiffer { .. }) => TWO_IMPORTS,
         OpenError::Cluster(ClusterError::Running { .. }) => {
             "the other servers have an ensemble already. Delete this file to join it, or stop \
              them and move their folders `quorate` away"

@@ -8,9 +8,12 @@ use std::sync::Arc;
 use quorate_durable::{Backup, BackupError, BackupInfo, Durability, RestoreError};
 use quorate_engine::{DatabaseParams, Index};
 use quorate_schema::Dictionary;
+use tracing::{info, warn};
 
+use super::open::{Failed, Opening, Start};
 use super::route::Route;
 use super::{Database, OpenError, Options};
+use crate::error::{ClusterError, ParamsError};
 use crate::procedure::Alone;
 use crate::wall_clock::unix_ms;
 
@@ -105,15 +108,18 @@ impl Database {
     /// Blocks until the backup is read. On disk it is written as a checkpoint and read again, which
     /// takes twice as long; memory holds only one copy of the data at a time.
     ///
-    /// With [`ClusterParams`](crate::ClusterParams), a new cluster starts from the backup. Any one
-    /// node restores it, and the others are opened as usual, without state. The restoring node
-    /// waits for all of them, as in a cluster that starts empty, and sends them its state. It
-    /// commits alone until they have the state, and with it their rank.
+    /// With [`ClusterParams`](crate::ClusterParams), a new cluster starts from the backup, with
+    /// any list of nodes. One node restores it, or several restore the same one, and the others are
+    /// opened as usual, without state. The restoring node with the lowest id waits for all nodes,
+    /// as in a cluster that starts empty, and sends them its state. It commits alone until they
+    /// have the state, and with it their rank. Under a supervisor that restarts the program, use
+    /// [`Database::open_or_restore`].
     ///
     /// # Errors
     ///
     /// [`OpenError::Restore`] if the backup or the folder is unusable;
-    /// [`ClusterError::Running`](crate::ClusterError::Running) if the cluster exists already.
+    /// [`ClusterError::Running`] if the cluster exists already;
+    /// [`ClusterError::BackupsDiffer`] if another node restores another backup.
     /// Otherwise as [`Database::open`].
     pub fn restore(
         name: &str,
@@ -124,15 +130,15 @@ impl Database {
         let dictionary = backup.dictionary().clone();
         if let Some(params) = options.cluster {
             let (checked, durability) = (params.validate()?, options.durability.as_ref());
-            let backup = Some(backup);
-            return Self::open_node(
-                name,
-                dictionary,
-                options.database,
-                &checked,
-                durability,
-                backup,
-            );
+            let database = options.database;
+            let opening = Opening { name, dictionary, database, checked: &checked, durability };
+            return match opening.clone().open(Start::Backup(Box::new(backup))) {
+                Err(Failed { backup: Some(held), .. }) if held.is_shared && held.is_in_use => {
+                    opening.open(Start::Joining)
+                }
+                opened => opened,
+            }
+            .map_err(|failed| *failed.error);
         }
         if let Some(durability) = &options.durability {
             quorate_durable::restore(name, backup, options.database.clone(), durability)?;
@@ -141,6 +147,49 @@ impl Database {
         let database = Database::open(name, dictionary, options)?;
         backup.load(&database.applier())?;
         Ok(database)
+    }
+
+    /// Opens a node of a cluster, which begins with a backup if none of its nodes has any data. The
+    /// same call can be made on any of the nodes or on all, and again after every restart:
+    ///
+    /// | this node's folder | the other nodes | the node |
+    /// | --- | --- | --- |
+    /// | was used before | | is opened as by [`Database::open`]; `backup` is not called |
+    /// | is empty | are all empty | restores as by [`Database::restore`] |
+    /// | is empty | have a cluster | joins it, and warns if that did not begin with the backup |
+    ///
+    /// `dictionary` is the program's own, which may be older or newer than the backup's.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::restore`]; [`ParamsError::NoNodes`] if the options have no cluster.
+    pub fn open_or_restore<'b>(
+        name: &str,
+        dictionary: Dictionary,
+        options: impl Into<Options>,
+        backup: impl FnOnce() -> Result<Backup<'b>, RestoreError>,
+    ) -> Result<Database, OpenError> {
+        let Options { database, cluster, durability } = options.into();
+        let checked = cluster.ok_or(ParamsError::NoNodes)?.validate()?;
+        let durability = durability.as_ref();
+        let opening = Opening { name, dictionary, database, checked: &checked, durability };
+        let failed = match opening.clone().open(Start::BackupIfEmpty(Box::new(backup))) {
+            Ok(database) => return Ok(database),
+            Err(failed) => failed,
+        };
+        let OpenError::Cluster(ClusterError::Running { peer }) = *failed.error else {
+            return Err(*failed.error);
+        };
+        if failed.backup.is_some_and(|held| held.is_in_use) {
+            info!(target: "quorate::audit", peer = peer.0, "joins the cluster of this backup");
+        } else {
+            warn!(
+                peer = peer.0,
+                "the backup is not restored: the other nodes have a cluster with other data, which \
+                 this node joins. To restore it, stop all nodes and empty all their folders"
+            );
+        }
+        opening.open(Start::Joining).map_err(|failed| *failed.error)
     }
 }
 

@@ -2,7 +2,9 @@
 //!
 //! An [`AdminClient`](crate::AdminClient) sends the same requests from outside.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
@@ -11,6 +13,7 @@ use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 use crate::error::ReloadError;
 use crate::params::ClusterParams;
+use crate::runtime::Shared;
 use crate::status::ClusterStatus;
 use crate::transport::posts::POST_BYTES_MAX;
 
@@ -128,6 +131,28 @@ impl Cluster {
         }
     }
 
+    /// Hands the lead to the most advanced other voter, if this node has it. Call it before the
+    /// program ends for a restart: the other nodes then go on without an election, and this node
+    /// keeps its rank, unlike after [`detach`](crate::Connection::detach).
+    ///
+    /// Blocks for `limit` at most. Returns the new leader; `None` if this node did not lead, or no
+    /// other voter is connected.
+    ///
+    /// # Errors
+    ///
+    /// As [`Cluster::transfer_leadership`], or [`AdminError::TimedOut`]. The node can be closed all
+    /// the same, and the others elect a leader then.
+    pub fn hand_over(&self, limit: Duration) -> Result<Option<NodeId>, AdminError> {
+        let (shared, start) = (Arc::clone(&self.node.shared), Instant::now());
+        let (answer, answered) = mpsc::channel();
+        // A request to the listener has no limit of its own, so another thread makes it.
+        let ask = move || drop(answer.send(find_heir(&shared, || start.elapsed() < limit)));
+        let started = thread::Builder::new().name("quorate-handover".into()).spawn(ask);
+        started.map_err(|error| AdminError::Unsupported { what: format!("no thread: {error}") })?;
+        let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        answered.recv_timeout(limit).unwrap_or(Err(AdminError::TimedOut { limit_ms }))
+    }
+
     /// Forms the cluster again from this node after the majority of rank is lost *for good*: in a
     /// new epoch, with this node's state. Choose the survivor whose status shows the greatest log
     /// index. Commits that other nodes acknowledged after that index are lost; [`Recovery`]
@@ -166,6 +191,29 @@ impl Cluster {
             other => Err(refusal(other)),
         }
     }
+}
+
+/// Offers the lead to one voter after another, those that answer and lag least first.
+fn find_heir(shared: &Shared, has_time: impl Fn() -> bool) -> Result<Option<NodeId>, AdminError> {
+    let ClusterStatus { node_id, leader, mut members, .. } =
+        shared.status().ok_or(AdminError::NotListening)?;
+    if leader != Some(node_id) {
+        return Ok(None);
+    }
+    members.retain(|member| member.connected && member.rank > 0 && member.info.node_id != node_id);
+    members.sort_by_key(|member| (member.silent_for, member.behind_for, member.lag));
+    let mut result = Ok(None);
+    for to in members.iter().map(|member| member.info.node_id).take_while(|_| has_time()) {
+        match shared.admin(AdminRequest::TransferLeadership { to }) {
+            AdminAnswer::Transferred => return Ok(Some(to)),
+            other => result = Err(refusal(other)),
+        }
+        let leader = shared.status().and_then(|status| status.leader);
+        if leader.is_some_and(|leader| leader != node_id) {
+            return Ok(leader);
+        }
+    }
+    result
 }
 
 fn refusal(answer: AdminAnswer) -> AdminError {

@@ -12,6 +12,7 @@ mod data;
 mod backup;
 mod cluster;
 mod connection;
+mod membership;
 mod node;
 mod route;
 mod schema_change;
@@ -39,6 +40,7 @@ use route::Route;
 
 pub use cluster::Cluster;
 pub use connection::Connection;
+pub use membership::{JoinError, Membership};
 pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;

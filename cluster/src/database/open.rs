@@ -7,8 +7,10 @@ use quorate_consensus::NodeId;
 use quorate_durable::{Backup, Durability, DurableError, RestoreError};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
+use tracing::info;
 
 use super::Database;
+use super::membership::Membership;
 use super::node::Node;
 use super::route::Route;
 use crate::address::Address;
@@ -17,7 +19,7 @@ use crate::disk;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::{Alone, Procedures};
-use crate::replica::Stored;
+use crate::replica::{HeldBackup, Stored};
 use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::DiskWatch;
@@ -156,6 +158,14 @@ pub enum OpenError {
     },
 }
 
+impl OpenError {
+    /// True if this node's own name does not resolve, or its address is not one of this machine.
+    /// Both can pass, as while a machine boots or a container's network is set up.
+    pub fn is_address_missing(&self) -> bool {
+        matches!(self, Self::Bind { source, .. } if source.kind() == io::ErrorKind::AddrNotAvailable)
+    }
+}
+
 impl Database {
     /// Opens an empty database in memory, or with [`Options::durable`] the database in that folder.
     /// In that case `open` blocks until all data is read, and dropping the last clone and the last
@@ -186,7 +196,8 @@ impl Database {
         let (engine, keeper) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
-                return Self::open_node(name, dictionary, database, &checked, durability, None);
+                let opening = Opening { name, dictionary, database, checked: &checked, durability };
+                return opening.open(Start::Plain).map_err(|failed| *failed.error);
             }
             (None, Some(durability)) => {
                 let opened = quorate_durable::open(name, dictionary, database, &durability)?;
@@ -198,31 +209,75 @@ impl Database {
         let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
         Ok(Self { engine, node: None, keeper, procedures, route: Route::Alone(Arc::new(alone)) })
     }
+}
 
-    /// Opens a node of a cluster. With a `backup`, the cluster starts from that backup.
-    pub(super) fn open_node(
-        name: &str,
-        dictionary: Dictionary,
-        params: DatabaseParams,
-        checked: &Checked,
-        durability: Option<&Durability>,
-        backup: Option<Backup<'_>>,
-    ) -> Result<Self, OpenError> {
+/// The arguments with which a node of a cluster is opened.
+#[derive(Clone)]
+pub(super) struct Opening<'a> {
+    pub(super) name: &'a str,
+    pub(super) dictionary: Dictionary,
+    pub(super) database: DatabaseParams,
+    pub(super) checked: &'a Checked,
+    pub(super) durability: Option<&'a Durability>,
+}
+
+/// Opens a backup when it is needed.
+pub(super) type ReadBackup<'f, 'b> = Box<dyn FnOnce() -> Result<Backup<'b>, RestoreError> + 'f>;
+
+/// The state with which a node is to begin.
+pub(super) enum Start<'f, 'b> {
+    /// That of its folder or of its cluster, else none.
+    Plain,
+    /// That of its folder or of its cluster, for which it waits.
+    Joining,
+    /// That of this backup. Its folder must have no other.
+    Backup(Box<Backup<'b>>),
+    /// That of its folder, else that of this backup.
+    BackupIfEmpty(ReadBackup<'f, 'b>),
+}
+
+/// Why a node was not opened, and what it had learned about its backup by then.
+pub(super) struct Failed {
+    pub(super) error: Box<OpenError>,
+    pub(super) backup: Option<HeldBackup>,
+}
+
+impl<E: Into<OpenError>> From<E> for Failed {
+    fn from(error: E) -> Self {
+        Self { error: Box::new(error.into()), backup: None }
+    }
+}
+
+impl Opening<'_> {
+    /// Opens the node, and blocks until it is ready.
+    pub(super) fn open(self, start: Start<'_, '_>) -> Result<Database, Failed> {
+        let Self { name, dictionary, database: params, checked, durability } = self;
         let mut birth = Birth::draw().map_err(|error| OpenError::Io {
             doing: "drawing random bits",
             source: io::Error::other(error.to_string()),
         })?;
-        let own = NodeId(checked.params().node_id);
-        let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
+        birth.only_joins = matches!(start, Start::Joining);
         let watch = DiskWatch::default();
         let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
+        let seat = storage.as_ref().map(Storage::seat);
         let past = storage.as_ref().map_or(Past::None, Storage::past);
-        let (backup, repeated) = match (past, backup) {
-            (Past::Same { .. }, Some(backup)) => (None, Some(state_of(backup, name, &params)?)),
-            (Past::Doubtful | Past::Lost, Some(_)) => return Err(RestoreError::NotEmpty.into()),
-            (_, backup) => (backup, None),
+        let (backup, repeated) = match (past, start) {
+            (Past::Same { .. }, Start::Backup(backup)) => {
+                (None, Some(state_of(*backup, name, &params)?))
+            }
+            (Past::Doubtful | Past::Lost, Start::Backup(_)) => {
+                return Err(RestoreError::NotEmpty.into());
+            }
+            (_, Start::Backup(backup)) => (Some(*backup), None),
+            (Past::None | Past::Promised { .. }, Start::BackupIfEmpty(read)) => {
+                (Some(read()?), None)
+            }
+            (_, Start::BackupIfEmpty(_)) => {
+                info!(target: "quorate::audit", "the folder is in use, so no backup is restored");
+                (None, None)
+            }
+            (_, Start::Plain | Start::Joining) => (None, None),
         };
-        birth.has_backup = backup.is_some();
         if let Some((incarnation, _)) = past.resumed() {
             // The ids of its transactions must differ from those of all earlier runs, including
             // runs that the folder does not know of because it was restored from a copy.
@@ -234,9 +289,8 @@ impl Database {
         let copy = Arc::new(dictionary.clone());
         let engine = quorate_engine::Database::open_with(name, dictionary, params, path)?;
         let applier = engine.applier();
-        if let Some(backup) = backup {
-            backup.load(&applier)?;
-        }
+        let of_backup = backup.as_ref().map(|backup| Arc::new(backup.dictionary().clone()));
+        backup.map(|backup| backup.load(&applier)).transpose()?;
         let disk = match storage.zip(durability) {
             None => None,
             Some((mut storage, durability)) => {
@@ -253,22 +307,30 @@ impl Database {
         let made = Runtime::new(checked, transport, inbox, applier, copy, known, birth, disk);
         let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };
         let mut runtime = made.map_err(starting)?;
-        let limit_ms = checked.params().connect_timeout_ms;
-        let canceller = checked.params().canceller.as_ref();
-        match runtime.run_until_ready(limit_ms, canceller) {
-            Ok(true) => {}
-            Ok(false) if canceller.is_some_and(Canceller::is_cancelled) => {
-                return Err(OpenError::Cancelled);
-            }
-            Ok(false) => return Err(not_ready(checked, &runtime)),
-            Err(ClusterError::Rejected { node, reason }) => {
-                return Err(rejected(checked, node, reason));
-            }
-            Err(error) => return Err(OpenError::Cluster(error)),
+        if let Some(dictionary) = of_backup {
+            runtime.hold_backup(dictionary);
+        }
+        wait_until_ready(checked, &mut runtime)
+            .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
+        if let Some(seat) = seat {
+            Membership::of_status(&runtime.status()).store(&seat);
         }
         let route = Route::cluster(Arc::clone(&shared), Arc::clone(&procedures), checked.params());
         let node = Arc::new(Node::new(shared, runtime));
-        Ok(Self { engine, node: Some(node), keeper: None, procedures, route })
+        Ok(Database { engine, node: Some(node), keeper: None, procedures, route })
+    }
+}
+
+fn wait_until_ready(checked: &Checked, runtime: &mut Runtime) -> Result<(), OpenError> {
+    let params = checked.params();
+    let limit_ms = if params.waits_endlessly { u64::MAX } else { params.connect_timeout_ms };
+    let canceller = params.canceller.as_ref();
+    match runtime.run_until_ready(limit_ms, canceller) {
+        Ok(true) => Ok(()),
+        Ok(false) if canceller.is_some_and(Canceller::is_cancelled) => Err(OpenError::Cancelled),
+        Ok(false) => Err(not_ready(checked, runtime)),
+        Err(ClusterError::Rejected { node, reason }) => Err(rejected(checked, node, reason)),
+        Err(error) => Err(OpenError::Cluster(error)),
     }
 }
 
@@ -312,20 +374,32 @@ fn cannot_bind(checked: &Checked, source: io::Error) -> OpenError {
         io::ErrorKind::AddrNotAvailable if checked.listen().is_none() => {
             let text = format!(
                 "{source}; if other nodes reach it there through a router or a container's ports, \
-                 give the machine's own, or 0.0.0.0, to listen at (ClusterParams::with_listen, \
-                 listen= in Python)"
+                 give the machine's own, or 0.0.0.0, to listen at ({})",
+                checked.params().listen_setting
             );
             OpenError::Bind { node, addr, source: io::Error::new(source.kind(), text) }
         }
         _ => match source.downcast::<MpiError>() {
             Ok(error) => ParamsError::from(error).into(),
+            Err(source) if source.raw_os_error().is_none() && listens_at_name(checked) => {
+                // The resolver's errors have no kind.
+                let source = io::Error::new(io::ErrorKind::AddrNotAvailable, source);
+                OpenError::Bind { node, addr, source }
+            }
             Err(source) => OpenError::Bind { node, addr, source },
         },
     }
 }
 
+fn listens_at_name(checked: &Checked) -> bool {
+    let listed = checked.addresses()[checked.params().node_id as usize].as_ref();
+    matches!(checked.listen().or(listed), Some(Address::Name(..) | Address::Zoned(..)))
+}
+
 fn rejected(checked: &Checked, node: NodeId, reason: RejectReason) -> OpenError {
-    let addr = checked.params().nodes[node.0 as usize].addr.clone();
+    // The cluster's list may be longer than the one that this node was opened with.
+    let listed = checked.params().nodes.get(node.0 as usize);
+    let addr = listed.map_or_else(|| "added since".to_owned(), |listed| listed.addr.clone());
     OpenError::Rejected { node, addr, reason }
 }
 

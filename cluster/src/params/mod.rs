@@ -28,8 +28,7 @@ const REMOVED: &str = "removed";
 pub struct ClusterNodeParams {
     /// Where the node listens: `host:port`, `[ipv6]:port` or `unix:/path`. Over MPI `mpi:/rank`,
     /// or with several nodes in one process `mpi:/rank/port`; left empty it is the process whose
-    /// rank is the node's id. `removed` stands for a node that was removed from the cluster; a list
-    /// with such nodes lets a node join, and founds no cluster.
+    /// rank is the node's id. `removed` stands for a node that was removed from the cluster.
     pub addr: String,
     /// Its weight in quorums, default 1. 0 makes a node that holds the data and may run
     /// transactions but has no vote.
@@ -173,6 +172,12 @@ pub struct ClusterParams {
     secret_optional: bool,
     /// See [`ClusterParams::with_link_silence`].
     pub(crate) link_silence_ms: u64,
+    /// See [`ClusterParams::without_program`].
+    pub(crate) has_program: bool,
+    /// See [`ClusterParams::with_endless_wait`].
+    pub(crate) waits_endlessly: bool,
+    /// See [`ClusterParams::with_listen_setting`].
+    pub(crate) listen_setting: &'static str,
     /// The budget that the defaults were taken from.
     budget: MemoryBudget,
 }
@@ -229,6 +234,9 @@ impl ClusterParams {
             role_secrets: Vec::new(),
             secret_optional: false,
             link_silence_ms: 0,
+            has_program: true,
+            waits_endlessly: false,
+            listen_setting: "ClusterParams::with_listen, listen= in Python",
             budget,
         }
     }
@@ -271,6 +279,29 @@ impl ClusterParams {
     /// leads to a loopback address (`127.0.1.1` on Debian).
     pub fn with_listen(mut self, addr: impl Into<String>) -> Self {
         self.listen = Some(addr.into());
+        self
+    }
+
+    /// Names the setting by which the program's users choose the address to listen at, such as
+    /// "the key `listen`". Errors that advise it use these words.
+    pub fn with_listen_setting(mut self, words: &'static str) -> Self {
+        self.listen_setting = words;
+        self
+    }
+
+    /// Marks a node that only keeps the data and votes, as that of `quorate serve`: it lacks the
+    /// procedures of the cluster's programs, and takes their schema and their database's name.
+    ///
+    /// It leads only while no voter with a program, or with more procedures, can. Calls of
+    /// procedures that it lacks wait for such a voter meanwhile.
+    pub fn without_program(mut self) -> Self {
+        self.has_program = false;
+        self
+    }
+
+    /// Lets open wait for the cluster without a time limit; a [`Canceller`] can end the wait.
+    pub fn with_endless_wait(mut self) -> Self {
+        self.waits_endlessly = true;
         self
     }
 

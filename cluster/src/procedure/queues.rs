@@ -107,6 +107,15 @@ impl Procedures {
         self.table.read().procedures.get(name).map(|(queue, _)| *queue).unwrap_or_default()
     }
 
+    /// True if the procedure of this call is registered.
+    pub(crate) fn has(&self, request: &CallRequest) -> bool {
+        self.table.read().procedures.contains_key(request.name_and_limit().0)
+    }
+
+    pub(crate) fn count(&self) -> u32 {
+        u32::try_from(self.table.read().procedures.len()).unwrap_or(u32::MAX)
+    }
+
     pub(crate) fn options(&self, queue: QueueId) -> QueueOptions {
         self.table.read().options.get(&queue).copied().unwrap_or_default()
     }

@@ -34,9 +34,12 @@ pub struct ReplicaSettings {
     /// The node may form a cluster with other blank nodes. False if the node has lost its state: it
     /// then waits for a node that still has the state.
     pub may_form: bool,
+    /// False for a node that lacks the schema and the procedures of the cluster's programs.
+    pub has_program: bool,
     /// The configured quorum rank of every node, by node id.
     pub ranks: Vec<u32>,
-    /// Where every node listens, by node id; replicated from the node that forms the cluster.
+    /// Where every node listens, by node id; replicated from the node that forms the cluster. It
+    /// is empty for a removed node.
     pub addresses: Vec<String>,
     /// Consensus timing and sizes.
     pub core: Settings,

@@ -13,10 +13,8 @@
 //! are blank and form anew, or the genesis names them and they start. A node without a disk has a
 //! new identity then, finds members, and joins them.
 //!
-//! A cluster can begin from a backup that one node holds. That node waits until all others are
-//! linked and blank, and then forms the cluster alone; the others join it. It does not report
-//! itself as blank, so no other node proposes meanwhile, and if two nodes hold a backup, neither
-//! begins.
+//! If the nodes are not all alike, as when some hold a backup, one of them begins the cluster alone
+//! and the others join it: see `founder`.
 //!
 //! Forming has no start message. Any member's `Standing` names the beginning, and can be repeated,
 //! as a lossy network requires.
@@ -26,7 +24,8 @@ use std::collections::BTreeSet;
 use quorate_consensus::{EntryIndex, Identity, Member as ConfigMember, NodeId, Ticks};
 
 use super::api::Output;
-use super::message::{DeclineReason, Genesis, PeerMessage, Standing};
+use super::founder::Founding;
+use super::message::{Claim, DeclineReason, Genesis, PeerMessage, Standing};
 use super::node::Node;
 use super::sample::sample;
 use super::stored::Persist;
@@ -36,8 +35,6 @@ use crate::error::{ClusterError, RejectReason};
 /// The promise and the proposal of a node without state.
 #[derive(Debug, Default)]
 pub(super) struct Blank {
-    /// The node holds a backup from which the cluster is to begin.
-    has_backup: bool,
     /// The proposer and the genesis that this node promised. One at a time.
     promise: Option<(Identity, Genesis)>,
     /// The genesis that this node proposes, and the nodes that promised it.
@@ -67,34 +64,23 @@ pub(super) enum Next {
 }
 
 impl Blank {
-    pub(super) fn with_backup() -> Self {
-        Self { has_backup: true, ..Self::default() }
-    }
-
-    /// Proposes a genesis as soon as all nodes are linked and blank.
+    /// Proposes a genesis, or founds the cluster, as soon as all nodes are linked and blank.
     pub(super) fn try_propose(&mut self, node: &mut Node, seed: u128) -> Next {
-        let proposes = node.identity().node == NodeId(0) || self.has_backup;
-        if !proposes || self.proposal.is_some() || !node.settings.may_form {
+        let (own, founding) = (node.identity().node, node.founding());
+        let proposes = founding == Founding::Together && own == NodeId(0);
+        if self.proposal.is_some() || !proposes && founding != Founding::By(own) {
             return Next::Stay;
         }
-        let blank = |link: &super::node::Link| link.standing == Some(Standing::Blank);
-        let others = node.settings.ranks.len() - 1;
-        if node.links.len() < others || !node.links.values().all(blank) {
-            return Next::Stay;
-        }
-        // A node that is not listed here belongs to a cluster, even if it reports itself as blank.
-        let listed = |id: &NodeId| (id.0 as usize) < node.settings.ranks.len();
-        if !node.links.keys().all(listed) {
-            return Next::Stay;
-        }
+        let others = node.links.len();
         self.proposals += 1;
         let cluster_id = seed.wrapping_add(u128::from(self.proposals)).max(1);
+        let cluster_id = node.backup.map_or(cluster_id, |backup| backup.cluster_id(cluster_id));
         let members = members(node);
-        debug_assert_eq!(members.len(), others + 1, "a genesis names every configured node");
+        debug_assert_eq!(members.len(), node.roster.iter().count(), "a genesis names all nodes");
         let addresses = node.roster.iter().map(|(_, listed)| listed.addr.clone()).collect();
         let dictionary = node.applier.dictionary_digest();
         let genesis = Genesis { cluster_id, members, addresses, dictionary };
-        if self.has_backup {
+        if !proposes {
             return Next::Found(genesis);
         }
         if others == 0 {
@@ -111,14 +97,14 @@ impl Blank {
             return;
         }
         self.said_at = node.now;
-        node.broadcast(&PeerMessage::Standing(self.standing()));
+        node.broadcast(&PeerMessage::Standing(Self::standing(node)));
         if let Some((genesis, _)) = &self.proposal {
             node.broadcast(&PeerMessage::Form(genesis.clone()));
         }
     }
 
-    pub(super) fn standing(&self) -> Standing {
-        if self.has_backup { Standing::Joining { cluster_id: 0 } } else { Standing::Blank }
+    pub(super) fn standing(node: &Node) -> Standing {
+        node.claim().map_or(Standing::Blank, Standing::Claiming)
     }
 
     pub(super) fn next_repeat(&self) -> Ticks {
@@ -148,10 +134,20 @@ impl Blank {
                 Next::Fail(other_dictionary(from, digest))
             }
             PeerMessage::Removed => Next::Fail(ClusterError::Removed),
-            PeerMessage::Standing(Standing::Member(..)) if self.has_backup => {
-                Next::Fail(ClusterError::Running { peer: from.node })
+            PeerMessage::Standing(Standing::Claiming(Claim::Backup { index, hash })) => {
+                let Some(own) = &mut node.backup else { return Next::Stay };
+                if (own.index, own.hash) != (index, hash) {
+                    let (peer, own_index) = (from.node, own.index);
+                    return Next::Fail(ClusterError::BackupsDiffer { peer, index, own_index });
+                }
+                own.is_shared = true;
+                Next::Stay
             }
             PeerMessage::Standing(Standing::Member(genesis, epoch)) => {
+                if let Some(backup) = &mut node.backup {
+                    backup.is_in_use = backup.has_begun(genesis.cluster_id);
+                    return Next::Fail(ClusterError::Running { peer: from.node });
+                }
                 let identity = node.identity();
                 let named = genesis.members.iter().any(|member| member.identity == identity);
                 if !named || epoch != Epoch::default() {
@@ -173,6 +169,11 @@ impl Blank {
             node.send(from, PeerMessage::Declined { reason });
             return Next::Fail(ClusterError::NodesDiffer { peer: from.node, node: differs });
         }
+        // The proposer may be of a release that takes this node for a plain program.
+        let is_alike = node.claim().is_none() || node.founding() == Founding::Together;
+        if !is_alike || node.lists_removed() {
+            return Next::Stay;
+        }
         let digest = node.applier.dictionary_digest();
         if genesis.dictionary != digest {
             let reason = DeclineReason::OtherDictionary { digest };
@@ -185,8 +186,7 @@ impl Blank {
             .all(|wanted| genesis.members.iter().any(|member| member.identity == *wanted));
         let promised_elsewhere =
             self.promise.as_ref().is_some_and(|(proposer, _)| *proposer != from);
-        let may_not = promised_elsewhere || !node.settings.may_form || self.has_backup;
-        if !includes_both || may_not || genesis.cluster_id == 0 {
+        if !includes_both || promised_elsewhere || genesis.cluster_id == 0 {
             return Next::Stay;
         }
         let cluster_id = genesis.cluster_id;
@@ -211,7 +211,7 @@ impl Blank {
     }
 
     pub(super) fn assert_invariants(&self, node: &Node) {
-        let may_agree = node.settings.may_form && !self.has_backup;
+        let may_agree = node.settings.may_form && node.backup.is_none();
         if let Some((proposer, genesis)) = &self.promise {
             debug_assert!(may_agree, "a node that may not form a cluster promised {genesis:?}");
             debug_assert!(node.is_linked(*proposer), "a promise outlived the link to {proposer:?}");

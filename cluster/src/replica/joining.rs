@@ -122,6 +122,9 @@ impl Replica {
         if piece.head.as_deref().is_some_and(is_other) {
             return;
         }
+        if let Some(head) = &piece.head {
+            self.node.take_name_of(&head.lineage.dictionary);
+        }
         let judge = |head: &ImageHead| head.lineage.judge(&self.node.brought);
         if let Some(Verdict::Refused(diff)) = piece.head.as_deref().map(judge) {
             return self.end(Err(ClusterError::Schema(EvolveError::Refused(diff))));
@@ -162,7 +165,7 @@ impl Replica {
         assert_eq!(self.node.applier.applied(), Index(0), "a node with state is not blank");
         self.node.epoch = Epoch::default();
         self.node.output(Output::Stamp { cluster_id: 0, epoch: Epoch::default() });
-        self.node.broadcast(&PeerMessage::Standing(Standing::Blank));
         self.stage = Stage::Blank(Box::default());
+        self.node.broadcast(&PeerMessage::Standing(self.standing()));
     }
 }

@@ -155,6 +155,8 @@ pub enum PeerMessage {
         /// The configuration as of that entry.
         config: Config,
     },
+    /// How fit the sender is to lead. Sent only to peers that understand it.
+    Fitness(Fitness),
     /// The answer to [`PeerMessage::AskRead`], confirmed by a quorum after it was asked.
     ReadIndex {
         /// The token of the query.
@@ -178,6 +180,46 @@ pub enum Standing {
         /// The cluster.
         cluster_id: u128,
     },
+    /// It is blank, and this bears on the choice of the node that begins the cluster.
+    Claiming(Claim),
+}
+
+/// How a blank node differs from a program that starts empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Claim {
+    /// It holds a backup with which the cluster is to begin.
+    Backup {
+        /// The newest transaction in the backup.
+        index: Index,
+        /// The hash of its state.
+        hash: u128,
+    },
+    /// It has no program, so the schemas of programs take precedence over its own.
+    NoProgram {
+        /// The digest of its dictionary.
+        dictionary: u128,
+    },
+    /// It knows of an earlier state, so no cluster may begin without data.
+    Lost,
+}
+
+impl Claim {
+    /// The standing that a node of an earlier release is sent in its place.
+    pub fn for_earlier_releases(self) -> Standing {
+        match self {
+            Self::Backup { .. } => Standing::Joining { cluster_id: 0 },
+            Self::NoProgram { .. } | Self::Lost => Standing::Blank,
+        }
+    }
+}
+
+/// The facts by which nodes decide which of them should lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fitness {
+    /// The node is part of a program, which may register any procedure.
+    pub has_program: bool,
+    /// How many procedures it has registered.
+    pub procedures: u32,
 }
 
 /// How a cluster began: its id and first members. Fixed for ever.

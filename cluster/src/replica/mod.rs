@@ -23,6 +23,8 @@ mod calls;
 mod clients;
 mod engine;
 mod epochs;
+mod fitness;
+mod founder;
 mod job;
 mod joining;
 mod lineage;
@@ -70,13 +72,14 @@ pub use crate::planted::ReplicaBug;
 pub use api::{
     Headway, Input, MemberStatus, Output, ReplicaSettings, Status, Submitted, origin_of,
 };
+pub(crate) use founder::HeldBackup;
 pub use job::{Job, Worked};
 pub use lineage::Lineage;
 pub use member::DIGEST_INTERVAL;
 pub(crate) use member::{ChangeRequest, Progress};
 pub use message::{
-    Channel, DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage, RefusalReason,
-    Request, Standing,
+    Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage,
+    RefusalReason, Request, Standing,
 };
 pub use preparation::{Preparation, Prepared};
 pub use roster::{Roster, RosterChange, RosterError, RosterNode};
@@ -133,11 +136,23 @@ impl Replica {
     }
 
     /// Marks a node that has just started as holding a backup, from which its cluster is to begin.
-    #[must_use]
-    pub fn with_backup(mut self) -> Self {
+    /// The backup is installed in its applier, and has this dictionary.
+    pub fn hold_backup(&mut self, dictionary: Arc<Dictionary>) {
         assert!(matches!(self.stage, Stage::Blank(_)), "a node with state has no use for a backup");
-        self.stage = Stage::Blank(Box::new(Blank::with_backup()));
-        self
+        self.node.lineage = Lineage::new(dictionary);
+        self.node.backup = Some(HeldBackup::new(self.applied(), self.node.applier.state_hash()));
+    }
+
+    /// The backup that this node was started with, and what it has learned about it since.
+    pub(crate) fn backup(&self) -> Option<HeldBackup> {
+        self.node.backup
+    }
+
+    /// Notes, before an [`Input::PeerUp`], whether the peer is of a release that knows no
+    /// [`Claim`].
+    pub fn note_release(&mut self, peer: NodeId, is_earlier: bool) {
+        self.node.released.remove(&peer);
+        self.node.released.extend(is_earlier.then_some(peer));
     }
 
     /// Marks a node that has just started as one that promised to form a cluster before its
@@ -241,6 +256,7 @@ impl Replica {
         );
         self.take(input);
         if !is_commit {
+            self.node.tell_fitness();
             self.attend_witnesses();
         }
         if let Stage::Blank(blank) = &mut self.stage {
@@ -408,7 +424,10 @@ impl Replica {
             provenance,
             disk_trouble: None,
             ranks: Default::default(),
+            told_fitness: None,
+            in_step_since: self.node.now,
         };
+        self.node.fitness.remove(&peer.node);
         self.node.links.insert(peer.node, link);
         self.node.event(ClusterEvent::Connected(peer.node));
         self.node.send(peer, PeerMessage::Standing(self.standing()));
@@ -422,7 +441,7 @@ impl Replica {
 
     fn standing(&self) -> Standing {
         match &self.stage {
-            Stage::Blank(blank) => blank.standing(),
+            Stage::Blank(_) => Blank::standing(&self.node),
             Stage::Ended => Standing::Blank,
             Stage::Joining(joining) => Standing::Joining { cluster_id: joining.genesis.cluster_id },
             Stage::Member(member) => member.standing(&self.node),
@@ -454,6 +473,10 @@ impl Replica {
         if let PeerMessage::DiskTrouble(trouble) = message {
             let link = self.node.links.get_mut(&from.node).expect("linked, as just checked");
             link.disk_trouble = trouble.as_deref().map(as_text);
+            return;
+        }
+        if let PeerMessage::Fitness(fitness) = message {
+            self.node.fitness.insert(from.node, fitness);
             return;
         }
         if let PeerMessage::Standing(standing) = &message {
@@ -508,7 +531,7 @@ impl Replica {
         self.stage = Stage::Member(Box::new(Member::new(&mut self.node, beginning)));
     }
 
-    /// Begins the cluster with this node alone and its backup. The other nodes have no part in that
+    /// Begins the cluster with this node alone and its state. The other nodes have no part in that
     /// genesis, so they join.
     fn found(&mut self, mut genesis: Genesis) {
         debug_assert!(matches!(self.stage, Stage::Blank(_)), "founded in phase {:?}", self.phase());
@@ -517,7 +540,7 @@ impl Replica {
         others.for_each(|member| member.identity.incarnation = Incarnation(0));
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
-        self.begin_alone(genesis, EntryIndex(1), Term(1)); // the backup counts as one entry
+        self.begin_alone(genesis, EntryIndex(1), Term(1)); // the state counts as one entry
     }
 
     fn begin_end(&mut self, orderly: bool) {

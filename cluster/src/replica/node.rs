@@ -1,6 +1,6 @@
 //! The state that all stages of a replica share: the node's identity, links, engine and outbox.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::{Identity, NodeId, Ticks};
@@ -9,8 +9,9 @@ use quorate_schema::Dictionary;
 
 use super::api::{Output, ReplicaSettings};
 use super::engine::Engine;
+use super::founder::HeldBackup;
 use super::lineage::Lineage;
-use super::message::{PeerMessage, Standing};
+use super::message::{Fitness, PeerMessage, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::pending::{Pending, RequestKind};
 use super::preparation::Preparations;
@@ -48,6 +49,10 @@ pub(super) struct Link {
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,
+    /// The fitness that this node reported to the peer last, and when.
+    pub(super) told_fitness: Option<(Fitness, Ticks)>,
+    /// When the link came up, or a leader without a program last saw the peer behind or unranked.
+    pub(super) in_step_since: Ticks,
 }
 
 /// Whether the node was asked to end, and how.
@@ -74,6 +79,11 @@ pub(super) struct Node {
     pub(super) preparations: Preparations,
     /// At most one link per node.
     pub(super) links: BTreeMap<NodeId, Link>,
+    /// The nodes whose last handshake was that of a release that knows no claims.
+    pub(super) released: BTreeSet<NodeId>,
+    /// The fitness that each node reported over its last link.
+    pub(super) fitness: BTreeMap<NodeId, Fitness>,
+    pub(super) backup: Option<HeldBackup>,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
@@ -112,6 +122,7 @@ impl Node {
         let addresses = settings.addresses.iter().cloned().map(Some).chain(std::iter::repeat(None));
         let listed = settings.ranks.iter().zip(addresses);
         let roster = Roster::new(listed.map(|(rank, addr)| (addr.unwrap_or_default(), *rank)));
+        let roster = roster.without(|id| settings.addresses.get(id).is_some_and(String::is_empty));
         let witness = Witness::new(&settings);
         Self {
             roster,
@@ -123,6 +134,9 @@ impl Node {
             schema_settled: false,
             preparations: Preparations::default(),
             links: BTreeMap::new(),
+            released: BTreeSet::new(),
+            fitness: BTreeMap::new(),
+            backup: None,
             witness,
             pending: Pending::default(),
             logged_time_ms: 0,
@@ -143,6 +157,19 @@ impl Node {
 
     pub(super) fn identity(&self) -> Identity {
         self.settings.identity
+    }
+
+    /// A node without a program has no say in the name of the database, which is part of every
+    /// dictionary: it takes the name that the cluster's dictionary has.
+    pub(super) fn take_name_of(&mut self, cluster: &Dictionary) {
+        if self.settings.has_program || self.brought.name() == cluster.name() {
+            return;
+        }
+        let declared = |of: &Dictionary| format!("declare database {};", of.name());
+        let text = self.brought.to_ddl().replacen(&declared(&self.brought), &declared(cluster), 1);
+        if let Ok(renamed) = Dictionary::parse(&text) {
+            self.brought = Arc::new(renamed);
+        }
     }
 
     /// How many bytes of applied entries are kept for followers that fall behind. A follower that

@@ -116,6 +116,14 @@ impl Roster {
         Self { nodes: nodes.into_iter().map(node).collect() }
     }
 
+    /// The same roster with the nodes at these positions removed.
+    pub(super) fn without(mut self, is_removed: impl Fn(usize) -> bool) -> Self {
+        for (id, node) in self.nodes.iter_mut().enumerate() {
+            node.take_if(|_| is_removed(id));
+        }
+        self
+    }
+
     /// A listed node.
     pub fn get(&self, node: NodeId) -> Option<&RosterNode> {
         self.nodes.get(node.0 as usize)?.as_ref()

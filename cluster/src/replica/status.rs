@@ -3,9 +3,10 @@
 use quorate_consensus::{Config, NodeId, Role, Term};
 
 use super::api::{MemberStatus, Status};
+use super::founder::Founding;
 use super::joining::Joining;
 use super::member::Member;
-use super::message::Standing;
+use super::message::{Claim, Standing};
 use super::roster::Roster;
 use super::{Replica, Stage};
 use crate::reason::{Nodes, QuorumReason};
@@ -142,14 +143,22 @@ impl Replica {
 
     /// The nodes that keep this blank node from forming a cluster, and why.
     fn waits_to_form(&self) -> Vec<(NodeId, String)> {
-        let nodes = (0..self.node.settings.ranks.len() as u32).map(NodeId);
+        let nodes = self.node.roster.iter().map(|(node, _)| node);
+        let founder = match self.node.founding() {
+            Founding::NotYet => None,
+            Founding::Together => Some(NodeId(0)),
+            Founding::By(founder) => Some(founder),
+        };
         let reason = |node: NodeId| match self.node.links.get(&node).map(|link| &link.standing) {
             None => Some("not connected"),
             Some(Some(Standing::Joining { cluster_id: 0 })) => {
                 Some("it holds a backup, and waits for all nodes to be there without state")
             }
             Some(Some(Standing::Joining { .. })) => Some("it joins another cluster"),
-            Some(_) if node.0 == 0 => Some("connected; it forms the cluster"),
+            Some(_) if Some(node) == founder => Some("connected; it forms the cluster"),
+            Some(Some(Standing::Claiming(Claim::Lost))) if self.node.backup.is_none() => {
+                Some("it knows of an earlier state, and waits for a node that has it, or a backup")
+            }
             Some(_) => None,
         };
         let others = nodes.filter(|node| *node != self.node_id());
@@ -167,7 +176,7 @@ impl Replica {
         let ranks = &self.node.settings.ranks;
         let rank = |node: &NodeId| u64::from(ranks.get(node.0 as usize).copied().unwrap_or(0));
         let held: u64 = with_state.iter().map(rank).sum();
-        let total: u64 = ranks.iter().copied().map(u64::from).sum();
+        let total: u64 = self.node.roster.iter().map(|(node, _)| rank(&node)).sum();
         let leader = "the cluster's leader to send its state";
         if joining.receiving.is_some() || with_state.is_empty() || 2 * held > total {
             return leader.to_string();
@@ -204,7 +213,7 @@ impl Replica {
         match &self.stage {
             Stage::Blank(_) if !self.node.settings.may_form => {
                 let reason = "a node that has the state: this one may not found a cluster, since \
-                              its disk lost what it had or its list has removed nodes";
+                              its disk lost what it had or it has met a running one";
                 reasons.push((own, reason.to_string()));
             }
             Stage::Blank(_) => {

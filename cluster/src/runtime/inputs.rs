@@ -14,6 +14,7 @@ use crate::error::{ClusterError, RejectReason};
 use crate::event::ClusterEvent;
 use crate::replica::Input;
 use crate::transport::LinkEvent;
+use crate::wire::READS_CLAIMS;
 
 impl Runtime {
     /// Handles all events of the links.
@@ -26,6 +27,8 @@ impl Runtime {
                     self.ask(now);
                     self.compare_memory();
                     self.decide_on_patches();
+                    let is_earlier = self.transport().reads(peer.node) & READS_CLAIMS == 0;
+                    self.replica.note_release(peer.node, is_earlier);
                     let provenance = self.transport().provenance(peer.node);
                     Input::PeerUp { peer, provenance }
                 }

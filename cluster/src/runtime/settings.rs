@@ -98,7 +98,6 @@ pub(super) fn replica_settings(
     past: Option<Past>,
 ) -> ReplicaSettings {
     let params = checked.params();
-    let has_removed = checked.addresses().contains(&None);
     let known = |node: &ClusterNodeParams| {
         if node.is_removed() { String::new() } else { node.addr.clone() }
     };
@@ -118,7 +117,8 @@ pub(super) fn replica_settings(
         identity,
         run,
         is_durable: past.is_some(),
-        may_form: past != Some(Past::Lost) && !has_removed,
+        may_form: past != Some(Past::Lost),
+        has_program: params.has_program,
         ranks: params.nodes.iter().map(|node| node.qrank).collect(),
         addresses: params.nodes.iter().map(known).collect(),
         core,
@@ -199,11 +199,9 @@ mod tests {
     }
 
     #[test]
-    fn a_list_with_removed_nodes_founds_no_cluster() {
+    fn a_removed_node_has_no_address() {
         let nodes = |first| vec![first, ClusterNodeParams::new("localhost:1")];
-        let whole = settings(&ClusterParams::new(1, nodes(ClusterNodeParams::new("localhost:2"))));
         let lacking = settings(&ClusterParams::new(1, nodes(ClusterNodeParams::removed())));
-        assert!(whole.may_form && !lacking.may_form);
         assert_eq!(lacking.addresses, ["", "localhost:1"]);
     }
 }

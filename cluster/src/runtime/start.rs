@@ -34,7 +34,7 @@ use crate::error::{ClusterError, RejectReason};
 use crate::params::Checked;
 use crate::phase::Phase;
 use crate::procedure::Procedures;
-use crate::replica::{Input, Replica, ReplicaSettings, Stored};
+use crate::replica::{HeldBackup, Input, Replica, ReplicaSettings, Stored};
 use crate::storage::{DiskWatch, Past, Storage};
 use crate::transport::Transport;
 
@@ -57,8 +57,8 @@ pub(crate) struct Birth {
     pub(crate) incarnation: u128,
     /// A number for this process, random if other processes ran as this incarnation before.
     pub(crate) run: u32,
-    /// The node holds a backup with which the cluster is to begin.
-    pub(crate) has_backup: bool,
+    /// The node has met a running cluster, so it must not take part in a new one.
+    pub(crate) only_joins: bool,
     /// Identifies this process.
     pub(crate) nonce: u128,
     /// If this node forms the cluster, the cluster's id is made of it.
@@ -78,7 +78,7 @@ impl Birth {
         Ok(Self {
             incarnation: long(0).max(1),
             run: 0,
-            has_backup: false,
+            only_joins: false,
             nonce: long(16),
             cluster_id_seed: long(32).max(1),
             random: short,
@@ -103,7 +103,7 @@ impl Kept {
     }
 }
 
-/// The replica: it goes on with the state on the disk, or begins anew, maybe with a backup.
+/// The replica: it goes on with the state on the disk, or begins anew.
 fn begin(
     settings: ReplicaSettings,
     applier: Applier,
@@ -115,11 +115,12 @@ fn begin(
     if let Some(stored) = stored {
         return Replica::restored(settings, applier, dictionary, seed, 0, stored);
     }
-    let mut replica = Replica::new(settings, applier, dictionary, seed, 0);
-    if let Some(Past::Promised { run, .. }) = past {
-        replica = replica.with_promise(run);
+    let settings = ReplicaSettings { may_form: settings.may_form && !birth.only_joins, ..settings };
+    let replica = Replica::new(settings, applier, dictionary, seed, 0);
+    match past {
+        Some(Past::Promised { run, .. }) => replica.with_promise(run),
+        _ => replica,
     }
-    if birth.has_backup { replica.with_backup() } else { replica }
 }
 
 impl Runtime {
@@ -190,6 +191,16 @@ impl Runtime {
             linger: Linger::default(),
             lone: Lone::default(),
         })
+    }
+
+    /// See [`Replica::hold_backup`].
+    pub(crate) fn hold_backup(&mut self, dictionary: Arc<Dictionary>) {
+        self.replica.hold_backup(dictionary);
+    }
+
+    /// See [`Replica::backup`].
+    pub(crate) fn backup(&self) -> Option<HeldBackup> {
+        self.replica.backup()
     }
 
     /// Runs until the node is ready (`Ok(true)`), or until it is cancelled or the time is over and

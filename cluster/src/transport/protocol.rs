@@ -56,6 +56,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Applied { .. } => "Applied",
         PeerMessage::Digest { .. } => "Digest",
         PeerMessage::Ranks { .. } => "Ranks",
+        PeerMessage::Fitness(_) => "Fitness",
         PeerMessage::AskDisk => "AskDisk",
         PeerMessage::Disk(_) => "Disk",
         PeerMessage::Holds { .. } => "Holds",

@@ -73,12 +73,17 @@ pub const READS_GUEST_CHANGES: u64 = 1 << 12;
 /// In a guest's hello: the guest wants only a backup. In the welcome: the node sends one.
 pub const WANTS_BACKUP: u64 = 1 << 13;
 
+/// Capability: the program reads the claims of blank nodes, and how fit a node is to lead. A peer
+/// without it is sent a plain standing, and no fitness.
+pub const READS_CLAIMS: u64 = 1 << 15;
+
 /// The capabilities that this program has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
     | READS_SECRETS
     | READS_DISKS
     | READS_CALL_LIMITS
+    | READS_CLAIMS
     | READS_HEALTH
     | READS_PATCHES
     | READS_ROLES

@@ -13,12 +13,12 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::core::decode_members;
 use super::frame::FrameWriter;
-use super::handshake::{READS_CALL_LIMITS, READS_LOSSES};
+use super::handshake::{READS_CALL_LIMITS, READS_CLAIMS, READS_LOSSES};
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
-    DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage, RefusalReason,
-    Request, Roster, RosterChange, RosterError, Standing, Testimony,
+    Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, Lineage, PeerMessage,
+    RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
 };
 
 /// The valid terms and entry numbers of an image or a digest. Consensus counts no higher, and 0
@@ -45,6 +45,9 @@ pub fn encode_for(reads: u64, message: &PeerMessage, frame: &mut FrameWriter) {
         {
             let request = Request::Call(Arc::new(call.for_first_release()));
             PeerMessage::Submit { term, id, copy, request }.encode(frame);
+        }
+        PeerMessage::Standing(Standing::Claiming(claim)) if reads & READS_CLAIMS == 0 => {
+            PeerMessage::Standing(claim.for_earlier_releases()).encode(frame);
         }
         _ => message.encode(frame),
     }
@@ -87,6 +90,7 @@ wire_enum!(PeerMessage, "no such message", {
     40 => Digest { epoch, entry: counted_entry, digest },
     41 => DiskTrouble(trouble: (encode_trouble, decode_trouble)),
     42 => Ranks { last, term, config },
+    43 => Fitness(fitness),
     50 => AskDisk,
     51 => Disk(testimony),
     52 => Holds { entry },
@@ -97,7 +101,16 @@ wire_enum!(Standing, "no such standing", {
     0 => Blank,
     1 => Member(genesis, epoch),
     2 => Joining { cluster_id },
+    3 => Claiming(claim),
 });
+
+wire_enum!(Claim, "no such claim", {
+    1 => Backup { index, hash },
+    2 => NoProgram { dictionary },
+    3 => Lost,
+});
+
+wire_struct!(Fitness { has_program, procedures });
 
 wire_enum!(DeclineReason, "no such reason to decline", {
     1 => NodesDiffer { node },

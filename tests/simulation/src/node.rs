@@ -167,6 +167,7 @@ fn settings(
         run: 0,
         is_durable: false,
         may_form: true,
+        has_program: true,
         ranks: list.iter().map(|listed| listed.rank).collect(),
         addresses: list.iter().map(|listed| listed.addr.clone()).collect(),
         core,

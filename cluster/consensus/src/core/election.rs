@@ -11,6 +11,10 @@
 //! leader costs milliseconds. If the leader is merely silent, the follower first waits the whole
 //! timeout. Slow disks and failed elections lengthen the waits: see `patience`.
 //!
+//! A *reserve* is a member that should lead only if no other can. It waits for one more election
+//! before it tries, unless a candidate's log turns out to be older than its own. Only its deadlines
+//! differ, so it is as safe as any member.
+//!
 //! Must never touch the log beyond reading its end.
 
 use std::collections::BTreeSet;
@@ -23,14 +27,27 @@ use crate::plausible::NUMBER_MAX;
 use crate::types::{EntryIndex, HardState, Identity, MessageBody, Term, Ticks};
 
 impl Core {
+    /// Names the reserves, possibly this node among them: see the module.
+    pub fn set_reserves(&mut self, reserves: BTreeSet<Identity>) {
+        self.reserves = reserves;
+    }
+
+    /// Whether this member is a reserve.
+    pub fn is_reserve(&self, member: Identity) -> bool {
+        self.reserves.contains(&member)
+    }
+
     pub(super) fn tick_election(&mut self, out: &mut Vec<Output>) {
         match &self.state {
             State::Follower if self.now >= self.election_at => {
                 self.following.leader = None;
-                if self.may_campaign() {
-                    self.pre_campaign(out);
-                } else {
+                if !self.may_campaign() {
                     self.election_at = self.patient_at();
+                } else if self.is_reserve(self.identity) && !self.following.has_stood_back {
+                    self.following.has_stood_back = true;
+                    self.election_at = self.now.saturating_add(self.election_time());
+                } else {
+                    self.pre_campaign(out);
                 }
             }
             State::PreCandidate(campaign) if self.now >= campaign.ask_at => {
@@ -102,6 +119,10 @@ impl Core {
             self.following.is_asked_in_vain = true;
         }
         let is_idle = matches!(self.state, State::Follower);
+        if willing && is_idle && !self.is_up_to_date(last) && self.is_reserve(self.identity) {
+            self.following.has_stood_back = true;
+            self.election_at = self.election_at.min(self.quick_at());
+        }
         if granted && is_idle && !std::mem::replace(&mut self.following.has_yielded, true) {
             // The request for the vote comes only after the candidate's disk has answered. A
             // campaign of this node until then would split the votes.
@@ -339,6 +360,7 @@ impl Core {
         let is_preferred = |other: &Identity| {
             let rank = config.rank_of(*other);
             Some(*other) != self.following.leader
+                && !self.is_reserve(*other)
                 && (rank > own || rank == own && rank > 0 && *other < self.identity)
         };
         let members = self.connected.iter().filter(|other| config.contains(**other));

@@ -199,7 +199,7 @@ impl Core {
             return false;
         }
         self.following.source = Some(from);
-        self.following.is_asked_in_vain = false;
+        (self.following.is_asked_in_vain, self.following.has_stood_back) = (false, false);
         self.leaderless_terms = 0;
         if !matches!(self.state, State::Follower) {
             self.wait_as_follower(self.patient_at());

@@ -208,8 +208,8 @@ impl Core {
         Ok(Config { current: old.clone(), next: Some(config.current) })
     }
 
-    /// The best successor: the connected, ranked follower with the longest matching log, then the
-    /// highest rank.
+    /// The best successor: the connected, ranked follower with the longest matching log, then one
+    /// that is no reserve, then the highest rank.
     fn heir(&self) -> Option<Identity> {
         let State::Leader(leading) = &self.state else { return None };
         let config = self.config();
@@ -217,7 +217,9 @@ impl Core {
             .progress
             .iter()
             .filter(|(who, _)| self.connected.contains(who) && config.rank_of(**who) > 0)
-            .max_by_key(|(who, progress)| (progress.matched, config.rank_of(**who)))
+            .max_by_key(|(who, progress)| {
+                (progress.matched, !self.is_reserve(**who), config.rank_of(**who))
+            })
             .map(|(who, _)| *who)
     }
 

@@ -68,6 +68,8 @@ pub struct Core {
     had: (Term, EntryIndex),
     connected: BTreeSet<Identity>,
     vetoed: bool,
+    /// See [`Core::set_reserves`].
+    reserves: BTreeSet<Identity>,
     /// When a follower starts a pre-vote, or a candidate gives up.
     election_at: Ticks,
 }
@@ -138,6 +140,8 @@ struct Following {
     is_asked_in_vain: bool,
     /// This node has put off its own campaign for a node that asked first.
     has_yielded: bool,
+    /// This node is a reserve, and the others have had their chance since it last heard a leader.
+    has_stood_back: bool,
     /// The newest round of the appends that got only a receipt, while their answer is owed.
     owed_round: Option<u64>,
     /// Since when the leader has committed entries that this node lacks, and has sent none.
@@ -187,6 +191,7 @@ impl Core {
             had: (Term(0), EntryIndex(0)),
             connected: BTreeSet::new(),
             vetoed: false,
+            reserves: BTreeSet::new(),
             election_at: now,
         };
         core.election_at = core.first_election_at();

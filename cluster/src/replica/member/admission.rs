@@ -59,7 +59,7 @@ impl Member {
         let config = self.core.config();
         let is_outside = |who: Identity, standing: &Option<Standing>| {
             // A peer without a known standing may be an outsider; a newcomer ignores the message.
-            !matches!(standing, Some(Standing::Blank | Standing::Joining { .. }))
+            matches!(standing, None | Some(Standing::Member(..)))
                 && !config.contains(who)
                 && !self.applied_config.contains(who)
                 && node.roster.rank(who.node).is_some()

@@ -117,6 +117,7 @@ impl Member {
         let is_settled = |(term, since)| term == self.core.term() && node.now >= since + SETTLED_MS;
         self.bridge.led_since.is_some_and(is_settled)
             && self.core.may_campaign()
+            && !self.core.is_reserve(node.identity())
             && self.may_commit(node)
             && self.is_current()
             && node.disk_trouble.is_none()

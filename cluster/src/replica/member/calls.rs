@@ -237,10 +237,15 @@ impl Member {
             return Err(RefusalReason::Malformed);
         }
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
-        if leading.knows(node, id) != Outcome::Unknown || !leading.calls.ids.insert(id) {
+        if leading.knows(node, id) != Outcome::Unknown || leading.calls.has(id) {
             node.counters.duplicates += 1;
             return Ok(()); // the log decides the outcome, as for the first copy
         }
+        let is_lacking = !node.settings.has_program && !node.procedures.has(&request);
+        if is_lacking && node.lists_fitter_voter() {
+            return Err(RefusalReason::WrongTerm); // it waits for the next leader: see `succession`
+        }
+        leading.calls.ids.insert(id);
         let queue = leading.calls.queue(node.procedures.queue_of(&request));
         queue.waiting.push_back(Waiting { from, id, request });
         Ok(())

@@ -207,8 +207,10 @@ impl Member {
     fn live(&mut self, node: &Node, others: &[Identity]) -> Vec<Identity> {
         let config = &self.applied_config;
         let has_state = |member: &&Identity| {
-            let joins =
-                matches!(node.standing(**member), Some(Standing::Blank | Standing::Joining { .. }));
+            let joins = matches!(
+                node.standing(**member),
+                Some(Standing::Blank | Standing::Claiming(_) | Standing::Joining { .. })
+            );
             !joins || config.rank_of(**member) > 0
         };
         let with_state: Vec<Identity> = others.iter().filter(has_state).copied().collect();

@@ -64,7 +64,9 @@ impl Member {
             return told.clone();
         }
         let known = node.settings.addresses.get(place).filter(|addr| !addr.is_empty());
-        let addr = known.or(self.genesis.addresses.get(place)).cloned().unwrap_or_default();
+        let mut first = self.genesis.members.iter().zip(&self.genesis.addresses);
+        let first = first.find(|(member, _)| member.identity.node == id).map(|(_, addr)| addr);
+        let addr = known.or(first).cloned().unwrap_or_default();
         NodeInfo { node_id: id, addr, qrank: 0 }
     }
 
@@ -140,7 +142,8 @@ impl Member {
     /// An operator wants another node to lead.
     pub(super) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
         let voter = self.core.config().current.iter().find(|m| m.identity.node == to && m.rank > 0);
-        if let Some(to) = voter.map(|member| member.identity) {
+        let to = voter.map(|member| member.identity);
+        if let Some(to) = to.filter(|to| !self.core.is_reserve(*to)) {
             self.drive(node, CoreInput::TransferLeadership { to });
         }
     }

@@ -7,7 +7,8 @@
 //! leader's side), `losers` (local transactions that wait for the winner of their conflict),
 //! `arrival` (whether a restarted node has caught up), `renewal` (schema changes), `admission` (new
 //! incarnations), `transfer` (images), `digests` (comparing states), `work` (long work in another
-//! thread), `deferred` (requests that wait for it) and `farewell` (stop and detach).
+//! thread), `deferred` (requests that wait for it), `succession` (nodes without a program) and
+//! `farewell` (stop and detach).
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
@@ -41,6 +42,7 @@ mod reads;
 mod renewal;
 mod requests;
 mod storing;
+mod succession;
 mod transfer;
 mod under_way;
 mod work;
@@ -78,6 +80,7 @@ use operators::Operators;
 use reads::Reads;
 use renewal::Renewal;
 use requests::REPEATED_MAX;
+use succession::Succession;
 use transfer::Transfers;
 pub(super) use transfer::{ReceivedImage, Receiving, receive_piece};
 use work::Work;
@@ -107,6 +110,7 @@ pub(super) struct Member {
     farewell: Farewell,
     arrival: Arrival,
     bridge: Bridge,
+    succession: Succession,
     reads: Reads,
     everywhere: Everywhere,
     losers: Losers,
@@ -190,6 +194,7 @@ impl Member {
             farewell: Farewell::new(stopped),
             arrival: Arrival::new(has_arrived),
             bridge: Bridge::default(),
+            succession: Succession::default(),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -206,6 +211,7 @@ impl Member {
             config_changed: false,
             end: None,
         };
+        node.take_name_of(&node.lineage.dictionary.clone());
         member.adopt_roster(node, roster);
         member.note_end();
         if is_new {
@@ -301,6 +307,7 @@ impl Member {
 
     pub(super) fn link_up(&mut self, node: &mut Node, peer: Identity) {
         self.farewell.linked(peer);
+        self.succession.link_up();
         self.image_link_up(node, peer);
         self.everywhere.link_up(peer);
         self.drive(node, CoreInput::PeerUp { peer });
@@ -330,7 +337,7 @@ impl Member {
         }
         match message {
             PeerMessage::Core(message) => self.receive_core(node, from, message),
-            PeerMessage::Standing(Standing::Blank) => {
+            PeerMessage::Standing(Standing::Blank | Standing::Claiming(_)) => {
                 // The peer missed the standing, or restarted. It needs it to start or join.
                 node.send(from, PeerMessage::Standing(self.standing(node)));
             }
@@ -379,6 +386,7 @@ impl Member {
             PeerMessage::Form(_) => node.send(from, PeerMessage::Standing(self.standing(node))),
             PeerMessage::Promised { .. }
             | PeerMessage::Declined { .. }
+            | PeerMessage::Fitness(_)
             | PeerMessage::DiskTrouble(_) => {}
             PeerMessage::AskDisk | PeerMessage::Disk(_) | PeerMessage::Holds { .. } => {
                 unreachable!("the replica takes these")
@@ -458,6 +466,7 @@ impl Member {
             self.close_window_if_due(node);
             self.take_deferred(node);
             self.run_calls(node);
+            self.look_at_succession(node);
         }
         self.settle_losers(node);
         self.settle_everywhere(node);

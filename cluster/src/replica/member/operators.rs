@@ -195,7 +195,7 @@ impl Member {
             let reason = "it has no rank in the configuration".to_string();
             Some(AdminError::CannotLead { node: to, reason })
         } else {
-            None
+            self.why_reserve(node, to).map(|reason| AdminError::CannotLead { node: to, reason })
         };
         if let Some(error) = error {
             return node.admin_refused(token, error);

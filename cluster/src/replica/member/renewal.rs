@@ -16,7 +16,8 @@
 //! do the fields and classes that it drops. Each node with a program that needs less than the
 //! cluster has reports that program's dictionary to the leader. Once all nodes of the cluster have
 //! reported, the leader logs a dictionary without the items that none of them needs. Nodes of the
-//! first release do not report, so nothing is dropped while one is listed.
+//! first release do not report, so nothing is dropped while one is listed. A leader without a
+//! program drops nothing either.
 //!
 //! The request has no id and is repeated until its node sees the effect. Logging it twice does no
 //! harm, since a dictionary that was adopted before is not newer. The records can make a schema
@@ -178,6 +179,9 @@ impl Member {
 
     /// A node reported its program's dictionary. Once all nodes have, the unused items are dropped.
     fn note_program(&mut self, node: &mut Node, told: &str) -> Result<(), RefusalReason> {
+        if !node.settings.has_program {
+            return Ok(()); // perhaps no node has one, and all indexes would seem unused
+        }
         let (identity, program) = read_program(told).ok_or(RefusalReason::Malformed)?;
         let leading = self.leading.as_mut().ok_or(RefusalReason::WrongTerm)?;
         let told = &mut leading.barrier.programs;

@@ -225,7 +225,10 @@ impl Member {
         let expired = node.pending.expire(node.now);
         for (sequence, kind) in expired.refused {
             node.counters.no_quorum += 1;
-            node.complete(sequence, kind, Err(self.no_quorum(node)));
+            let for_call =
+                self.why_calls_wait(node).filter(|_| matches!(kind, RequestKind::Call(_)));
+            let reason = for_call.unwrap_or_else(|| self.why_no_quorum(node));
+            node.complete(sequence, kind, Err(CommitError::NoQuorum { reason }));
         }
         for (sequence, kind) in expired.in_doubt {
             node.counters.in_doubt += 1;

@@ -160,9 +160,9 @@ impl Replica {
                 }
             }
             _ if is_linked => return false,
-            PeerMessage::Standing(Standing::Blank | Standing::Joining { .. })
-                if self.node.witness.is_only_cut && self.node.witness.is_in_question() =>
-            {
+            PeerMessage::Standing(
+                Standing::Blank | Standing::Claiming(_) | Standing::Joining { .. },
+            ) if self.node.witness.is_only_cut && self.node.witness.is_in_question() => {
                 self.node.witness.answers.entry(from).or_default();
                 self.look_at_testimonies();
             }

@@ -95,7 +95,8 @@ fn form(ranks: &[u32], disks: Vec<Machine>, life: u128, has_backup: bool) -> Vec
             let applier = mini.nodes[1].database.applier();
             applier.jump(BACKUP_INDEX);
             let dictionary = Arc::new(Dictionary::parse(DDL).unwrap());
-            mini.nodes[1].replica = Replica::new(own, applier, dictionary, life, 0).with_backup();
+            mini.nodes[1].replica = Replica::new(own, applier, Arc::clone(&dictionary), life, 0);
+            mini.nodes[1].replica.hold_backup(dictionary);
         }
     }
     let all: Vec<usize> = (0..ranks.len()).collect();

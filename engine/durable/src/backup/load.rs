@@ -87,7 +87,7 @@ impl<'r> Backup<'r> {
         all.fold(self.info.index, Index::max)
     }
 
-    /// Loads the backup into an empty database with the same schema. Takes time linear in the data.
+    /// Loads the backup into an empty database, which gets its schema. Takes linear time.
     ///
     /// # Errors
     ///
@@ -117,7 +117,11 @@ impl<'r> Backup<'r> {
     }
 
     fn load_image(&mut self, applier: &Applier) -> Result<(), RestoreError> {
-        let mut builder = applier.image_builder();
+        let mut builder = if dictionary_digest(&self.dictionary) == applier.dictionary_digest() {
+            applier.image_builder()
+        } else {
+            applier.image_builder_of(self.dictionary.as_stored().into_owned().into())
+        };
         loop {
             let offset = self.frames.offset();
             match self.frames.next()? {
@@ -126,7 +130,7 @@ impl<'r> Backup<'r> {
                 _ => return Err(misplaced(offset)),
             }
         }
-        applier.install_built(builder)?;
+        applier.adopt_built(builder)?;
         let is_same = applier.applied() == self.info.index;
         if !is_same || applier.state_hash() != self.info.state_hash {
             let why = "its image is not the state that its head names";

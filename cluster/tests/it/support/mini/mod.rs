@@ -41,6 +41,7 @@ pub fn settings(id: u32, ranks: &[u32]) -> ReplicaSettings {
         run: 0,
         is_durable: false,
         may_form: true,
+        has_program: true,
         ranks: ranks.to_vec(),
         addresses: (0..ranks.len()).map(|node| format!("node-{node}:1")).collect(),
         core: Settings::default(),
