@@ -49,6 +49,8 @@ pub use heartbeat::Mode;
 pub use leader::QUEUE;
 pub use options::{Membership, REQUEST_BYTES_MAX, Reconfig, SaslUsers, ServerOptions, TreeOptions};
 pub use path::{CONFIG_PATH, PATH_BYTES_MAX};
+#[doc(hidden)]
+pub use server::ReportPort;
 pub use server::{
     AdminOptions, ClientAuth, ClientTls, KeyStore, Port, ServeZooKeeper, Server, TlsOptions,
 };

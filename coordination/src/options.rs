@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -134,10 +135,13 @@ pub struct ServerOptions {
     /// The users of SASL DIGEST-MD5; default none.
     pub sasl_users: SaslUsers,
     /// The four-letter words that are answered (`4lw.commands.whitelist`), or `*` for all; default
-    /// `ruok`, `srvr`, `isro` and `envi`, which tells the version only.
+    /// `ruok`, `srvr`, `isro` and `envi`, which tells the version only. `dump`, `dirs`, `wchc` and
+    /// `wchp` also allow the AdminServer's commands of these names.
     pub words: Vec<String>,
     /// More `name=value` lines for the word `conf`; default none.
     pub shown_settings: Vec<(String, String)>,
+    /// The folder of the database, whose size the word `dirs` tells; default none, for 0 bytes.
+    pub folder: Option<PathBuf>,
     /// The AdminServer (`admin.enableServer`); default none, which leaves it off.
     pub admin: Option<AdminOptions>,
     /// Carries out `reconfig` (`reconfigEnabled`); default none, which refuses it.
@@ -169,6 +173,7 @@ impl Default for ServerOptions {
             sasl_users: SaslUsers::default(),
             words: ["ruok", "srvr", "isro", "envi"].map(String::from).to_vec(),
             shown_settings: Vec::new(),
+            folder: None,
             admin: None,
             membership: None,
         }
@@ -176,6 +181,10 @@ impl Default for ServerOptions {
 }
 
 impl ServerOptions {
+    pub(crate) fn allows_word(&self, word: &str) -> bool {
+        self.words.iter().any(|it| it == word || it == "*")
+    }
+
     pub(crate) fn validate(&self) -> Result<(), Error> {
         expect(
             (1..=self.max_session_timeout_ms).contains(&self.min_session_timeout_ms),

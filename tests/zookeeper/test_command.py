@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import socket
 import subprocess
 from collections.abc import Callable, Iterator
@@ -148,6 +149,7 @@ def test_reconfig_replaces_servers_and_outlives_outdated_files(ensemble: Make) -
     first.kill()
     assert add(three, "b") == "ab"
     all_three.kill()
+    two.configure(DYNAMIC, [first.line(), two.line()])
     start(two, three)
     assert (add(three, "c"), config(two)) == ("abc", [two.line(), three.line()])
     start(first)
@@ -203,6 +205,9 @@ def test_servers_speak_tls_and_an_operator_adds_one(ensemble: Make, tmp_path: Pa
     )
     three.properties["quorate.nodes"] = "1,2,3"
     start(three)
+    assert three.process
+    three.process.send_signal(signal.SIGHUP)
+    until(lambda: "were read again" in three.log_tail(), "the reload")
     assert add(three, "a") == "a"
 
 
@@ -288,6 +293,7 @@ def test_a_wiped_first_server_founds_no_second_ensemble(ensemble: Make) -> None:
         zk.reconfig(second.line(), None, None)
     until((first.data / "quorate.grown").exists, "the note")
     wipe(first)
+    first.configure(DYNAMIC, [first.line()])
     assert "Other servers have the data" in refusal(first)[1]
 
 

@@ -42,7 +42,8 @@ const KEYS: [&str; 21] = [
     "syncLimit",
     "tickTime",
 ];
-const KEY_FAMILIES: [&str; 4] = ["server.", "weight.", "group.", "quorum.auth."];
+const KEY_FAMILIES: [&str; 5] =
+    ["server.", "weight.", "group.", "quorum.auth.", "metricsProvider."];
 const BARE_FAMILIES: [&str; 5] =
     ["jute.maxbuffer", "readonlymode.", "znode.container.", "java.", "com.sun."];
 

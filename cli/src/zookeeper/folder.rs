@@ -28,11 +28,14 @@ fn names(folder: &Path) -> io::Result<Vec<String>> {
     }
 }
 
+pub(super) fn has_data(settings: &Settings) -> bool {
+    settings.folder().is_some_and(|it| names(it).is_ok_and(|it| !it.is_empty()))
+}
+
 /// Refuses to serve an empty tree to the clients of a server that had data.
 pub(super) fn expect_no_data_left_behind(settings: &Settings) -> Result<(), Failure> {
     let Some(data_dir) = &settings.data_dir else { return Ok(()) };
-    let has_data = settings.folder().is_some_and(|it| names(it).is_ok_and(|it| !it.is_empty()));
-    if has_data || data_dir.join(IMPORT_FILE).exists() {
+    if has_data(settings) || data_dir.join(IMPORT_FILE).exists() {
         return Ok(());
     }
     expect_no_note(data_dir, ELSEWHERE)?;
@@ -100,10 +103,6 @@ pub(super) fn note_place(settings: &Settings) -> Result<(), Failure> {
 
 /// Remembers that this server must not found an ensemble alone again.
 pub(super) fn note_growth(data_dir: &Path) -> Result<(), Failure> {
-    tracing::warn!(
-        "the files list this server only; add the other server.N lines, or it begins an empty \
-         ensemble after the loss of its disk"
-    );
     save(data_dir, GROWN, b"Other servers have the data: add their server.N lines.\n")
 }
 
@@ -124,7 +123,16 @@ pub(super) fn save_identity(folder: &Path, identity: &Identity) -> Result<(), Fa
     save(folder, IDENTITY, &serde_json::to_vec_pretty(identity).expect("an identity is plain data"))
 }
 
-fn save(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Failure> {
+/// Deletes a file for good, if it exists.
+pub(super) fn delete(file: &Path) -> Result<(), Failure> {
+    let deleted = match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted.and_then(|()| File::open(file.with_file_name("."))?.sync_all()),
+    };
+    deleted.map_err(Failure::io(format!("cannot delete {file:?}; delete it by hand")))
+}
+
+pub(super) fn save(folder: &Path, name: &str, bytes: &[u8]) -> Result<(), Failure> {
     let (draft, path) = (folder.join(format!("{name}.new")), folder.join(name));
     let save = || {
         fs::create_dir_all(folder)?;

@@ -1,14 +1,17 @@
-//! The plain client port while the server waits for its ensemble.
+//! The client ports while the server loads its data or waits for its ensemble.
 //!
 //! Supervisors start the next server only once `ruok` is answered, so without an answer no
-//! ensemble would form under them.
+//! ensemble would form under them. The secure port only accepts connections and closes them.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quorate_coordination::Port;
+
 use super::failure::Failure;
+use super::ports::Ports;
 use super::stop::{POLL, Stop};
 
 const GUESTS_MAX: usize = 64;
@@ -21,12 +24,12 @@ pub(super) struct Lobby {
 }
 
 impl Lobby {
-    pub(super) fn open(addresses: &[String], words: &[String]) -> Result<Self, Failure> {
-        let mut listeners = Vec::new();
-        for address in addresses {
+    pub(super) fn open(ports: &Ports, words: &[String]) -> Result<Self, Failure> {
+        let (mut listeners, mut secure) = (Vec::new(), Vec::new());
+        for Port { address, tls, .. } in ports.for_clients() {
             let bound =
-                TcpListener::bind(address).and_then(|it| it.set_nonblocking(true).map(|()| it));
-            listeners.push(
+                TcpListener::bind(&address).and_then(|it| it.set_nonblocking(true).map(|()| it));
+            if tls.is_some() { &mut secure } else { &mut listeners }.push(
                 bound.map_err(Failure::io(format!("cannot listen for clients at {address}")))?,
             );
         }
@@ -36,6 +39,8 @@ impl Lobby {
         let thread = thread::spawn(move || {
             let mut guests = Vec::new();
             while !told.is_set() {
+                let refused = secure.iter().flat_map(|it| it.incoming().map_while(Result::ok));
+                refused.take(GUESTS_MAX).for_each(drop);
                 let arrived = listeners.iter().flat_map(|it| it.incoming().map_while(Result::ok));
                 let arrived = arrived.take(GUESTS_MAX - guests.len());
                 guests.extend(arrived.map(|stream| (stream, Instant::now())));

@@ -5,7 +5,7 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use quorate::{
@@ -16,12 +16,16 @@ use quorate_coordination::migration::{self, ImportOptions, Report};
 use tracing::info;
 
 use super::failure::{Failure, refuse};
-use super::folder::IMPORT_FILE;
+use super::folder::{self, IMPORT_FILE};
 use super::settings::{FOLDER, Settings};
 use crate::output;
 use quorate_coordination::ensemble;
 
 const DATABASE: &str = "zookeeper";
+
+/// A note in `dataDir`: all data in the folder comes from the import that it describes. So a server
+/// that is killed before it has deleted the import goes on by itself.
+const BEGUN: &str = "import.begun";
 
 #[derive(clap::Subcommand, Clone, Debug)]
 pub(super) enum Migration {
@@ -129,7 +133,7 @@ impl Import {
 }
 
 /// A server must never find half a file, so the file gets its name last.
-fn save(database: &Database, into: &Path) -> io::Result<()> {
+pub(super) fn save(database: &Database, into: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).recursive(true).create(into)?;
     let mut file = NewFile::replacing(into.join(IMPORT_FILE))?;
     database.backup(&mut file).map_err(io::Error::other)?;
@@ -188,15 +192,19 @@ fn read_source(source: &Path, params: DatabaseParams) -> Result<Source, Failure>
     };
     match StoppedNode::read(folder, ensemble::dictionary(), params.clone()) {
         Err(OpenError::Durable(DurableError::OfDatabase)) => {
-            // Opening with our own dictionary would add its classes to another program's folder.
-            let schema = folder.join("log/schema");
-            let text = fs::read_to_string(&schema).map_err(Failure::io(format!("{schema:?}")))?;
-            let dictionary = quorate::Dictionary::parse(&text)
-                .map_err(|error| Failure::Data(format!("{schema:?}: {error}")))?;
-            Ok(Source::Alone(Database::open_read_only(DATABASE, dictionary, params, folder)?))
+            Ok(Source::Alone(read_standalone(folder, params)?))
         }
         node => Ok(Source::Node(node?)),
     }
+}
+
+pub(super) fn read_standalone(folder: &Path, params: DatabaseParams) -> Result<Database, Failure> {
+    // Opening with our own dictionary would add its classes to another program's folder.
+    let schema = folder.join("log/schema");
+    let text = fs::read_to_string(&schema).map_err(Failure::io(format!("{schema:?}")))?;
+    let dictionary = quorate::Dictionary::parse(&text)
+        .map_err(|error| Failure::Data(format!("{schema:?}: {error}")))?;
+    Ok(Database::open_read_only(DATABASE, dictionary, params, folder)?)
 }
 
 fn read_backup(file: &Path) -> Result<Backup<'static>, Failure> {
@@ -217,34 +225,39 @@ fn tell(report: &Report, outcome: &str) {
 
 /// Opens the server's database, from the import if one waits in `dataDir`.
 pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Failure> {
-    let Some(data_dir) = settings.data_dir.as_ref().filter(|it| it.join(IMPORT_FILE).exists())
-    else {
-        return Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
+    let plain = |options| Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
+    let Some(data_dir) = &settings.data_dir else { return plain(options) };
+    let (file, note) = (data_dir.join(IMPORT_FILE), data_dir.join(BEGUN));
+    let Ok(metadata) = fs::metadata(&file) else {
+        note.exists().then(|| folder::delete(&note)).transpose()?;
+        return plain(options);
     };
-    let file = data_dir.join(IMPORT_FILE);
     expect_no_later_log(&file, settings.log_dir.as_ref().unwrap_or(data_dir))?;
     info!(?file, "the server begins with imported data");
-    let database = restore(&file, options).map_err(|failure| explain(&file, failure))?;
+    let mark = format!("{} {}.{}\n", metadata.len(), metadata.mtime(), metadata.mtime_nsec());
+    if !folder::has_data(settings) {
+        folder::save(data_dir, BEGUN, mark.as_bytes())?;
+    }
+    let was_empty = fs::read_to_string(&note).is_ok_and(|text| text == mark);
+    let database = restore(&file, options, was_empty).map_err(|failure| explain(&file, failure))?;
     // A second use would bring back old data after the loss of a folder.
-    let removed = fs::remove_file(&file).and_then(|()| File::open(data_dir)?.sync_all());
-    removed.map_err(Failure::io(format!("the import is done, but {file:?} must be deleted")))?;
-    Ok(database)
+    folder::delete(&file)?;
+    folder::delete(&note).map(|()| database)
 }
 
 /// Waits for the other founders in rounds, since only a timeout reveals a second import.
-fn restore(file: &Path, options: Options) -> Result<Database, Failure> {
+fn restore(file: &Path, options: Options, mut was_empty: bool) -> Result<Database, Failure> {
     let mut round = options.clone();
     if let Some(cluster) = &mut round.cluster {
         // Each round loads the file again, so it lasts a second more for every 10 MB.
         cluster.connect_timeout_ms = 4000 + fs::metadata(file).map_or(0, |it| it.len() / 10_000);
     }
-    let mut was_empty = false;
     loop {
         match Database::restore(DATABASE, read_backup(file)?, round.clone()) {
             Err(OpenError::Timeout { waiting_for, .. }) if !waiting_for.iter().any(has_import) => {
                 was_empty = true;
             }
-            // The last round ended just after the ensemble had begun.
+            // The last round, or the last process, ended just after the ensemble had begun.
             Err(OpenError::Restore(RestoreError::NotEmpty)) if was_empty => {
                 return Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
             }

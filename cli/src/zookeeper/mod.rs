@@ -1,14 +1,18 @@
 //! `quorate zookeeper`: a server that takes the place of ZooKeeper's, with the same files.
 
 mod dialect;
+mod dynamic;
 mod failure;
 mod folder;
+mod growth;
 mod jaas;
 mod lobby;
+mod member;
 mod migrate;
 mod monitor;
 mod node;
 mod ports;
+mod probes;
 mod properties;
 mod security;
 mod settings;
@@ -17,20 +21,19 @@ mod stop;
 mod tests;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
-use std::{env, io, thread};
+use std::{env, thread};
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use signal_hook::consts::{SIGINT, SIGTERM};
-use tracing_subscriber::EnvFilter;
+use tracing::info;
 
 use self::dialect::Source;
 use self::failure::Failure;
 use self::properties::Properties;
 use self::settings::Settings;
 use self::stop::{POLL, Stop};
-use crate::{FAILURE, SUCCESS, output};
+use crate::daemon::{self, Request, Signals, log, notify};
+use crate::{FAILURE, SUCCESS};
 
 pub(crate) const HELP: &str = "\
 Examples:
@@ -39,7 +42,7 @@ Examples:
 
 Properties are also taken from SERVER_JVMFLAGS and JVMFLAGS. Without TLS the ports stay on \
 loopback, unless quorate.insecure=true is set. The log goes to standard error; QUORATE_LOG=debug \
-shows more.
+shows more. SIGHUP reads the certificates again.
 
 Exit status:
   0    ended by SIGTERM or SIGINT
@@ -65,24 +68,24 @@ pub(crate) struct ZooKeeperOptions {
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     properties: Vec<String>,
 
+    /// The form of the log's lines
+    #[arg(long, value_name = "FORMAT", env = "QUORATE_LOG_FORMAT", default_value = "text")]
+    log_format: log::Format,
+
     #[command(subcommand)]
     migration: Option<migrate::Migration>,
 }
 
 pub(crate) fn run(options: &ZooKeeperOptions) -> u8 {
-    let filter = EnvFilter::try_from_env("QUORATE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new("warn,quorate_cli=info,quorate_coordination=info"));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
-    // A program that embeds the command may have a subscriber already.
-    let _ = log.with_writer(io::stderr).log_internal_errors(false).try_init();
+    let log = log::start(options.log_format, None);
     let outcome = match &options.migration {
         Some(migration) => migration.run(),
-        None => read_settings(options).and_then(serve),
+        None => serve(options),
     };
     match outcome {
         Ok(()) | Err(Failure::Stopped) => SUCCESS,
         Err(failure) => {
-            output::note(&format!("quorate zookeeper: {failure}"));
+            log.fail(&format!("quorate zookeeper: {failure}"));
             if matches!(failure, Failure::Settings(_)) { 2 } else { FAILURE }
         }
     }
@@ -97,12 +100,16 @@ fn read_settings(options: &ZooKeeperOptions) -> Result<Settings, Failure> {
     let flags = flags.iter().flat_map(|flags| flags.split_whitespace());
     let flags = flags.filter_map(|flag| Some((flag.strip_prefix("-D")?, Source::JvmFlags)));
     let arguments = options.properties.iter().map(|flag| (flag.as_str(), Source::Arguments));
-    properties.define_from(flags.chain(arguments));
+    let flags: Vec<_> = flags.chain(arguments).collect();
+    let name = |flag: &str| flag.split('=').next().unwrap_or_default().to_owned();
+    let sets_list = flags.iter().any(|(flag, _)| dynamic::is_of_list(&name(flag)));
+    properties.define_from(flags);
     options.file.iter().for_each(|file| warn_of_scripts(file));
-    match &options.standalone {
+    let settings = match &options.standalone {
         Some(address) => Settings::standalone(address, properties),
         None => Settings::new(&properties),
-    }
+    }?;
+    Ok(Settings { file: options.file.clone().filter(|_| !sets_list), ..settings })
 }
 
 /// ZooKeeper's start script runs two scripts beside the file, which often hold its protections.
@@ -115,20 +122,26 @@ fn warn_of_scripts(file: &Path) {
 }
 
 /// Runs the node on a thread of its own, so that no call that waits for a quorum delays the end.
-fn serve(settings: Settings) -> Result<(), Failure> {
-    let stop = Stop::default();
-    for signal in [SIGTERM, SIGINT] {
-        signal_hook::flag::register(signal, Arc::clone(&stop.0))
-            .map_err(Failure::io("cannot handle signals"))?;
+fn serve(options: &ZooKeeperOptions) -> Result<(), Failure> {
+    // None stands for the end of the node's thread.
+    let (sender, requests) = mpsc::channel();
+    let from_signals = sender.clone();
+    let _signals = Signals::catch(move |request| _ = from_signals.send(Some(request)))
+        .map_err(Failure::io("cannot handle signals"))?;
+    let (settings, stop) = (read_settings(options)?, Stop::default());
+    daemon::allow_many_files();
+    let (told, ports) = (stop.clone(), settings.ports.clone());
+    let node = thread::spawn(move || {
+        let _farewell = Farewell(sender);
+        node::run(&settings, &told)
+    });
+    while let Ok(Some(Request::Reload)) = requests.recv() {
+        info!("SIGHUP: certificates are read again; other settings need a restart");
+        ports.reload_certificates();
+        stop.ask_for_reload();
     }
-    let raised = getrlimit(Resource::RLIMIT_NOFILE)
-        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
-    if let Err(error) = raised {
-        tracing::warn!(%error, "cannot raise the limit of open files, which limits the clients");
-    }
-    let told = stop.clone();
-    let node = thread::spawn(move || node::run(&settings, &told));
-    while !node.is_finished() && stop.pause().is_ok() {}
+    notify::stopping();
+    stop.set();
     let since = Instant::now();
     while !node.is_finished() {
         if since.elapsed() > END_LIMIT {
@@ -137,4 +150,13 @@ fn serve(settings: Settings) -> Result<(), Failure> {
         thread::sleep(POLL / 10);
     }
     node.join().unwrap_or(Err(Failure::Broken))
+}
+
+/// Tells of the end of the node's thread, also after a panic.
+struct Farewell(mpsc::Sender<Option<Request>>);
+
+impl Drop for Farewell {
+    fn drop(&mut self) {
+        let _ = self.0.send(None); // the main thread may have given up waiting
+    }
 }

@@ -1,9 +1,11 @@
-//! The port of the status page and the metrics: its settings, and its start.
+//! The settings of the status port, and of ZooKeeper's port for Prometheus.
 
-use quorate::Database;
-use quorate_coordination::ensemble::{Endpoint, wrong_value};
-use quorate_monitor::{Monitor, MonitorOptions};
-use tracing::{info, warn};
+use std::fs;
+
+use quorate_coordination::AdminOptions;
+use quorate_coordination::ensemble::{Endpoint, ServerSpec, WILDCARD, wrong_value};
+use quorate_monitor::MonitorOptions;
+use tracing::warn;
 
 use super::failure::{Failure, refuse};
 use super::ports;
@@ -15,13 +17,17 @@ pub(super) struct StatusPort {
     pub(super) options: MonitorOptions,
 }
 
+#[derive(Clone, Debug)]
+pub(super) struct MetricsPort {
+    pub(super) at: AdminOptions,
+    pub(super) is_insecure: bool,
+}
+
 impl StatusPort {
     pub(super) fn new(from: &Properties) -> Result<Option<Self>, Failure> {
         let mut options = MonitorOptions::default();
         options.host_names = from.list("quorate.statusHosts");
-        // A server with TLS for its clients can open this port without opening their plain one.
-        options.insecure =
-            from.is_on("quorate.statusInsecure")? || from.is_on("quorate.insecure")?;
+        options.insecure = is_insecure(from)?;
         let Some(address) = from.text("quorate.statusAddress") else { return Ok(None) };
         let Some(endpoint) = Endpoint::parse(address) else {
             let wanted = "HOST:PORT, such as 127.0.0.1:9464";
@@ -35,12 +41,51 @@ impl StatusPort {
         }
         Ok(Some(Self { address: endpoint.to_string(), options }))
     }
+}
 
-    /// A port that cannot be opened must not keep the server from its clients.
-    pub(super) fn serve(&self, database: &Database) -> Option<Monitor> {
-        quorate_monitor::serve(database, &self.address, self.options.clone())
-            .inspect(|monitor| info!("the status page is at http://{}/", monitor.address()))
-            .inspect_err(|error| warn!(%error, "the status page stays off"))
-            .ok()
+impl MetricsPort {
+    /// A port that cannot be given safely is only a warning, since earlier releases started with
+    /// these settings.
+    pub(super) fn new(
+        from: &Properties,
+        own: Option<&ServerSpec>,
+    ) -> Result<Option<Self>, Failure> {
+        let class = from.text("metricsProvider.className");
+        let is_named = class.map(|class| class.ends_with(".PrometheusMetricsProvider"));
+        if !is_named.unwrap_or_else(|| from.text("metricsProvider.httpPort").is_some()) {
+            return Ok(None);
+        }
+        let stays_off = |why: &str| {
+            warn!("the metrics port stays off: {}", quorate::printable(why));
+            Ok(None)
+        };
+        let port = match from.number("metricsProvider.httpPort", 0..=u16::MAX) {
+            Ok(port) => port.unwrap_or(7000),
+            Err(failure) => return stays_off(&failure.to_string()),
+        };
+        let endpoint =
+            Endpoint::new(from.text("metricsProvider.httpHost").unwrap_or(WILDCARD), port);
+        let is_insecure = is_insecure(from)?;
+        let is_loopback = || ports::is_loopback("metrics port", &endpoint).unwrap_or(false);
+        if !is_insecure && !is_loopback() {
+            let remedy = "to open it to a trusted network, set quorate.statusInsecure=true";
+            if !endpoint.is_wildcard() {
+                return stays_off(&format!("{endpoint} is beyond loopback; {remedy}"));
+            }
+            warn!("the metrics port {port} has no TLS, so it listens on loopback only; {remedy}");
+        }
+        let mut at = AdminOptions::new(endpoint.listen_addresses(is_insecure).swap_remove(0));
+        // Prometheus asks by the name of the server's line, or by that of its machine.
+        let machine = fs::read_to_string("/proc/sys/kernel/hostname").ok();
+        at.host_names =
+            [from.list("quorate.statusHosts"), from.list("quorate.adminHosts")].concat();
+        at.host_names.extend(own.map(|own| own.peer.host.clone()));
+        at.host_names.extend(machine.map(|name| name.trim().to_owned()));
+        Ok(Some(Self { at, is_insecure }))
     }
+}
+
+/// A server with TLS for its clients can open these ports without opening their plain one.
+fn is_insecure(from: &Properties) -> Result<bool, Failure> {
+    Ok(from.is_on("quorate.statusInsecure")? || from.is_on("quorate.insecure")?)
 }

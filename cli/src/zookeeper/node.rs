@@ -6,49 +6,69 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::{
-    Canceller, ClusterError, ClusterParams, Database, ListenerHandle, OpenError, RejectReason,
-    printable,
+    Canceller, Cluster, ClusterError, ClusterParams, Database, OpenError, OpeningStep, Progress,
+    RejectReason, printable,
 };
-use quorate_coordination::ensemble::{
-    Discovery, EnsembleError, EnsembleOptions, Identity, Reconciler,
-};
-use quorate_coordination::{Coordination, Server, ServerOptions};
+use quorate_coordination::Coordination;
+use quorate_coordination::ensemble::{Discovery, EnsembleOptions, Identity, Reconciler};
 use tracing::{info, warn};
 
 use super::failure::Failure;
 use super::lobby::Lobby;
-use super::ports::Ports;
+use super::member::{Member, serve};
+use super::probes::Probes;
 use super::settings::Settings;
-use super::stop::{POLL, Stop};
-use super::{folder, migrate};
+use super::stop::Stop;
+use super::{folder, growth, migrate};
+use crate::daemon::notify;
 
 /// How often a server without a stored identity checks its guess while it waits.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(3);
 
+/// A server that has waited so long for its ensemble names the way out.
+const RECOVER_ADVICE_AFTER: Duration = Duration::from_secs(30);
+
+/// The part of the time for an orderly end in which a leader hands over.
+const HAND_OVER_LIMIT: Duration = Duration::from_millis(1500);
+
+const LISTEN_ADVICE: &str = "; if the others reach it there through NAT or a container's ports, \
+    set quorumListenOnAllIPs=true";
+
 pub(super) fn run(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
-    folder::expect_no_data_left_behind(settings)?;
     match settings.folder() {
         Some(folder) => info!(?folder, "the data is kept on disk"),
         None => info!("the data is kept in memory only"),
     }
-    if let Some(ensemble) = &settings.ensemble {
-        return run_member(settings, ensemble, stop).map_err(explain_removal);
-    }
-    if settings.folder().map(folder::load_identity).transpose()?.flatten().is_some() {
-        return Err(Failure::Data(
+    let saved = settings.folder().map(folder::load_identity).transpose()?.flatten();
+    match (&settings.ensemble, saved) {
+        (Some(ensemble), saved) => {
+            run_member(settings, ensemble, saved, stop).map_err(explain_removal)
+        }
+        (None, None) => run_standalone(settings, stop),
+        (None, Some(_)) => Err(Failure::Data(
             "the folder belongs to a server of an ensemble; nothing was changed. List its \
-             server.N lines, with standaloneEnabled=false if there is only one"
+             server.N lines, with standaloneEnabled=false if there is only one. If the other \
+             servers are lost for good, then run `quorate recover`"
                 .to_owned(),
-        ));
+        )),
     }
+}
+
+fn run_standalone(settings: &Settings, stop: &Stop) -> Result<(), Failure> {
+    let probes = Probes::open(settings, &settings.ports.addresses(), stop)?;
+    // Only stored data can take long to load.
+    let lobby = settings.folder().map(|_| Lobby::open(&settings.ports, &settings.server.words));
+    let lobby = lobby.transpose()?;
+    growth::prepare(settings)?;
+    folder::expect_no_data_left_behind(settings)?;
     let database = open(settings, None)?;
-    let _monitor = settings.status_port.as_ref().and_then(|port| port.serve(&database));
+    probes.attach(&database);
     let tree = Coordination::attach(&database, settings.tree.clone())?;
-    let server = serve(&tree, &settings.ports, &settings.server)?;
-    while server.is_running() {
-        stop.pause()?;
-    }
-    Err(Failure::Broken)
+    drop(lobby);
+    let server = serve(&tree, &settings.ports, &settings.server, &probes)?;
+    while server.is_running() && stop.pause().is_ok() {}
+    probes.detach();
+    Err(if stop.is_set() { Failure::Stopped } else { Failure::Broken })
 }
 
 fn open(settings: &Settings, cluster: Option<ClusterParams>) -> Result<Database, Failure> {
@@ -59,27 +79,84 @@ fn open(settings: &Settings, cluster: Option<ClusterParams>) -> Result<Database,
     folder::note_place(settings).map(|()| database)
 }
 
-fn serve(tree: &Coordination, ports: &Ports, options: &ServerOptions) -> Result<Server, Failure> {
-    let mut with_admin = options.clone();
-    with_admin.admin = ports.admin.clone();
-    let server = match tree.serve(&ports.for_clients(), with_admin) {
-        // Servers on one machine often share the admin port, and ZooKeeper starts all the same.
-        Err(error @ quorate_coordination::Error::Io { .. }) if ports.admin.is_some() => {
-            let server = tree.serve(&ports.for_clients(), options.clone())?;
-            warn!(%error, "the AdminServer stays off");
-            server
-        }
-        served => served?,
-    };
-    let addresses: Vec<_> = server.addresses().iter().map(ToString::to_string).collect();
-    info!("serving ZooKeeper's clients at {}", addresses.join(", "));
-    Ok(server)
+fn run_member(
+    settings: &Settings,
+    ensemble: &EnsembleOptions,
+    saved: Option<Identity>,
+    stop: &Stop,
+) -> Result<(), Failure> {
+    expect_fitting_data(settings, ensemble, saved.as_ref())?;
+    let mut ports = settings.ports.clone();
+    if let Some(own) = saved.as_ref().and_then(|identity| identity.reconfigured(ensemble)) {
+        ports.follow(own);
+    }
+    let mut probes = Probes::open(settings, &ports.addresses(), stop)?;
+    let lobby = Lobby::open(&ports, &settings.server.words)?;
+    growth::prepare(settings)?;
+    folder::expect_no_data_left_behind(settings)?;
+    let (database, identity) = open_node(settings, ensemble, saved.as_ref(), &mut probes, stop)?;
+    let listener = database.spawn_listener()?;
+    probes.open_missing(settings); // their names may resolve by now
+    probes.attach(&database);
+    let tree = Coordination::attach(&database, settings.tree.clone())?;
+    let cluster = database.cluster().ok_or(ClusterError::Alone)?;
+    let told = stop.clone();
+    let pause = Box::new(move || told.pause().is_ok());
+    let reconciler = Arc::new(Reconciler { tree, cluster, options: ensemble.clone(), pause });
+    let member = Member::new(settings, Arc::clone(&reconciler), ports, saved);
+    let served = member.run(&identity, lobby, &probes, &listener, stop);
+    if stop.is_set() {
+        hand_over(&reconciler.cluster);
+    }
+    // Without `detach` the node keeps its rank, as a stopped ZooKeeper stays a member.
+    probes.detach();
+    drop((reconciler, database));
+    let ended = listener.join();
+    served.and(ended.map_err(Failure::from))
 }
 
-fn run_member(settings: &Settings, ensemble: &EnsembleOptions, stop: &Stop) -> Result<(), Failure> {
-    let saved = settings.folder().map(folder::load_identity).transpose()?.flatten();
-    if let Some(Identity { myid: owner, .. }) = saved.as_ref().filter(|it| it.myid != ensemble.myid)
-    {
+/// Waits for an identity, for the server's own address, and for the ensemble.
+fn open_node(
+    settings: &Settings,
+    ensemble: &EnsembleOptions,
+    saved: Option<&Identity>,
+    probes: &mut Probes,
+    stop: &Stop,
+) -> Result<(Database, Identity), Failure> {
+    loop {
+        let pause = |missing: &str| {
+            if !missing.is_empty() {
+                probes.wait(&format!("it waits for {missing}"));
+            }
+            stop.pause()
+        };
+        let identity = saved.cloned().map_or_else(|| Identity::find(ensemble, pause), Ok)?;
+        let params = identity.params(ensemble)?.with_progress(&probes.progress);
+        let own = &params.nodes[identity.node as usize].addr;
+        if !ensemble.listens_at_wildcard() && probes.await_address(own, LISTEN_ADVICE, stop)? {
+            probes.open_missing(settings);
+            continue; // the ensemble may have changed meanwhile
+        }
+        let watch = Watch {
+            ensemble: ensemble.clone(),
+            identity: identity.clone(),
+            is_guess: saved.is_none(),
+            progress: probes.progress.clone(),
+        };
+        match join(settings, params, watch, stop) {
+            Err(Failure::Open(OpenError::Cancelled | OpenError::Timeout { .. })) => stop.pause()?,
+            Err(Failure::Open(error)) if error.is_address_missing() => stop.pause()?,
+            joined => return Ok((joined?, identity)),
+        }
+    }
+}
+
+fn expect_fitting_data(
+    settings: &Settings,
+    ensemble: &EnsembleOptions,
+    saved: Option<&Identity>,
+) -> Result<(), Failure> {
+    if let Some(Identity { myid: owner, .. }) = saved.filter(|it| it.myid != ensemble.myid) {
         return Err(Failure::Data(format!(
             "myid is {}, but the folder holds the data of server.{owner}; nothing was changed. \
              Correct myid, or start with an empty folder",
@@ -94,66 +171,108 @@ fn run_member(settings: &Settings, ensemble: &EnsembleOptions, stop: &Stop) -> R
             folder::IMPORT_FILE
         )));
     }
-    let mut ports = settings.ports.clone();
-    if let Some(own) = saved.as_ref().and_then(|identity| identity.reconfigured(ensemble)) {
-        ports.follow(own);
+    if let Some(Identity { config, .. }) = saved.filter(|it| it.reconfigured(ensemble).is_some())
+        && ensemble.for_files(config) != ensemble.servers
+    {
+        warn!(
+            "the server.N lines differ from the last reconfig, which counts; to make them count, \
+             add the line version={:x} to their file",
+            config.version
+        );
     }
-    let lobby = Lobby::open(&ports.plain_addresses(), &settings.server.words)?;
-    let (database, identity) = loop {
-        let identity =
-            saved.clone().map_or_else(|| Identity::find(ensemble, || stop.pause()), Ok)?;
-        match join(settings, ensemble, &identity, saved.is_none(), stop) {
-            Err(Failure::Open(OpenError::Cancelled | OpenError::Timeout { .. })) => stop.pause()?,
-            joined => break (joined?, identity),
-        }
-    };
-    let listener = database.spawn_listener()?;
-    let monitor = settings.status_port.as_ref().and_then(|port| port.serve(&database));
-    let tree = Coordination::attach(&database, settings.tree.clone())?;
-    let cluster = database.cluster().ok_or(ClusterError::Alone)?;
-    let told = stop.clone();
-    let pause = Box::new(move || told.pause().is_ok());
-    let reconciler = Arc::new(Reconciler { tree, cluster, options: ensemble.clone(), pause });
-    let member = Member { settings, reconciler, ports, saved, complaint: String::new() };
-    let served = member.run(&identity, lobby, &listener, stop);
-    // Without `detach` the node keeps its rank, as a stopped ZooKeeper stays a member.
-    drop((monitor, database));
-    let ended = listener.join();
-    served.and(ended.map_err(Failure::from))
+    Ok(())
+}
+
+fn hand_over(cluster: &Cluster) {
+    match cluster.hand_over(HAND_OVER_LIMIT) {
+        Ok(None) => {}
+        Ok(Some(leader)) => info!("node {leader} has taken over the lead"),
+        Err(error) => warn!(%error, "the lead was not handed over, so the others elect a leader"),
+    }
 }
 
 /// Opens the node. Cancels that on a signal, or when a running cluster contradicts a guess.
 fn join(
     settings: &Settings,
-    ensemble: &EnsembleOptions,
-    identity: &Identity,
-    is_guess: bool,
+    params: ClusterParams,
+    watch: Watch,
     stop: &Stop,
 ) -> Result<Database, Failure> {
     let (canceller, done) = (Canceller::default(), Stop::default());
-    let params = identity.params(ensemble)?.with_canceller(&canceller);
-    let names =
-        identity.config.nodes.iter().map(|(id, node)| format!("server.{id} is node {node}"));
-    let names = names.collect::<Vec<_>>().join(", ");
-    info!("server.{} starts as node {} ({names})", identity.myid, identity.node);
-    let (ensemble, identity, stop, told) =
-        (ensemble.clone(), identity.clone(), stop.clone(), done.clone());
+    let params = params.with_canceller(&canceller);
+    let Identity { myid, node, config, .. } = &watch.identity;
+    let names = config.nodes.iter().map(|(id, node)| format!("server.{id} is node {node}"));
+    info!("server.{myid} starts as node {node} ({})", names.collect::<Vec<_>>().join(", "));
+    let (stop, told) = (stop.clone(), done.clone());
     // The thread is not joined: an open node answers no other node until it gets its listener.
     thread::spawn(move || {
-        let mut asked = Instant::now();
-        while stop.pause().is_ok() && !told.is_set() {
-            if is_guess && ensemble.can_ask() && asked.elapsed() > DISCOVERY_INTERVAL {
-                if Discovery::take(&ensemble).contradicts(&identity) {
-                    break;
-                }
-                asked = Instant::now();
-            }
-        }
+        watch.run(|| stop.pause().is_ok() && !told.is_set());
         canceller.cancel();
     });
     let opened = open(settings, Some(params));
     done.set();
     opened
+}
+
+/// Looks after a node while it opens.
+struct Watch {
+    ensemble: EnsembleOptions,
+    identity: Identity,
+    is_guess: bool,
+    progress: Progress,
+}
+
+impl Watch {
+    /// Returns when `goes_on`, which sleeps, is false, or when the guess has proved wrong.
+    fn run(&self, goes_on: impl Fn() -> bool) {
+        let (mut asked, mut told) = (Instant::now(), String::new());
+        let (mut waits_since, mut may_advise) = (None, !self.is_guess);
+        while goes_on() {
+            if self.is_guess && self.ensemble.can_ask() && asked.elapsed() > DISCOVERY_INTERVAL {
+                if Discovery::take(&self.ensemble).contradicts(&self.identity) {
+                    return;
+                }
+                asked = Instant::now();
+            }
+            let Some(opening) = self.progress.now() else { continue };
+            let has_quorum = opening.status.as_ref().is_some_and(|status| status.quorum);
+            let lacks_others = opening.step == OpeningStep::Waiting && !has_quorum;
+            let reason = opening.to_string();
+            if told != reason {
+                if lacks_others {
+                    notify::ready(&reason)
+                } else {
+                    notify::status(&reason)
+                }
+                told = reason;
+            }
+            waits_since = lacks_others.then(|| waits_since.unwrap_or_else(Instant::now));
+            if may_advise && waits_since.is_some_and(|it| it.elapsed() >= self.patience()) {
+                may_advise = false;
+                self.advise_recovery();
+            }
+        }
+    }
+
+    /// An operator who has deleted the lines of a majority has given those servers up.
+    fn patience(&self) -> Duration {
+        let is_listed = |id| self.ensemble.servers.0.contains_key(&id);
+        let has_majority = self.identity.config.servers.is_majority(is_listed);
+        if has_majority { RECOVER_ADVICE_AFTER } else { DISCOVERY_INTERVAL }
+    }
+
+    fn advise_recovery(&self) {
+        let own = &self.ensemble.own().peer;
+        let at =
+            if own.is_wildcard() { format!("127.0.0.1:{}", own.port) } else { own.to_string() };
+        warn!(
+            "the stored ensemble needs a majority of the servers {:?}, whatever the files list; \
+             start them. Only if they are lost for good, run `quorate recover --from {}`, which \
+             can lose the newest writes",
+            self.identity.config.servers.voters(),
+            printable(&at)
+        );
+    }
 }
 
 fn explain_removal(failure: Failure) -> Failure {
@@ -168,92 +287,5 @@ fn explain_removal(failure: Failure) -> Failure {
                 .to_owned(),
         ),
         other => other,
-    }
-}
-
-/// A server whose node is open.
-struct Member<'s> {
-    settings: &'s Settings,
-    reconciler: Arc<Reconciler>,
-    ports: Ports,
-    saved: Option<Identity>,
-    complaint: String,
-}
-
-impl Member<'_> {
-    /// Returns `Ok` when the listener has ended, which then has the reason.
-    fn run(
-        mut self,
-        identity: &Identity,
-        lobby: Lobby,
-        listener: &ListenerHandle,
-        stop: &Stop,
-    ) -> Result<(), Failure> {
-        while !listener.is_finished() {
-            match self.reconciler.register(identity) {
-                Ok(true) => break,
-                Err(error @ EnsembleError::Data(_)) => return Err(error.into()),
-                other => self.complain(other.map(drop).map_err(Failure::from)),
-            }
-            stop.pause()?;
-        }
-        self.save()?;
-        self.follow_ports();
-        let mut options = self.settings.server.clone();
-        if self.reconciler.options.allows_reconfig {
-            options.membership = Some(self.reconciler.clone());
-        }
-        drop(lobby);
-        let mut server = serve(&self.reconciler.tree, &self.ports, &options)?;
-        while !listener.is_finished() {
-            if !server.is_running() {
-                return Err(Failure::Broken);
-            }
-            let stepped = self.save().and(self.reconciler.step().map_err(Failure::from));
-            self.complain(stepped);
-            let before = self.ports.clone();
-            if self.follow_ports() {
-                thread::sleep(10 * POLL); // lets the reply to `reconfig` leave by the old port
-                drop(server);
-                server = serve(&self.reconciler.tree, &self.ports, &options).or_else(|error| {
-                    warn!(%error, "the client port stays at its old address");
-                    serve(&self.reconciler.tree, &before, &options)
-                })?;
-            }
-            stop.pause().and_then(|()| stop.pause())?;
-        }
-        Ok(())
-    }
-
-    fn follow_ports(&mut self) -> bool {
-        let own = self
-            .saved
-            .as_ref()
-            .and_then(|identity| identity.reconfigured(&self.reconciler.options));
-        own.is_some_and(|own| self.ports.follow(own))
-    }
-
-    /// Stores a changed identity, so that outdated files do not mislead the next start.
-    fn save(&mut self) -> Result<(), Failure> {
-        let identity = self.reconciler.identity()?;
-        if let Some(folder) =
-            self.settings.folder().filter(|_| self.saved.as_ref() != Some(&identity))
-        {
-            folder::save_identity(folder, &identity)?;
-            if self.reconciler.options.servers.0.len() == 1 && identity.config.servers.0.len() > 1 {
-                self.settings.data_dir.as_deref().map(folder::note_growth).transpose()?;
-            }
-        }
-        self.saved = Some(identity);
-        Ok(())
-    }
-
-    /// Logs a failure that will be retried, unless it repeats the previous one.
-    fn complain(&mut self, outcome: Result<(), Failure>) {
-        let complaint = outcome.err().map(|failure| failure.to_string()).unwrap_or_default();
-        if !complaint.is_empty() && complaint != self.complaint {
-            warn!("updating the list of servers will be tried again: {}", printable(&complaint));
-        }
-        self.complaint = complaint;
     }
 }

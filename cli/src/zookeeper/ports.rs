@@ -4,7 +4,7 @@ use std::net::{TcpListener, ToSocketAddrs as _};
 
 use quorate_coordination::ensemble::{Endpoint, ServerSpec, WILDCARD};
 use quorate_coordination::{AdminOptions, ClientTls, Port};
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::failure::{Failure, refuse};
 use super::properties::Properties;
@@ -67,6 +67,45 @@ impl Ports {
             }
         }
         has_moved
+    }
+
+    /// Takes back a move that has failed, which is not tried again.
+    pub(super) fn go_back_to(&mut self, before: Self) {
+        *self = Self { followed: self.followed.take(), ..before };
+    }
+
+    /// The lines that `zoo.cfg` needs beside this line of the server, so that the next start has
+    /// the present ports. None if the line has a port to which the server could not move.
+    pub(super) fn lines_beside(&self, own: &ServerSpec) -> Option<Vec<String>> {
+        let mut lines = Vec::new();
+        for (name, used, listed) in [
+            ("clientPort", self.plain.as_ref(), &own.client),
+            ("secureClientPort", self.secure.as_ref().map(|it| &it.0), &own.secure_client),
+        ] {
+            match (used, listed) {
+                (None, None) => continue,
+                (Some(used), Some(listed)) if used == listed => continue,
+                (Some(used), Some(listed)) if listed.is_wildcard() && used.port == listed.port => {}
+                (Some(used), None) => lines.push(format!("{name}={}", used.port)),
+                (_, Some(_)) => return None,
+            }
+            let host = used.filter(|used| !used.is_wildcard()).map(|used| &used.host);
+            lines.extend(host.map(|host| format!("{name}Address={host}")));
+        }
+        Some(lines)
+    }
+
+    pub(super) fn reload_certificates(&self) {
+        match self.secure.as_ref().map(|(_, tls)| tls.reload()) {
+            None => {}
+            Some(Ok(())) => info!("the key store and the trust store were read again"),
+            Some(Err(error)) => warn!(%error, "the former certificates stay in use"),
+        }
+    }
+
+    /// The addresses of all client ports.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.for_clients().into_iter().map(|port| port.address).collect()
     }
 
     pub(super) fn plain_addresses(&self) -> Vec<String> {

@@ -11,10 +11,10 @@ use quorate_coordination::{REQUEST_BYTES_MAX, ServerOptions, TreeOptions};
 use tracing::{info, warn};
 
 use super::failure::{Failure, refuse};
-use super::monitor::StatusPort;
+use super::monitor::{MetricsPort, StatusPort};
 use super::ports::Ports;
 use super::properties::{Properties, read_text};
-use super::{dialect, security};
+use super::{dialect, dynamic, security};
 
 pub(super) const FOLDER: &str = "quorate";
 const DAY_MS: u64 = 86_400_000;
@@ -28,6 +28,8 @@ const RELAXED_SYNC: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Settings {
+    /// `zoo.cfg`, if a change of it can change the list of servers.
+    pub(super) file: Option<PathBuf>,
     pub(super) data_dir: Option<PathBuf>,
     pub(super) log_dir: Option<PathBuf>,
     /// `db.autocreate=false`: without data the server needs the file `initialize`.
@@ -38,6 +40,7 @@ pub(super) struct Settings {
     pub(super) server: ServerOptions,
     pub(super) ports: Ports,
     pub(super) status_port: Option<StatusPort>,
+    pub(super) metrics_port: Option<MetricsPort>,
     pub(super) ensemble: Option<EnsembleOptions>,
 }
 
@@ -75,9 +78,10 @@ impl Settings {
         let mut server = server(from, tick_ms as i32)?;
         security::authentication(from, &mut server)?;
         server.server_id = ensemble.as_ref().and_then(|it| u8::try_from(it.myid).ok());
+        server.folder = database.durability.as_ref().map(|it| it.folder.clone());
         let own = ensemble.as_ref().map(|ensemble| ensemble.own().clone());
         server.shown_settings = shown(from, tick_ms, own.as_ref());
-        let own = own.or(servers(from)?.0.into_values().next());
+        let own = own.or(servers(from)?.0.0.into_values().next());
         // A session that is shorter than the usual two ticks needs quicker heartbeats.
         let pace_ms = tick_ms.min(server.min_session_timeout_ms as u64 / 2);
         let (mut tree, ports) = (tree(from, pace_ms)?, Ports::new(from, own.as_ref())?);
@@ -92,6 +96,8 @@ impl Settings {
         let status_port = StatusPort::new(from)?;
         let needs_initialize = !from.is_on_by_default("db.autocreate")? && ensemble.is_some();
         Ok(Self {
+            file: None,
+            metrics_port: MetricsPort::new(from, own.as_ref())?,
             data_dir,
             log_dir,
             needs_initialize,
@@ -114,15 +120,23 @@ fn ensemble(
     from: &Properties,
     data_dir: Option<&Path>,
 ) -> Result<Option<EnsembleOptions>, Failure> {
-    let servers = servers(from)?;
+    let (servers, version) = servers(from)?;
     let (mut params, credentials) = security::between_servers(from)?;
+    params = params.with_listen_setting("quorumListenOnAllIPs=true");
     params.connect_timeout_ms = DAY_MS;
     if let Some(timeout_ms) = from.number("quorate.electionTimeout", 100..=60_000)? {
         params.election_timeout_ms = timeout_ms;
         params.departed_after_ms = params.departed_after_ms.max(timeout_ms);
     }
-    let nodes = ids(from, "quorate.nodes", &servers)?;
-    let founders = ids(from, "quorate.founders", &servers)?;
+    // `reconfig` may have removed servers that these lines name. If it has changed who the
+    // founders are, a new beginning needs all voters again.
+    let is_listed = |id| version.is_some() || servers.0.contains_key(&id);
+    let mut nodes = ids(from, "quorate.nodes", is_listed)?;
+    nodes.iter_mut().for_each(|node| *node = node.filter(|id| servers.0.contains_key(id)));
+    let mut founders = ids(from, "quorate.founders", is_listed)?;
+    if version.is_some() && !servers.is_majority(|id| founders.contains(&Some(id))) {
+        founders.clear();
+    }
     let allows_one_voter = from.flag("standaloneEnabled")? == Some(false);
     if servers.0.len() < if allows_one_voter { 1 } else { 2 } {
         return Ok(None);
@@ -142,6 +156,7 @@ fn ensemble(
         myid: myid(data_dir, &servers)?,
         founders: servers.voters().into_iter().filter(|id| is_founder(*id)).collect(),
         servers,
+        version,
         nodes,
         allows_reconfig: from.is_on("reconfigEnabled")?,
         allows_one_voter,
@@ -151,9 +166,11 @@ fn ensemble(
     }))
 }
 
-fn servers(from: &Properties) -> Result<ServerList, Failure> {
+/// The list, and its version if the files give one.
+fn servers(from: &Properties) -> Result<(ServerList, Option<i64>), Failure> {
+    let version = |of: &Properties| i64::from_str_radix(of.text("version")?, 16).ok();
     let listed = from.servers()?;
-    let Some(file) = from.text("dynamicConfigFile") else { return Ok(listed) };
+    let Some(file) = from.text("dynamicConfigFile") else { return Ok((listed, version(from))) };
     if !listed.0.is_empty() {
         return refuse("server.N stands beside dynamicConfigFile; list the servers in one file");
     }
@@ -161,17 +178,17 @@ fn servers(from: &Properties) -> Result<ServerList, Failure> {
     let servers = dynamic.servers()?;
     match dynamic.unused().iter().find(|it| **it != "version" && !it.starts_with("weight.")) {
         Some(name) => refuse(format!("{name} has no effect in {file}; move it to zoo.cfg")),
-        None => Ok(servers),
+        None => Ok((servers, version(&dynamic).or(dynamic::version_in_name(file)))),
     }
 }
 
 fn ids(
     from: &Properties,
     name: &str,
-    servers: &ServerList,
+    is_listed: impl Fn(ServerId) -> bool,
 ) -> Result<Vec<Option<ServerId>>, Failure> {
     let id = |item: &String| match item.parse() {
-        Ok(id) if servers.0.contains_key(&id) => Ok(Some(id)),
+        Ok(id) if is_listed(id) => Ok(Some(id)),
         _ if item == "-" => Ok(None),
         _ => wrong_value(&format!("an item of {name}"), item, "the id of a listed server"),
     };

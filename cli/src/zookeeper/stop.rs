@@ -1,4 +1,4 @@
-//! The request to end, shared between threads.
+//! The requests to end and to read certificates again, shared between threads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -11,15 +11,27 @@ use super::failure::Failure;
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Stop(pub(super) Arc<AtomicBool>);
+pub(super) struct Stop {
+    is_set: Arc<AtomicBool>,
+    wants_reload: Arc<AtomicBool>,
+}
 
 impl Stop {
     pub(super) fn set(&self) {
-        self.0.store(true, Relaxed);
+        self.is_set.store(true, Relaxed);
     }
 
     pub(super) fn is_set(&self) -> bool {
-        self.0.load(Relaxed)
+        self.is_set.load(Relaxed)
+    }
+
+    pub(super) fn ask_for_reload(&self) {
+        self.wants_reload.store(true, Relaxed);
+    }
+
+    /// True once for each request.
+    pub(super) fn take_reload(&self) -> bool {
+        self.wants_reload.swap(false, Relaxed)
     }
 
     /// Sleeps for a moment, and fails with [`Failure::Stopped`] once the end is requested.

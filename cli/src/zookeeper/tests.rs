@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use quorate::DurabilityMode;
 use quorate_coordination::Id;
-use quorate_coordination::ensemble::{Identity, ServerList};
+use quorate_coordination::ensemble::{DynamicConfig, Identity, ServerList};
 
 use super::failure::Failure;
-use super::jaas;
 use super::properties::Properties;
 use super::settings::Settings;
+use super::{dynamic, jaas};
 
 const THREE: &str = "server.1=localhost:1:2\nserver.5=localhost:3:4\nserver.30=localhost:5:6\n";
 
@@ -191,4 +191,60 @@ fn the_patience_follows_tick_time_and_sync_limit() {
         assert!(params.commit_limit_ms >= stall_ms && params.election_timeout_ms == 300);
     }
     assert!(settings("syncLimit=soon").is_err_and(|it| it.to_string().contains("syncLimit")));
+}
+
+#[test]
+fn the_metrics_port_leaves_loopback_only_if_allowed_and_never_stops_the_server() {
+    let address = |more: &str| settings(more).unwrap().metrics_port.map(|port| port.at.address);
+    let named = "metricsProvider.className=org.example.PrometheusMetricsProvider\n";
+    assert_eq!(address(named).unwrap(), "127.0.0.1:7000");
+    assert_eq!(address("metricsProvider.httpPort=7").unwrap(), "127.0.0.1:7");
+    let far = format!("{named}metricsProvider.httpHost=192.0.2.1\n");
+    assert_eq!(address(&format!("{far}quorate.statusInsecure=true")).unwrap(), "192.0.2.1:7000");
+    let other = "metricsProvider.className=a.NullMetricsProvider\nmetricsProvider.httpPort=7";
+    assert_eq!(["", &far, other, "metricsProvider.httpPort=x"].map(address), [const { None }; 4]);
+}
+
+#[test]
+fn writing_the_dynamic_file_keeps_all_other_bytes_of_the_configuration() {
+    let folder = tempfile::Builder::new().prefix("a\\ é").tempdir().unwrap();
+    let (main, listed) = (folder.path().join("zoo.cfg"), servers(THREE).unwrap());
+    let old =
+        b"# caf\xe9 \\\r\n server.9 = a:1:\\\r\n  2\r\nserver.realm=x\rclientPort=1\nlast=z\\";
+    fs::write(&main, old).unwrap();
+    for version in [0x1f, 0x20] {
+        let file = dynamic::write(&main, &listed, version, &["clientPort=2".into()]).unwrap();
+        assert!(fs::read(&main).unwrap().starts_with(b"# caf\xe9 \\\r\nserver.realm=x\rlast=z\\"));
+        let new = Properties::read(&main).unwrap();
+        let values = ["last", "clientPort", "server.9", "dynamicConfigFile"].map(|it| new.text(it));
+        assert_eq!(values, [Some("z"), Some("2"), None, file.to_str()]);
+        assert_eq!(dynamic::version_in_name(file.to_str().unwrap()), Some(version));
+        assert_eq!(Properties::read(&file).unwrap().servers().unwrap(), listed);
+    }
+    assert_eq!(fs::read(folder.path().join("zoo.cfg.bak")).unwrap(), old);
+}
+
+#[test]
+fn a_server_can_start_with_the_files_that_it_writes() {
+    let lines = "server.5=0.0.0.0:3:4\nserver.1=localhost:1:2\nclientPortAddress=127.0.0.2";
+    let Settings { ensemble, ports, .. } = settings(lines).unwrap();
+    let written = |text| {
+        let config = DynamicConfig { servers: servers(text).unwrap(), ..DynamicConfig::default() };
+        let list = ensemble.as_ref().unwrap().for_files(&config);
+        let beside = ports.lines_beside(&list.0[&5]).map(|lines| lines.join(" "));
+        (list.0[&5].to_string(), beside.unwrap_or("none".into()))
+    };
+    let host = "clientPortAddress=127.0.0.2";
+    assert_eq!(
+        written("server.5=a:7:8;2181"),
+        ("0.0.0.0:7:8:participant;0.0.0.0:2181".into(), host.into())
+    );
+    assert_eq!(
+        written("server.1=a:1:2"),
+        ("0.0.0.0:3:4:observer".into(), format!("clientPort=2181 {host}"))
+    );
+    assert_eq!(written("server.5=a:7:8;2182").1, "none");
+    let outdated = "dynamicConfigFile=DIR/dynamic\nquorate.founders=5,6\nquorate.nodes=6,5";
+    let ensemble = settings(outdated).unwrap().ensemble.unwrap();
+    assert_eq!((ensemble.founders, ensemble.nodes), (vec![1, 5, 30], vec![None, Some(5)]));
 }

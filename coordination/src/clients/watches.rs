@@ -73,6 +73,13 @@ impl Watches {
         (self.by_watcher.len(), self.by_path.len(), pairs)
     }
 
+    /// Each watcher with its paths, in no order.
+    pub(crate) fn by_watcher(
+        &self,
+    ) -> impl Iterator<Item = (Watcher, impl Iterator<Item = &Arc<str>>)> {
+        self.by_watcher.iter().map(|(watcher, watched)| (*watcher, watched.paths.iter()))
+    }
+
     /// The watchers of an event, each once. Their one-time watches are used up. The caller checks
     /// `event.acl` for each.
     pub(crate) fn fire(&mut self, event: &Event<'_>) -> Vec<Watcher> {

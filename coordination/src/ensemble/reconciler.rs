@@ -7,9 +7,10 @@ use quorate::{AdminError, Cluster, ClusterStatus, Freshness};
 use tracing::info;
 
 use super::EnsembleOptions;
-use super::config::DynamicConfig;
+use super::config::{DynamicConfig, cluster_name};
 use super::error::EnsembleError;
 use super::identity::Identity;
+use super::servers::ServerList;
 use crate::coordination::Coordination;
 
 pub struct Reconciler {
@@ -35,8 +36,9 @@ impl Reconciler {
 
     /// Enters this server's node into the configuration. False if that has to be tried again.
     pub fn register(&self, identity: &Identity) -> Result<bool, EnsembleError> {
-        let (config, status, myid) =
+        let (stored, status, myid) =
             (DynamicConfig::read(&self.tree)?, self.status()?, identity.myid);
+        let config = stored.clone().of_cluster(&status);
         match config.nodes.iter().find(|(_, node)| **node == identity.node) {
             Some((id, _)) if *id == myid => return Ok(true),
             Some((id, _)) if config.servers.0.contains_key(id) => {
@@ -63,10 +65,11 @@ impl Reconciler {
             }
             (next.servers, next.nodes) =
                 (self.options.servers.clone(), identity.config.nodes.clone());
+            (next.unconfirmed, next.cluster) = (Some(myid), Some(cluster_name(&status)));
         }
         next.nodes.retain(|_, node| *node != identity.node);
         next.nodes.insert(myid, identity.node);
-        config.replace(&self.tree, &next)
+        stored.replace(&self.tree, &next)
     }
 
     /// This server's identity as it is now.
@@ -75,18 +78,26 @@ impl Reconciler {
         Ok(Identity::from_status(self.options.myid, &status, config))
     }
 
-    /// On the leader, makes the next change that the configuration or the files call for.
+    /// Adds what only this server's files know. On the leader, makes the next change that the
+    /// configuration or the files call for.
     pub fn step(&self) -> Result<(), EnsembleError> {
         let status = self.status()?;
-        if !status.ready || status.leader != Some(status.node_id) {
+        if !status.ready {
             return Ok(());
         }
-        let (config, files) = (DynamicConfig::read(&self.tree)?, &self.options.servers);
-        // Without `reconfig`, operators change members by editing the files and restarting.
-        let follows_files = !self.options.allows_reconfig && config.servers != *files;
-        if follows_files && config.could_run(files, &status) {
-            let next =
-                DynamicConfig { servers: files.clone(), is_reconfigured: false, ..config.clone() };
+        let config = DynamicConfig::read(&self.tree)?;
+        let informed = self.with_own_knowledge(&config, &status);
+        if informed != config {
+            return config.replace(&self.tree, &informed).map(drop);
+        }
+        if status.leader != Some(status.node_id) {
+            return Ok(());
+        }
+        if let Some(files) = self.wanted_by_files(&config)
+            && config.could_run(&files, &status)
+        {
+            let is_reconfigured = self.options.allows_reconfig;
+            let next = DynamicConfig { servers: files, is_reconfigured, ..config.clone() };
             return self.change(&config, next, &status).map(drop);
         }
         let members =
@@ -105,6 +116,48 @@ impl Reconciler {
         Ok(())
     }
 
+    /// The configuration with this server's own address, and with the address at which it reaches
+    /// a server that is listed with a wildcard or by its own line.
+    fn with_own_knowledge(&self, config: &DynamicConfig, status: &ClusterStatus) -> DynamicConfig {
+        let (mut next, myid) = (config.clone(), self.options.myid);
+        next.cluster = Some(cluster_name(status));
+        if config.nodes.get(&myid) != Some(&status.node_id.0) {
+            return next;
+        }
+        // A server that has moved keeps its former address here until the list has followed.
+        if self.options.may_be_private() || !config.lists_own_address(myid) {
+            next.own_addresses.insert(myid, self.options.own().peer.clone());
+        }
+        for (id, listed) in next.servers.0.iter_mut().filter(|(id, _)| **id != myid) {
+            let Some(known) = self.options.servers.0.get(id) else { continue };
+            let is_unconfirmed = next.unconfirmed.take_if(|it| it == id).is_some();
+            if (is_unconfirmed || listed.peer.is_wildcard()) && !known.peer.is_wildcard() {
+                listed.peer = known.peer.clone();
+            }
+        }
+        next
+    }
+
+    /// The list of the files, if it differs and counts: operators may change members by editing
+    /// the files and restarting. With `reconfig` only the newest dynamic file counts.
+    fn wanted_by_files(&self, config: &DynamicConfig) -> Option<ServerList> {
+        let (options, myid) = (&self.options, self.options.myid);
+        if options.allows_reconfig
+            && (!options.has_files_of(config) || options.for_files(config) == options.servers)
+        {
+            return None;
+        }
+        let mut files = options.servers.clone();
+        // The own line may have a private address, so it replaces none that others have given.
+        let is_given = !config.lists_own_address(myid) && !options.allows_reconfig;
+        if let Some((own, listed)) = files.0.get_mut(&myid).zip(config.servers.0.get(&myid))
+            && (is_given || own.peer.is_wildcard())
+        {
+            own.peer = listed.peer.clone();
+        }
+        (files != config.servers).then_some(files)
+    }
+
     /// Replaces the list of servers. False if the configuration has changed meanwhile.
     pub(super) fn change(
         &self,
@@ -113,6 +166,12 @@ impl Reconciler {
         status: &ClusterStatus,
     ) -> Result<bool, EnsembleError> {
         next.nodes.retain(|id, _| config.member(*id, status).is_some());
+        next.own_addresses.retain(|id, _| next.nodes.contains_key(id));
+        // An address that `reconfig` has changed is meant for all servers.
+        let peer = |of: &DynamicConfig| Some(of.servers.0.get(&config.unconfirmed?)?.peer.clone());
+        if next.is_reconfigured && peer(config) != peer(&next) {
+            next.unconfirmed = None;
+        }
         if !config.replace(&self.tree, &next)? {
             return Ok(false);
         }

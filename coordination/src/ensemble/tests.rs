@@ -17,6 +17,7 @@ fn options(myid: ServerId, servers: &str) -> EnsembleOptions {
         myid,
         founders: servers.voters(),
         servers,
+        version: None,
         nodes: Vec::new(),
         allows_reconfig: true,
         allows_one_voter: false,
@@ -83,7 +84,7 @@ fn pause(began: Instant) -> Result<(), EnsembleError> {
 
 fn start(options: EnsembleOptions) -> (Reconciler, ListenerHandle) {
     let began = Instant::now();
-    let identity = Identity::find(&options, || pause(began)).unwrap();
+    let identity = Identity::find(&options, |_| pause(began)).unwrap();
     let cluster = Options::default().cluster(identity.params(&options).unwrap());
     let database = Database::open("zookeeper", dictionary(), cluster).unwrap();
     let listener = database.spawn_listener().unwrap();

@@ -12,15 +12,16 @@ mod words;
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
 use quorate::Database;
 
-use self::event_loop::{EventLoop, Remote};
+use self::event_loop::EventLoop;
 use self::port::Acceptor;
 pub use self::port::Port;
-pub use self::reports::AdminOptions;
-use self::reports::Reporter;
+pub use self::reports::{AdminOptions, ReportPort};
+use self::reports::{Reporter, Source};
 pub use self::tls::{ClientAuth, ClientTls, KeyStore, TlsOptions};
 use crate::coordination::Coordination;
 use crate::error::Error;
@@ -34,7 +35,7 @@ use crate::options::{ServerOptions, TreeOptions};
 pub struct Server {
     coordination: Coordination,
     addresses: Vec<SocketAddr>,
-    remote: Remote,
+    source: Arc<Source>,
     admin_address: Option<SocketAddr>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -60,16 +61,18 @@ impl Coordination {
             return Err(Error::Options("a server needs at least one port".to_owned()));
         }
         let addresses = acceptors.iter().map(|it| it.listener.address).collect();
-        let (reporter, reports) = Reporter::new(self.database(), &options)?;
+        let (reporter, reports) = Reporter::new(&options)?;
+        let folder = options.folder.clone();
         let (event_loop, remote) = EventLoop::new(&self.node, acceptors, reports, options)?;
+        let source = Arc::new(Source { node: Arc::clone(&self.node), remote, folder });
         let mut server = Server {
             coordination: self.clone(),
             addresses,
-            remote: remote.clone(),
+            source: Arc::clone(&source),
             admin_address: reporter.admin_address(),
             threads: vec![spawn("quorate-clients", || event_loop.run())?],
         };
-        server.threads.push(spawn("quorate-reports", move || reporter.run(&remote))?);
+        server.threads.push(spawn("quorate-reports", move || reporter.run(&source))?);
         Ok(server)
     }
 }
@@ -108,7 +111,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.remote.run(EventLoop::stop);
+        self.source.remote.run(EventLoop::stop);
         for thread in self.threads.drain(..) {
             let _ = thread.join(); // a panic there was reported when it happened
         }

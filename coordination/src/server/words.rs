@@ -7,9 +7,8 @@ use crate::clients::{ConnectionId, Service};
 impl EventLoop {
     pub(super) fn answer_word(&mut self, id: ConnectionId, word: &str) {
         let common = &self.clients.common;
-        let is_allowed = common.options.words.iter().any(|it| it == word || it == "*");
         let text = match (word, common.service) {
-            _ if !is_allowed => {
+            _ if !common.options.allows_word(word) => {
                 format!("{word} is not executed because it is not in the whitelist.\n")
             }
             ("ruok", _) => "imok".to_owned(),

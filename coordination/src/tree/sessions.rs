@@ -8,6 +8,8 @@
 //! first piece takes it from its client for good. The record goes with the last piece, and only
 //! then does a client hear of the end: so its next session never meets the znodes of this one.
 
+use std::sync::Arc;
+
 use quorate::{Handle, Record};
 
 use super::classes::{bytes, numbers, text};
@@ -66,6 +68,14 @@ impl<'t> Tree<'t> {
     /// The paths of a session's ephemeral znodes that begin with `prefix`.
     pub fn ephemerals(&self, session: i64, prefix: &str) -> Result<Vec<String>, Error> {
         self.first_ephemerals(session, prefix, usize::MAX)
+    }
+
+    /// The session and the path of every ephemeral znode.
+    pub(crate) fn all_ephemerals(
+        &self,
+    ) -> Result<impl Iterator<Item = (i64, Arc<str>)> + use<'t>, Error> {
+        let rows = self.tx.cursor_of(&self.indexes.ephemeral)?.rows();
+        Ok(rows.map(|(_, record)| (numbers::<1>(&record, 0)[0], text(&record, 1).into())))
     }
 
     fn first_ephemerals(

@@ -1,4 +1,5 @@
-//! The AdminServer: its settings and its paths, on the monitor's HTTP server.
+//! The settings and the paths of the AdminServer and of the port for Prometheus, on the monitor's
+//! HTTP server.
 
 use std::time::Duration;
 
@@ -7,6 +8,8 @@ use quorate_monitor::net::Listener;
 use serde_json::{Value, json};
 
 use super::commands::{COMMANDS, Command};
+use super::facts::Facts;
+use super::metrics;
 use crate::error::Error;
 use crate::options::ServerOptions;
 use crate::server::port::Port;
@@ -45,15 +48,15 @@ impl AdminOptions {
         })
     }
 
-    fn route(&self, path: &str) -> Route<&'static Command> {
+    fn route(&self, path: &str, commands: &[&'static Command]) -> Route<Question> {
         let rest = path.trim_end_matches('/').strip_prefix(self.command_url.trim_end_matches('/'));
         if rest == Some("") {
-            let names: Value = COMMANDS.iter().map(|command| command.names[0]).collect();
+            let names: Value = commands.iter().map(|command| command.names[0]).collect();
             return Route::Reply(reply(OK, &json!({"commands": names, "error": null})));
         }
         let name = rest.and_then(|rest| rest.strip_prefix('/')).unwrap_or_default();
-        match COMMANDS.iter().find(|command| command.names.contains(&name)) {
-            Some(command) => Route::Ask(command),
+        match commands.iter().find(|command| command.names.contains(&name)) {
+            Some(command) => Route::Ask(Question::Command(command)),
             None => {
                 let reason = format!("Unknown command; see {}", self.command_url);
                 Route::Reply(refusal("404 Not Found", &reason))
@@ -62,22 +65,68 @@ impl AdminOptions {
     }
 }
 
-/// The HTTP server. It has no listener if the AdminServer is off.
-pub(super) fn server(options: &ServerOptions) -> Result<Server<&'static Command>, Error> {
-    let (listeners, admin) = match &options.admin {
+/// A request that waits for the server's figures.
+#[derive(Clone, Copy)]
+pub(super) enum Question {
+    Command(&'static Command),
+    Metrics,
+}
+
+impl Question {
+    /// There are no facts while no server runs.
+    pub(super) fn reply(self, facts: Option<&Facts>) -> Reply {
+        match self {
+            Self::Command(command) => reply(OK, &command.answer(facts)),
+            Self::Metrics => Reply {
+                status: OK,
+                content_type: "text/plain; version=0.0.4; charset=utf-8",
+                policy: String::new(),
+                body: metrics::for_prometheus(facts),
+            },
+        }
+    }
+}
+
+/// The AdminServer. Without `admin` it has no listener.
+pub(super) fn server(
+    admin: Option<&AdminOptions>,
+    options: &ServerOptions,
+) -> Result<Server<Question>, Error> {
+    let (listeners, admin) = match admin {
         Some(admin) => (admin.bind(options)?, admin.clone()),
         None => (Vec::new(), AdminOptions::new("")),
     };
+    let commands: Vec<_> = COMMANDS.iter().filter(|it| it.is_allowed(options)).collect();
+    let own = admin.clone();
+    serve(listeners, &admin, options, move |path| own.route(path, &commands))
+}
+
+pub(super) fn metrics_server(
+    at: &AdminOptions,
+    options: &ServerOptions,
+) -> Result<Server<Question>, Error> {
+    serve(Port::new(&at.address).bind(options)?, at, options, |path| match path {
+        "/metrics" => Route::Ask(Question::Metrics),
+        _ => Route::Reply(refusal("404 Not Found", "Unknown path; see /metrics")),
+    })
+}
+
+fn serve(
+    listeners: Vec<Listener>,
+    at: &AdminOptions,
+    options: &ServerOptions,
+    route: impl Fn(&str) -> Route<Question> + Send + Sync + 'static,
+) -> Result<Server<Question>, Error> {
     let site = Site {
-        hosts: Hosts::new(&admin.address, admin.host_names.clone()),
+        hosts: Hosts::new(&at.address, at.host_names.clone()),
         time_limit: Duration::from_millis(options.handshake_limit_ms),
-        route: Box::new(move |request| admin.route(request.path)),
+        route: Box::new(move |request| route(request.path)),
         refusal,
     };
     Server::new(listeners, site).map_err(Error::io("setting up the poller for reports"))
 }
 
-pub(super) fn reply(status: &'static str, body: &Value) -> Reply {
+fn reply(status: &'static str, body: &Value) -> Reply {
     Reply::json(status, &format!("{body:#}"))
 }
 

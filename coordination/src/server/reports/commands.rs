@@ -9,6 +9,7 @@ use super::metrics::metrics;
 use super::{NOT_SERVING, VERSION};
 use crate::clients::Service;
 use crate::heartbeat::Mode;
+use crate::options::ServerOptions;
 
 pub(super) struct Command {
     /// The first name is the main one.
@@ -19,10 +20,9 @@ pub(super) struct Command {
 pub(super) const COMMANDS: &[Command] = &[
     Command { names: &["configuration", "conf", "config"], body: configuration },
     Command { names: &["connections", "cons"], body: |facts| with_lists(json!({}), facts, full) },
-    Command {
-        names: &["environment", "env", "envi"],
-        body: |_| json!({"zookeeper.version": VERSION}),
-    },
+    Command { names: &["dirs"], body: dirs },
+    Command { names: &["dump"], body: dump },
+    Command { names: &["environment", "env", "envi"], body: |_| environment() },
     Command { names: &["is_read_only", "isro"], body: is_read_only },
     Command { names: &["leader", "lead"], body: leader },
     Command { names: &["monitor", "mntr"], body: |facts| metrics(facts).into_iter().collect() },
@@ -34,17 +34,64 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command { names: &["voting_view"], body: voting_view },
     Command { names: &["watch_summary", "wchs"], body: watch_summary },
+    Command { names: &["watches", "wchc"], body: watches },
+    Command { names: &["watches_by_path", "wchp"], body: watches_by_path },
     Command { names: &["zabstate"], body: zabstate },
 ];
 
+/// A command that is one of these words needs it in the whitelist, since the AdminServer has no
+/// login.
+const GUARDED: [&str; 4] = ["dirs", "dump", "wchc", "wchp"];
+
 impl Command {
-    pub(super) fn answer(&self, facts: &Facts) -> Value {
-        let name = self.names[0];
-        if facts.summary.service == Service::None && !matches!(name, "environment" | "zabstate") {
-            return json!({"command": name, "error": NOT_SERVING});
-        }
-        merged(json!({"command": name, "error": null}), (self.body)(facts))
+    pub(super) fn is_allowed(&self, options: &ServerOptions) -> bool {
+        self.names.iter().all(|name| !GUARDED.contains(name) || options.allows_word(name))
     }
+
+    /// There are no facts while no server runs.
+    pub(super) fn answer(&self, facts: Option<&Facts>) -> Value {
+        let name = self.names[0];
+        let body = match (name, facts) {
+            ("environment", _) => environment(),
+            ("zabstate", None) => json!({"voting": false, "zabstate": "election"}),
+            (_, Some(facts)) if facts.summary.service != Service::None || name == "zabstate" => {
+                (self.body)(facts)
+            }
+            _ => json!({"error": NOT_SERVING}),
+        };
+        merged(json!({"command": name, "error": null}), body)
+    }
+}
+
+fn environment() -> Value {
+    json!({"zookeeper.version": VERSION})
+}
+
+fn dirs(facts: &Facts) -> Value {
+    let (checkpoint_bytes, log_bytes) = facts.source.folder_bytes();
+    json!({"datadir_size": checkpoint_bytes, "logdir_size": log_bytes})
+}
+
+/// As on ZooKeeper's followers, no session has a time of expiry.
+fn dump(facts: &Facts) -> Value {
+    match facts.sessions() {
+        Ok(sessions) => json!({
+            "expiry_time_to_session_ids": {},
+            "session_id_to_ephemeral_paths": sessions.ephemerals.by_session(),
+            "left_out": sessions.ephemerals.left_out,
+        }),
+        Err(error) => json!({"error": error.to_string()}),
+    }
+}
+
+fn watches(facts: &Facts) -> Value {
+    let watches = facts.watch_list();
+    json!({"session_id_to_watched_paths": watches.by_session(), "left_out": watches.left_out})
+}
+
+fn watches_by_path(facts: &Facts) -> Value {
+    let watches = facts.watch_list();
+    json!({"path_to_session_ids": watches.by_path(), "left_out": watches.left_out})
 }
 
 fn merged(mut object: Value, more: Value) -> Value {
@@ -144,8 +191,13 @@ fn server_of<'f>(facts: &'f Facts, node: &NodeInfo) -> Option<(u64, Option<&'f s
     }
     facts.membership.lines().find_map(|line| {
         let (id, addresses) = line.strip_prefix("server.")?.split_once('=')?;
-        let rest = addresses.strip_prefix(&node.addr)?.strip_prefix(':')?;
-        Some((id.parse().ok()?, rest.split(';').nth(1)))
+        let id = id.parse().ok()?;
+        // Servers may know each other by other addresses than the list has.
+        let is_meant = match facts.nodes().get(&id) {
+            Some(known) => *known == node.node_id.0,
+            None => addresses.strip_prefix(&node.addr).is_some_and(|rest| rest.starts_with(':')),
+        };
+        is_meant.then(|| (id, addresses.split(';').nth(1)))
     })
 }
 

@@ -1,17 +1,23 @@
-//! The copy of a server's figures from which reports are made. It holds no path or data of a
-//! client's znode and no identity, so no report can show one.
+//! The copy of a server's figures from which reports are made. It holds no data of a znode and no
+//! identity, so no report can show one. Paths are fetched only for a listing.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
-use quorate::{ClusterStatus, Database, Statistics};
+use quorate::{ClusterStatus, Statistics};
 
+use super::Source;
+use super::listings::{Listing, Sessions};
 use crate::clients::Service;
 use crate::clients::traffic::{LastReply, Traffic};
 use crate::coordination::unix_ms;
+use crate::ensemble::{DynamicConfig, ServerId};
 use crate::error::Error;
 use crate::heartbeat::Mode;
 use crate::path::CONFIG_PATH;
-use crate::server::event_loop::{Counts, EventLoop, Remote};
+use crate::server::event_loop::{Counts, EventLoop};
 use crate::server::port::BACKLOG;
 use crate::tree::Totals;
 use crate::wire::op;
@@ -46,6 +52,10 @@ pub(super) struct Facts {
     pub(super) membership: String,
     pub(super) cluster: Option<ClusterStatus>,
     pub(super) statistics: Statistics,
+    pub(super) source: Arc<Source>,
+    nodes: OnceCell<BTreeMap<ServerId, u32>>,
+    watch_list: OnceCell<Listing>,
+    sessions: OnceCell<Result<Sessions, Error>>,
 }
 
 /// One connection. Its times are milliseconds since 1970.
@@ -64,17 +74,31 @@ pub(super) struct Listed {
 impl Facts {
     /// Waits for the node's thread and for the loop. With `resets`, the counters of all connections
     /// begin anew.
-    pub(super) fn gather(remote: &Remote, database: &Database, resets: bool) -> Option<Self> {
+    pub(super) fn gather(source: &Arc<Source>, resets: bool) -> Option<Self> {
+        let (database, own) = (&source.node.database, Arc::clone(source));
         let (cluster, statistics) = (database.cluster_status(), database.statistics());
-        let (sender, receiver) = crossbeam_channel::bounded(1);
-        remote.run(move |event_loop| {
-            let _ = sender.send(event_loop.facts(cluster, statistics));
+        source.ask(move |event_loop| {
+            let facts = event_loop.facts(own, cluster, statistics);
             if resets {
                 let connections = event_loop.clients.connections.values_mut();
                 connections.for_each(|connection| connection.traffic = Traffic::default());
             }
-        });
-        receiver.recv().ok()?.ok()
+            facts.ok()
+        })?
+    }
+
+    /// The node of each server of `quorate zookeeper`. Other programs have none.
+    pub(super) fn nodes(&self) -> &BTreeMap<ServerId, u32> {
+        let read = || DynamicConfig::stored_in(&self.source.node.database).unwrap_or_default();
+        self.nodes.get_or_init(|| read().nodes)
+    }
+
+    pub(super) fn watch_list(&self) -> &Listing {
+        self.watch_list.get_or_init(|| self.source.watches())
+    }
+
+    pub(super) fn sessions(&self) -> Result<&Sessions, &Error> {
+        self.sessions.get_or_init(|| self.source.sessions()).as_ref()
     }
 }
 
@@ -99,6 +123,7 @@ impl EventLoop {
 
     fn facts(
         &mut self,
+        source: Arc<Source>,
         cluster: Option<ClusterStatus>,
         statistics: Statistics,
     ) -> Result<Facts, Error> {
@@ -120,6 +145,10 @@ impl EventLoop {
             membership: String::from_utf8_lossy(&config).into_owned(),
             cluster,
             statistics,
+            source,
+            nodes: OnceCell::new(),
+            watch_list: OnceCell::new(),
+            sessions: OnceCell::new(),
         })
     }
 

@@ -1,5 +1,5 @@
-//! The keys of `mntr` and of the command `monitor`. A key that Quorate does not measure is left
-//! out, so that no dashboard shows an invented zero.
+//! The keys of `mntr`, of the command `monitor` and of the port for Prometheus. A key that Quorate
+//! does not measure is left out, so that no dashboard shows an invented zero.
 
 use std::fs;
 
@@ -9,9 +9,34 @@ use serde_json::Value;
 
 use super::VERSION;
 use super::facts::Facts;
+use crate::clients::Service;
 use crate::heartbeat::Mode;
 
 type Metrics = Vec<(&'static str, Value)>;
+
+/// The keys that ZooKeeper gives to Prometheus as counters. The other numbers are gauges there.
+const COUNTERS: [&str; 8] = [
+    "bytes_received_count",
+    "commit_count",
+    "connection_rejected",
+    "connection_request_count",
+    "response_bytes",
+    "snap_count",
+    "tls_handshake_exceeded",
+    "unsuccessful_handshake",
+];
+
+/// The numbers in Prometheus's text format. There are no facts while no server runs.
+pub(super) fn for_prometheus(facts: Option<&Facts>) -> String {
+    let serves = facts.is_some_and(|facts| facts.summary.service == Service::Full);
+    let mut all = facts.map(metrics).unwrap_or_default();
+    all.push(("quorate_serving", u8::from(serves).into()));
+    let family = |(key, value): (&str, Value)| {
+        let kind = if COUNTERS.contains(&key) { "counter" } else { "gauge" };
+        format!("# HELP {key} {key}\n# TYPE {key} {kind}\n{key} {value}\n")
+    };
+    all.into_iter().filter(|(_, value)| value.is_number()).map(family).collect()
+}
 
 pub(super) fn metrics(facts: &Facts) -> Metrics {
     let (summary, statistics) = (&facts.summary, &facts.statistics);

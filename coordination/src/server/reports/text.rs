@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::VERSION;
 use super::facts::{Facts, Listed, Summary};
+use super::listings::Sessions;
 use super::metrics::metrics;
 
 /// The words that the reporter answers.
@@ -13,8 +14,12 @@ pub(in crate::server) enum Word {
     Conf,
     Cons,
     Crst,
+    Dirs,
+    Dump,
     Mntr,
     Stat,
+    Wchc,
+    Wchp,
     Wchs,
 }
 
@@ -24,8 +29,12 @@ impl Word {
             "conf" => Self::Conf,
             "cons" => Self::Cons,
             "crst" => Self::Crst,
+            "dirs" => Self::Dirs,
+            "dump" => Self::Dump,
             "mntr" => Self::Mntr,
             "stat" => Self::Stat,
+            "wchc" => Self::Wchc,
+            "wchp" => Self::Wchp,
             "wchs" => Self::Wchs,
             _ => return None,
         })
@@ -36,6 +45,11 @@ impl Word {
             Self::Conf => conf(facts),
             Self::Cons => lines(facts.listed.iter().filter_map(with_session)) + "\n",
             Self::Crst => "Connection stats reset.\n".to_owned(),
+            Self::Dirs => {
+                let (checkpoint_bytes, log_bytes) = facts.source.folder_bytes();
+                format!("datadir_size: {checkpoint_bytes}\nlogdir_size: {log_bytes}\n")
+            }
+            Self::Dump => facts.sessions().map_or_else(|error| format!("{error}\n"), dump),
             Self::Mntr => lines(metrics(facts).into_iter().map(|(key, value)| match value {
                 Value::String(text) => format!("zk_{key}\t{text}"),
                 number => format!("zk_{key}\t{number}"),
@@ -43,6 +57,16 @@ impl Word {
             Self::Stat => {
                 let clients = lines(facts.listed.iter().map(|listed| connection(listed, "")));
                 facts.summary.text(&format!("Clients:\n{clients}\n"))
+            }
+            Self::Wchc => {
+                let groups = facts.watch_list().by_session().into_iter();
+                let groups = groups.map(|(id, paths)| group(&hex(id), paths.into_iter()));
+                groups.collect::<String>() + &left_out(facts.watch_list().left_out) + "\n"
+            }
+            Self::Wchp => {
+                let groups = facts.watch_list().by_path().into_iter();
+                let groups = groups.map(|(path, ids)| group(path, ids.into_iter().map(hex)));
+                groups.collect::<String>() + &left_out(facts.watch_list().left_out) + "\n"
             }
             Self::Wchs => format!(
                 "{} connections watching {} paths\nTotal watches:{}\n",
@@ -74,6 +98,36 @@ impl Summary {
 
 fn lines(lines: impl Iterator<Item = String>) -> String {
     lines.map(|line| line + "\n").collect()
+}
+
+fn hex(session: i64) -> String {
+    format!("{session:#x}")
+}
+
+/// A heading with indented items. A client can watch a path that no znode could have.
+fn group(heading: &str, items: impl Iterator<Item = impl AsRef<str>>) -> String {
+    let shown = |text: &str| printable(text).replace('\t', "\\t");
+    shown(heading) + "\n" + &lines(items.map(|item| format!("\t{}", shown(item.as_ref()))))
+}
+
+fn left_out(count: usize) -> String {
+    if count == 0 { String::new() } else { format!("{count} more are left out\n") }
+}
+
+/// In the form of ZooKeeper's followers.
+fn dump(sessions: &Sessions) -> String {
+    let Sessions { count, timeouts_ms, ephemerals } = sessions;
+    let owners = ephemerals.by_session();
+    let paths = owners.iter().map(|(id, paths)| group(&format!("{id:#x}:"), paths.iter()));
+    format!(
+        "SessionTracker dump:\nGlobal Sessions({count}):\n{}{}ephemeral nodes dump:\n\
+         Sessions with Ephemerals ({}):\n{}{}",
+        lines(timeouts_ms.iter().map(|(id, timeout_ms)| format!("{id:#x}\t{timeout_ms}ms"))),
+        left_out((*count as usize).saturating_sub(timeouts_ms.len())),
+        owners.len(),
+        paths.collect::<String>(),
+        left_out(ephemerals.left_out),
+    )
 }
 
 fn conf(facts: &Facts) -> String {

@@ -162,6 +162,7 @@ fn guard_18_text_stays_text() {
 #[test]
 fn guard_19_no_path_data_password_or_file_name_is_shown_or_logged() {
     let (log, mut options) = (Log::start(), options());
+    options.words = ["stat", "cons", "mntr", "wchs"].map(String::from).to_vec();
     options.shown_settings.push(("dataDir".into(), "/hush/folder".into()));
     options.sasl_users.insert("ann", "hush");
     let server = serve(options);
@@ -177,7 +178,7 @@ fn guard_19_no_path_data_password_or_file_name_is_shown_or_logged() {
         assert!(!shown.contains(secret) && log.count(&[secret]) == 0, "{shown}");
     }
     assert!(log.count(&["credentials were not accepted"]) > 0);
-    for name in ["dump", "watches", "watches_by_path", "system_properties"] {
+    for name in ["dump", "dirs", "watches", "watches_by_path", "system_properties"] {
         assert_eq!(get(&server, &format!("/commands/{name}")).status, 404);
     }
 }

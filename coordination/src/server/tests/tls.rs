@@ -26,7 +26,7 @@ use super::stores::{load, stored};
 use super::{ANY_PORT, PATIENCE, ask, dial, options, rest, try_serve, until};
 use crate::wire::request::Request;
 use crate::{
-    Acl, ClientAuth, ClientTls, ErrorCode, Id, Port, Server, ServerOptions, TlsOptions,
+    Acl, ClientAuth, ClientTls, ErrorCode, Id, KeyStore, Port, Server, ServerOptions, TlsOptions,
     tree_dictionary,
 };
 
@@ -288,4 +288,28 @@ fn each_reply_has_a_record_of_its_own() {
         client.stream.sock.read_exact(&mut record).unwrap();
         assert_eq!(record[..5], [23, 3, 3, 0, 37]);
     }
+}
+
+#[test]
+fn a_reload_counts_for_new_connections_and_a_failed_one_changes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let [keys, trust] = ["keys", "trust"].map(|name| folder.path().join(name));
+    std::fs::write(&keys, stored("ann.pem")).unwrap();
+    std::fs::write(&trust, stored("ca.crt")).unwrap();
+    let mut options = TlsOptions::new(KeyStore::new(&keys));
+    options.trust = Some(KeyStore::new(&trust));
+    let tls = ClientTls::load(&options).unwrap();
+    let server = secure(tls.clone());
+    let open = || {
+        let connection = connection(identity(&stored("ann.pem")), &TLS13);
+        Client::open(StreamOwned::new(connection, dial(server.address())))
+    };
+    std::fs::write(&trust, "half a file").unwrap();
+    assert!(tls.reload().is_err());
+    let mut early = open().unwrap();
+
+    let stranger = rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap();
+    std::fs::write(&trust, stranger.cert.pem()).unwrap();
+    tls.reload().unwrap();
+    assert!(open().is_err() && early.get("/").is_ok());
 }

@@ -1,5 +1,8 @@
 //! The formats and the values of four-letter words.
 
+use serde_json::json;
+
+use super::admin::command;
 use super::{ask, options, serve, session};
 use crate::wire::request::Request;
 use crate::{Acl, Server, ServerOptions};
@@ -71,18 +74,46 @@ fn figures_follow_the_clients_and_resets_touch_counters_only() {
 }
 
 #[test]
-fn guard_13_few_words_by_default_and_costly_ones_never() {
+fn guard_13_few_words_by_default() {
     let server = serve(ServerOptions { words: ServerOptions::default().words, ..options() });
     let word = |word| ask(server.address(), word);
     assert_eq!([word("ruok"), word("isro")], ["imok", "rw"]);
     assert!(word("srvr").contains("Mode: standalone"));
     let version = "Environment:\nzookeeper.version=N.N.N-quorate, built on N/N/N N:N GMT\n";
     assert_eq!(shape(&word("envi")), version);
-    for name in ["stat", "mntr", "conf", "cons", "wchs", "crst", "srst"] {
+    for name in ["stat", "mntr", "conf", "cons", "wchs", "crst", "srst", "dump", "wchc", "wchp"] {
         assert!(word(name).contains("not in the whitelist"), "{name}");
     }
     let server = serve(options());
-    for name in ["wchp", "wchc", "dump", "stmk", "kill"] {
+    for name in ["stmk", "kill"] {
         assert!(ask(server.address(), name).contains("not a word that Quorate answers"), "{name}");
     }
+}
+
+#[test]
+fn listings_show_paths_as_text_and_count_what_they_leave_out() {
+    let server = serve(options());
+    let (mut client, word) = (session(&server), |word| ask(server.address(), word));
+    let (id, key) = (client.session, client.session.to_string());
+    client.create("/a", b"", Acl::OPEN);
+    let paths: Vec<_> = (0..50_100).map(|number| format!("/{number}")).collect();
+    let none = Vec::new;
+    let watch = |paths| Request::SetWatches {
+        since: 0,
+        lists: Box::new([none(), none(), none(), paths, none()]),
+    };
+    client.call(&watch(vec!["/a", "/b\n\x1b"])).unwrap();
+    assert_eq!(word("wchc"), format!("{id:#x}\n\t/a\n\t/b\\n\\u{{1b}}\n\n"));
+    assert!(word("wchp").starts_with(&format!("/a\n\t{id:#x}\n")));
+    assert!(word("dump").ends_with(&format!("Ephemerals (1):\n{id:#x}:\n\t/a\n")));
+    assert_eq!(command(&server, "dump")["session_id_to_ephemeral_paths"][&key], json!(["/a"]));
+    assert_eq!(command(&server, "wchp")["path_to_session_ids"]["/a"], json!([id]));
+
+    client.call(&watch(paths.iter().map(String::as_str).collect())).unwrap();
+    assert!(word("wchc").ends_with("\n102 more are left out\n\n"));
+    assert_eq!(command(&server, "watches")["left_out"], 102);
+
+    let long = "x".repeat(60_000);
+    (0..40).for_each(|number| client.create(&format!("/{long}{number}"), b"", Acl::OPEN));
+    assert!(word("dump").ends_with("\n6 more are left out\n"));
 }

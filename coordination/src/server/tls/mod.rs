@@ -13,6 +13,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::crypto::CryptoProvider;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
@@ -110,18 +111,40 @@ fn allows(list: &[String], name: &str) -> bool {
 /// Loaded keys and certificates, for [`Port::tls`](crate::Port::tls). Cheap to clone.
 #[derive(Clone)]
 pub struct ClientTls {
-    config: Arc<ServerConfig>,
+    options: Arc<TlsOptions>,
+    config: Arc<Mutex<Arc<ServerConfig>>>,
     pub(super) max_handshakes: usize,
 }
 
 impl ClientTls {
-    /// Reads and checks the stores. Later changes of their files have no effect.
+    /// Reads and checks the stores. Later changes of their files need [`ClientTls::reload`].
     ///
     /// # Errors
     ///
     /// [`Error::KeyStore`] for a store that is missing, damaged or has another password.
     /// [`Error::Options`] for settings with which no client could connect.
     pub fn load(options: &TlsOptions) -> Result<Self, Error> {
+        let limit = Some(options.max_handshakes).filter(|limit| *limit > 0);
+        Ok(Self {
+            config: Arc::new(Mutex::new(Self::configure(options)?)),
+            options: Arc::new(options.clone()),
+            max_handshakes: limit.unwrap_or(HANDSHAKES_DEFAULT),
+        })
+    }
+
+    /// Reads the stores again, with the same passwords, for the new connections of all ports that
+    /// have a clone. Open connections stay.
+    ///
+    /// # Errors
+    ///
+    /// As [`ClientTls::load`]. The former keys and certificates then stay in use.
+    pub fn reload(&self) -> Result<(), Error> {
+        let config = Self::configure(&self.options)?;
+        *self.config.lock() = config;
+        Ok(())
+    }
+
+    fn configure(options: &TlsOptions) -> Result<Arc<ServerConfig>, Error> {
         let provider = Arc::new(options.provider());
         let algorithms = provider.signature_verification_algorithms;
         let identity = options.keys.identity(&provider)?;
@@ -149,8 +172,7 @@ impl ClientTls {
         // Without resumption every connection proves its certificate anew.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        let limit = Some(options.max_handshakes).filter(|limit| *limit > 0);
-        Ok(Self { config: Arc::new(config), max_handshakes: limit.unwrap_or(HANDSHAKES_DEFAULT) })
+        Ok(Arc::new(config))
     }
 }
 

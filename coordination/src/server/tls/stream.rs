@@ -37,7 +37,7 @@ pub(in crate::server) struct Input {
 
 impl TlsStream {
     pub(in crate::server) fn new(tls: &ClientTls, handshakes: &Arc<()>) -> Result<Self, Error> {
-        let mut connection = ServerConnection::new(Arc::clone(&tls.config))?;
+        let mut connection = ServerConnection::new(Arc::clone(&tls.config.lock()))?;
         connection.set_buffer_limit(None); // `seal` has the limit
         Ok(Self { connection, handshake: Some(Arc::clone(handshakes)), sealed: 0, frame_rest: 0 })
     }
