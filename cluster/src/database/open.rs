@@ -257,6 +257,8 @@ impl Opening<'_> {
             source: io::Error::other(error.to_string()),
         })?;
         birth.only_joins = matches!(start, Start::Joining);
+        let own = NodeId(checked.params().node_id);
+        let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
         let watch = DiskWatch::default();
         let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
         let seat = storage.as_ref().map(Storage::seat);
