@@ -16,7 +16,7 @@ use crate::operator::{MemberOptions, RecoverOptions, StatusOptions};
 use crate::schema::SchemaOptions;
 use crate::shell::options as data;
 use crate::transfer::commands as transfer;
-use crate::{help, lock, zookeeper};
+use crate::{help, lock, serve, zookeeper};
 
 /// Quorate: an embedded, replicated, in-memory database engine.
 #[derive(Debug, Parser)]
@@ -43,6 +43,9 @@ pub(crate) enum Subcommand {
         after_long_help = help::whole(help::DEMO, help::DEMO_MORE)
     )]
     Demo(DemoOptions),
+    /// Run a node of a cluster, or a few for a try
+    #[command(after_help = serve::HELP)]
+    Serve(serve::ServeOptions),
     /// Type SQL for a running cluster, a folder, a backup or an empty database
     #[command(after_help = data::SHELL_HELP)]
     Shell(data::ShellOptions),

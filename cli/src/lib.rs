@@ -19,6 +19,7 @@ mod operator;
 mod output;
 mod report;
 mod schema;
+mod serve;
 mod shell;
 mod source;
 mod terminal;
@@ -57,6 +58,7 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, program: &[OsString]) 
 fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
     match subcommand {
         Subcommand::Demo(options) => demo::run(&options, program),
+        Subcommand::Serve(options) => serve::run(&options, program),
         Subcommand::Shell(options) => shell::shell(&options),
         Subcommand::Query(options) => shell::query(&options),
         Subcommand::Import(options) => transfer::commands::import(&options),

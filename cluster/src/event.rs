@@ -39,6 +39,13 @@ pub struct QuorumCallback(pub(crate) Arc<AskQuorum>);
 type Notify = dyn Fn(&ClusterEvent, &NodeInfo) + Send + Sync;
 type AskQuorum = dyn Fn(&[NodeInfo]) -> bool + Send + Sync;
 
+impl NotifyCallback {
+    /// Passes an event on, for a callback that wraps this one.
+    pub fn call(&self, event: &ClusterEvent, node: &NodeInfo) {
+        (self.0)(event, node);
+    }
+}
+
 impl fmt::Debug for NotifyCallback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("NotifyCallback")

@@ -187,8 +187,20 @@ const LAYERS: &[Layer] = &[
     Layer { folder: "sql/", ours: &["quorate"], foreign: None, words: &[] },
     Layer { folder: "monitor/", ours: &["quorate"], foreign: None, words: &[] },
     Layer {
+        folder: "server/",
+        ours: &["quorate", "quorate-coordination", "quorate-monitor"],
+        foreign: None,
+        words: &[],
+    },
+    Layer {
         folder: "cli/",
-        ours: &["quorate", "quorate-coordination", "quorate-monitor", "quorate-sql"],
+        ours: &[
+            "quorate",
+            "quorate-coordination",
+            "quorate-monitor",
+            "quorate-server",
+            "quorate-sql",
+        ],
         foreign: None,
         words: &[],
     },
@@ -200,7 +212,14 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "bindings/",
-        ours: &["quorate", "quorate-cli", "quorate-coordination", "quorate-monitor", "quorate-sql"],
+        ours: &[
+            "quorate",
+            "quorate-cli",
+            "quorate-coordination",
+            "quorate-monitor",
+            "quorate-server",
+            "quorate-sql",
+        ],
         foreign: None,
         words: &[],
     },

@@ -45,7 +45,7 @@ const CLI: Layers = &[
     &["whole_file"],
     // The subcommands, each with its options.
     &["cert", "demo", "doctor", "lock", "operator", "schema", "zookeeper"],
-    &["source"],
+    &["serve", "source"],
     &["backup", "transfer"],
     &["shell"],
     // The grammar of all subcommands, and the program.

@@ -45,6 +45,7 @@ use summary::{NodeSummary, Summary};
 use verify::Verdict;
 
 pub(crate) use node::run as run_node;
+pub(crate) use stay::{command, quoted};
 
 /// The status that shells give to a command that SIGINT ended.
 const INTERRUPTED: u8 = 130;

@@ -90,7 +90,7 @@ impl Conductor<'_> {
 }
 
 /// This command as a shell finds it: after `cargo run` it is not on the `PATH`.
-fn command(program: &[OsString]) -> String {
+pub(crate) fn command(program: &[OsString]) -> String {
     let path = env::var_os("PATH").unwrap_or_default();
     let found = env::split_paths(&path).find(|folder| folder.join("quorate").is_file());
     let own = program.first().and_then(|file| Path::new(file).parent());
@@ -100,7 +100,7 @@ fn command(program: &[OsString]) -> String {
     program.iter().map(|word| quoted(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
 }
 
-fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     let is_plain = word.chars().all(|char| char.is_alphanumeric() || "/._-".contains(char));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

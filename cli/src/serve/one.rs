@@ -1,0 +1,148 @@
+//! The process of one node: it obeys signals, and tells systemd how the node is.
+//!
+//! The node starts and ends in other threads, so that a signal is heard at any moment.
+//!
+//! systemd hears `READY` when the node serves, so that a restart of one node after the other waits
+//! for each. It also hears it when only other nodes can end the wait: they may be started only
+//! after this start has returned.
+
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use quorate_server::{Error, Node, Program, Settings, Startup};
+use tracing::{error, info, warn};
+
+use super::advice::Advice;
+use super::{Ended, catch_signals};
+use crate::daemon::{Request, notify};
+use crate::{FAILURE, output};
+
+/// How often a node that starts is asked what it waits for.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// Nodes that run find each other sooner than this.
+const OTHERS_LIMIT: Duration = Duration::from_secs(3);
+
+/// The time for an orderly end, within the 10 s that Docker allows. Acknowledged commits do not
+/// depend on it.
+const END_LIMIT: Duration = Duration::from_secs(8);
+
+enum Event {
+    Asked(Request),
+    Started(Box<Result<Node, Error>>),
+    Left(Result<(), Error>),
+}
+
+pub(super) fn run(settings: Settings, is_child: bool, advice: &Advice) -> Result<(), Ended> {
+    let (sender, events) = mpsc::channel();
+    let signals = sender.clone();
+    let _signals = catch_signals(move |request| drop(signals.send(Event::Asked(request))))?;
+    if is_child {
+        report(&sender, || {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            Event::Asked(Request::Stop)
+        })?;
+    }
+    let startup = Startup::default();
+    let program = Program::absent().with_startup(&startup);
+    report(&sender, || Event::Started(Box::new(Node::start(settings, program))))?;
+    let Some(mut node) = await_start(&events, &startup)? else { return Ok(()) };
+    let ending = node.ending();
+    report(&sender, move || Event::Left(ending.wait()))?;
+    notify::ready(&format!("node {} serves at {}", node.id(), node.address()));
+    if is_child {
+        output::line(node.address());
+    } else {
+        advice.give(&[node.address().to_owned()], &[]);
+    }
+    let ended = loop {
+        match events.recv() {
+            Ok(Event::Asked(Request::Reload)) => reload(&mut node),
+            Ok(Event::Left(left)) => break left,
+            _ => break Ok(()),
+        }
+    };
+    notify::stopping();
+    close(node)?;
+    Ok(ended?)
+}
+
+/// Does `work` in a thread, and sends its result.
+fn report(sender: &Sender<Event>, work: impl FnOnce() -> Event + Send + 'static) -> io::Result<()> {
+    let sender = sender.clone();
+    let thread = thread::Builder::new().name("quorate-serve".into());
+    thread.spawn(move || drop(sender.send(work()))).map(drop)
+}
+
+/// Returns no node if a signal has ended the start.
+fn await_start(events: &Receiver<Event>, startup: &Startup) -> Result<Option<Node>, Ended> {
+    let (mut busy_at, mut told, mut must_reload) = (Instant::now(), None, false);
+    loop {
+        match events.recv_timeout(LOOK) {
+            Ok(Event::Started(started)) => {
+                let mut node = (*started)?;
+                if must_reload {
+                    reload(&mut node);
+                }
+                return Ok(Some(node));
+            }
+            Ok(Event::Asked(Request::Reload)) => must_reload = true,
+            Err(RecvTimeoutError::Timeout) => {
+                let Some(waiting) = startup.waiting() else { continue };
+                if !waiting.needs_others {
+                    busy_at = Instant::now();
+                }
+                let now = Some((busy_at.elapsed() > OTHERS_LIMIT, waiting.reason));
+                match &now {
+                    _ if now == told => {}
+                    Some((true, reason)) => notify::ready(reason),
+                    Some((false, reason)) => notify::status(reason),
+                    None => {}
+                }
+                told = now;
+            }
+            _ => break,
+        }
+    }
+    notify::stopping();
+    startup.cancel();
+    if let Ok(Event::Started(started)) = events.recv_timeout(END_LIMIT)
+        && let Ok(node) = *started
+    {
+        close(node)?;
+    } else {
+        info!("the node has stopped before it served");
+    }
+    Ok(None)
+}
+
+fn reload(node: &mut Node) {
+    match node.reload() {
+        Ok(keys) if keys.is_empty() => info!("certificates and secrets were read again"),
+        Ok(keys) => warn!(
+            "certificates and secrets were read again; these keys have changed, and count only \
+             after a restart: {}",
+            keys.join(", ")
+        ),
+        Err(error) => error!("the node goes on with its former settings: {error}"),
+    }
+}
+
+fn close(node: Node) -> Result<(), Ended> {
+    let (closed, wait) = mpsc::channel();
+    report(&closed, move || {
+        let ending = node.ending();
+        drop(node);
+        Event::Left(ending.wait())
+    })?;
+    if wait.recv_timeout(END_LIMIT).is_err() {
+        let why = format!(
+            "the node did not close within {END_LIMIT:?}; look at its disk. Its next start \
+             recovers as after a kill"
+        );
+        return Err(Ended { status: FAILURE, why });
+    }
+    info!("the node has stopped");
+    Ok(())
+}

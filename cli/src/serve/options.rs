@@ -1,0 +1,92 @@
+//! The arguments of `quorate serve`. Its flags come from the table of keys.
+
+use std::path::PathBuf;
+
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
+use quorate_server::{FILE_VARIABLE, KEYS, Key};
+
+pub(crate) const HELP: &str = "\
+Examples:
+  quorate serve                    one node at 127.0.0.1:7000
+  quorate serve --nodes 3          three nodes, for a try
+  quorate serve /etc/quorate/node.toml
+
+Each setting is a key of the file (backup_folder = \"...\"), a variable \
+(QUORATE_SERVE_BACKUP_FOLDER) and a flag. A flag counts over a variable, and that over the file. \
+SIGHUP reads certificates and secrets again.
+
+Exit status:
+  0    ended by SIGTERM or SIGINT; --check found no mistake
+  1    the node could not start, or failed
+  2    wrong arguments or settings; nothing was changed
+  3    the node may not take part with this folder any more";
+
+/// Options of `quorate serve`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct ServeOptions {
+    /// The settings, in TOML; the same file serves all machines
+    #[arg(value_name = "FILE", env = FILE_VARIABLE)]
+    pub(super) file: Option<String>,
+
+    /// Read the settings and the files that they name, say what was found, and end
+    #[arg(long)]
+    pub(super) check: bool,
+
+    /// Runs as a node of a try: reports to standard output, and ends with standard input.
+    #[arg(long, hide = true)]
+    pub(super) internal_child: bool,
+
+    #[command(flatten)]
+    pub(super) flags: Flags,
+}
+
+impl ServeOptions {
+    pub(super) fn file(&self) -> Option<PathBuf> {
+        self.file.as_ref().filter(|file| !file.is_empty()).map(PathBuf::from)
+    }
+
+    /// The flags and the file, as arguments for another process.
+    pub(super) fn words(&self) -> Vec<String> {
+        let flags = self.flags.0.iter().map(|(key, value)| format!("--{}={value}", key.flag()));
+        flags.chain(self.file.iter().flat_map(|file| ["--".to_owned(), file.clone()])).collect()
+    }
+}
+
+/// The settings that are given as flags.
+#[derive(Clone, Debug)]
+pub(super) struct Flags(pub(super) Vec<(&'static Key, String)>);
+
+impl clap::Args for Flags {
+    fn augment_args(command: Command) -> Command {
+        command.args(KEYS.iter().map(|key| flag(key)))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl clap::FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let given = |key: &&'static Key| Some((*key, matches.get_one::<String>(key.name)?.clone()));
+        Ok(Self(KEYS.iter().filter_map(given).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|flags| self.0.extend(flags.0))
+    }
+}
+
+fn flag(key: &'static Key) -> Arg {
+    let flag =
+        Arg::new(key.name).long(&*key.flag().leak()).value_name(key.placeholder).help(key.help);
+    let flag = flag.action(ArgAction::Set).help_heading("Settings");
+    match key.placeholder {
+        _ if key.is_switch() => {
+            flag.num_args(0..=1).require_equals(true).default_missing_value("true")
+        }
+        "FILE" => flag.value_hint(ValueHint::FilePath),
+        "FOLDER" => flag.value_hint(ValueHint::DirPath),
+        _ => flag,
+    }
+}

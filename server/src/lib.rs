@@ -1,0 +1,58 @@
+//! A node of a cluster from a settings file: `quorate serve` as a library.
+//!
+//! A program reads the same file as the command, and adds its schema and procedures. It gets all
+//! that the keys ask for: the status port, joining, restoring, backups on a timer and ZooKeeper's
+//! port. `docs/serve.md` describes the keys.
+//!
+//! ```no_run
+//! use quorate::{Dictionary, Isolation};
+//! use quorate_server::Program;
+//!
+//! let schema = Dictionary::parse("declare database shop; class Item { string name; list; };")?;
+//! let program = Program::new(schema).with_procedures(|database| {
+//!     database.register("echo", |_, arguments, _| Ok(arguments.to_vec()));
+//! });
+//! let node = quorate_server::open("/etc/quorate/node.toml", program)?;
+//! let tea = [("name", "tea".into())];
+//! node.database().transact(Isolation::Snapshot, |tx| tx.insert_values("Item", &tea))?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! This crate catches no signal and sets up no log; both belong to the program.
+
+mod backups;
+mod check;
+mod credentials;
+mod error;
+mod identity;
+mod joining;
+mod machine;
+mod node;
+mod opening;
+mod options;
+mod place;
+mod ports;
+mod program;
+mod settings;
+mod startup;
+mod steward;
+
+use std::path::Path;
+
+pub use check::{Finding, check};
+pub use error::Error;
+pub use node::{Ending, Node};
+pub use program::Program;
+pub use settings::keys::{KEYS, Key};
+pub use settings::{FILE_VARIABLE, LogSettings, Settings};
+pub use startup::{Startup, Waiting};
+
+/// Starts the node that a settings file describes: [`Settings::from_file`], then [`Node::start`].
+/// Blocks without a limit until the node is a member of its cluster.
+///
+/// # Errors
+///
+/// See [`Error`].
+pub fn open(file: impl AsRef<Path>, program: Program) -> Result<Node, Error> {
+    Node::start(Settings::from_file(file)?, program)
+}

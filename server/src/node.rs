@@ -1,0 +1,231 @@
+//! A node that runs: its threads and ports, the reload of its credentials, and its orderly end.
+
+use std::fmt;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use quorate::{ClusterError, Database, ReloadError};
+use quorate_coordination::{Coordination, Server, TreeOptions};
+use quorate_monitor::Monitor;
+use tracing::{info, warn};
+
+use crate::backups::Backups;
+use crate::error::Error;
+use crate::identity::{FILE, Identity};
+use crate::opening::Plan;
+use crate::program::Program;
+use crate::settings::Settings;
+use crate::settings::keys::{JOIN, RESTORE, TLS, ZOOKEEPER};
+use crate::steward::{Notice, Steward};
+use crate::{credentials, options, ports};
+
+/// How long a leader that ends waits for another node to take over.
+const HAND_OVER_LIMIT: Duration = Duration::from_secs(3);
+
+/// A running node, with its ports and its backups.
+///
+/// Dropping it hands over the lead, closes the ports, and waits until all data is stored. The node
+/// keeps its rank, so the others count on its return. It ends only when the program has dropped
+/// its own clones of the database too.
+#[must_use = "the node ends when it is dropped"]
+pub struct Node {
+    settings: Settings,
+    identity: Identity,
+    ending: Ending,
+    notices: Sender<Notice>,
+    /// The steward's end, until it runs.
+    unread: Option<Receiver<Notice>>,
+    /// Dropping it stops the backups.
+    timer: Option<Sender<()>>,
+    threads: Vec<JoinHandle<()>>,
+    // The database is dropped last, after all that hold a clone.
+    zookeeper: Option<Server>,
+    coordination: Option<Coordination>,
+    monitor: Option<Monitor>,
+    database: Database,
+}
+
+/// Waits for a node's end, and does not keep it running. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Ending(Arc<OnceLock<Result<(), ClusterError>>>);
+
+impl Ending {
+    /// Blocks until the node takes no more part in its cluster.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Removed`] or [`Error::Ended`], unless the program has ended the node.
+    pub fn wait(&self) -> Result<(), Error> {
+        match self.0.wait() {
+            Ok(()) | Err(ClusterError::Ended) => Ok(()),
+            Err(error) => Err(error.clone().into()),
+        }
+    }
+}
+
+impl Node {
+    /// Starts a node, and blocks without a limit until it is a member of its cluster. Meanwhile the
+    /// log and the status port say what it waits for.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Setting`] for settings that cannot be kept; see [`Error`] for the others.
+    pub fn start(settings: Settings, mut program: Program) -> Result<Self, Error> {
+        let register = program.register.take();
+        let mut node = Self::open(settings, &program)?;
+        register.into_iter().for_each(|register| register(&node.database));
+        node.run()?;
+        Ok(node)
+    }
+
+    /// The first half of [`Node::start`], for bindings that register procedures in their own way.
+    #[doc(hidden)]
+    pub fn open(settings: Settings, program: &Program) -> Result<Self, Error> {
+        let plan = Plan::new(&settings, program)?;
+        let monitor = ports::open_status(&settings, &program.startup)?;
+        if settings.has(RESTORE) && settings.own_folder().join(FILE).exists() {
+            info!("the folder has data, so restore does not count");
+        }
+        let (notices, unread) = mpsc::channel();
+        let (database, identity) = plan.open(monitor.as_ref(), &notices)?;
+        let tree = program.tree.clone().or(settings.has(ZOOKEEPER).then(TreeOptions::default));
+        let coordination = tree.map(|tree| Coordination::attach(&database, tree)).transpose();
+        Ok(Self {
+            coordination: coordination.map_err(Error::io("cannot set up ZooKeeper's tree"))?,
+            settings,
+            identity,
+            ending: Ending::default(),
+            notices,
+            unread: Some(unread),
+            timer: None,
+            threads: Vec::new(),
+            zookeeper: None,
+            monitor,
+            database,
+        })
+    }
+
+    /// The second half of [`Node::start`]: the listener, the ports and the timer.
+    #[doc(hidden)]
+    pub fn run(&mut self) -> Result<(), Error> {
+        let (listener, ending) = (self.database.spawn_listener()?, self.ending());
+        spawn("quorate-ending", move || drop(ending.0.set(listener.join())))?;
+        let (database, folder) = (self.database.clone(), self.settings.own_folder());
+        let stored = Error::io(format!("cannot write {}", folder.join(FILE).display()));
+        let mut steward = Steward { database, folder, identity: self.identity.clone() };
+        steward.save().map_err(stored)?;
+        if let Some(notices) = self.unread.take() {
+            self.threads.push(spawn("quorate-steward", move || steward.run(&notices))?);
+        }
+        if let Some((tree, (port, options))) =
+            self.coordination.as_ref().zip(ports::zookeeper(&self.settings)?)
+        {
+            let server = tree.serve(&[port], options).map_err(Error::io(ZOOKEEPER.name))?;
+            info!("serving ZooKeeper's clients at {}", server.address());
+            self.zookeeper = Some(server);
+        }
+        let cluster_id = self.database.cluster_status().map_or(0, |status| status.cluster_id);
+        if let Some(backups) = Backups::of(&self.settings, self.id(), cluster_id) {
+            let (database, (timer, stop)) = (self.database.clone(), mpsc::channel());
+            self.timer = Some(timer);
+            self.threads.push(spawn("quorate-backups", move || backups.run(&database, &stop))?);
+        }
+        if let Some(monitor) = &self.monitor {
+            monitor.attach(&self.database).map_err(Error::io("cannot show the status"))?;
+        }
+        self.warn_of_outdated_list();
+        info!(node = self.id(), address = self.address(), "the node serves");
+        Ok(())
+    }
+
+    /// The node's database.
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
+    /// ZooKeeper's tree, if the key `zookeeper` or [`Program::with_tree`] has asked for it.
+    pub fn coordination(&self) -> Option<&Coordination> {
+        self.coordination.as_ref()
+    }
+
+    /// The node's id.
+    pub fn id(&self) -> u32 {
+        self.identity.node_id
+    }
+
+    /// The address at which nodes and clients reach it.
+    pub fn address(&self) -> &str {
+        self.identity.address()
+    }
+
+    /// A handle that waits for the node's end, as after its removal or the failure of its disk.
+    pub fn ending(&self) -> Ending {
+        self.ending.clone()
+    }
+
+    /// Reads the settings, the certificates and the secrets again, and closes the connections that
+    /// they refuse. Returns the keys that have changed and count only after a restart.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Setting`]; the node goes on as before.
+    pub fn reload(&mut self) -> Result<Vec<&'static str>, Error> {
+        let (mut settings, newer) = (self.settings.clone(), self.settings.read_again()?);
+        let switches_tls = newer.has(TLS) != settings.has(TLS);
+        let keys = if switches_tls { &[] } else { credentials::RELOADED };
+        let waiting = settings.adopt(&newer, keys);
+        let params = options::cluster(&settings, &self.identity)?;
+        let params = credentials::with_user_secret(&settings, params);
+        let cluster = self.database.cluster().ok_or(ClusterError::Alone)?;
+        cluster.reload_credentials(&params).map_err(|error| match error {
+            ReloadError::Params(error) => options::explain(&settings, &error),
+            other => Error::io("certificates and secrets were not taken")(other),
+        })?;
+        self.settings = settings;
+        Ok(waiting)
+    }
+
+    /// A node that has lost its folder knows its cluster only from the settings.
+    fn warn_of_outdated_list(&self) {
+        let nodes: Vec<_> = self.database.nodes().into_iter().map(|node| node.addr).collect();
+        let given = self.settings.nodes();
+        let is_current = nodes.iter().all(|address| given.contains(address));
+        if !is_current && nodes.len() > 1 && !self.settings.has(JOIN) {
+            warn!(
+                "the cluster's list counts, and differs from the settings; for a start with an \
+                 empty folder, set nodes = {nodes:?}"
+            );
+        }
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.timer = None;
+        self.monitor.as_ref().inspect(|monitor| monitor.detach("it is stopping"));
+        self.zookeeper = None;
+        let takes_part = self.unread.is_none() && self.ending.0.get().is_none();
+        match self.database.cluster().filter(|_| takes_part).map(|it| it.hand_over(HAND_OVER_LIMIT))
+        {
+            Some(Ok(Some(leader))) => info!("node {leader} has taken over the lead"),
+            Some(Err(error)) => info!(%error, "the lead was not handed over"),
+            _ => {}
+        }
+        let _ = self.notices.send(Notice::Stop); // the steward may never have run
+        for thread in self.threads.drain(..) {
+            let _ = thread.join(); // a panic there was reported when it happened
+        }
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("identity", &self.identity).finish_non_exhaustive()
+    }
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Error> {
+    thread::Builder::new().name(name.into()).spawn(work).map_err(Error::io("cannot start a thread"))
+}

@@ -1,0 +1,188 @@
+//! The start of a node, from its settings to an open database.
+//!
+//! First comes all that can be judged here, so that wrong settings change nothing. Then the status
+//! port opens. From there on the node waits without a limit for whatever others can mend: its name,
+//! its address, its place in the list, and nodes that are away or refuse it.
+
+use std::sync::mpsc::Sender;
+
+use quorate::{
+    ClusterError, ClusterEvent, ClusterParams, Database, Dictionary, OpenError, RejectReason,
+    RestoreError,
+};
+use quorate_coordination::with_tree;
+use quorate_monitor::Monitor;
+use tracing::info;
+
+use crate::error::Error;
+use crate::identity::{Identity, Member};
+use crate::machine::{self, Machine};
+use crate::place::{Evidence, Source};
+use crate::program::Program;
+use crate::settings::Settings;
+use crate::settings::keys::{FOLDER, JOIN, LISTEN, MEMORY, RESTORE, ZOOKEEPER};
+use crate::steward::Notice;
+use crate::{credentials, joining, options, ports};
+
+/// Settings and a program that fit together.
+pub(crate) struct Plan<'p> {
+    settings: &'p Settings,
+    program: &'p Program,
+    pub(crate) name: String,
+    pub(crate) dictionary: Dictionary,
+}
+
+impl<'p> Plan<'p> {
+    /// Reads all files that the settings name. Changes nothing, and uses no network.
+    pub(crate) fn new(settings: &'p Settings, program: &'p Program) -> Result<Self, Error> {
+        settings.expect_all_kept()?;
+        let mut dictionary = options::dictionary(settings, program.dictionary.clone())?;
+        if settings.has(ZOOKEEPER) || program.tree.is_some() {
+            let joined = with_tree(&dictionary);
+            dictionary = joined.map_err(|errors| settings.refuse(ZOOKEEPER.name, errors))?;
+        }
+        ports::zookeeper(settings)?;
+        let evidence = Evidence::gather(settings, Machine::this())?;
+        if evidence.saved.is_none() && !settings.own_folder().join("log").exists() {
+            options::backup(settings)?;
+        }
+        let place = evidence.in_folder()?.map_or_else(|| stand_in(settings, &evidence), Ok)?;
+        options::cluster(settings, &place)?;
+        Ok(Self { settings, program, name: options::name(settings, &dictionary), dictionary })
+    }
+
+    /// Blocks until the node is a member of its cluster.
+    pub(crate) fn open(
+        &self,
+        monitor: Option<&Monitor>,
+        notices: &Sender<Notice>,
+    ) -> Result<(Database, Identity), Error> {
+        let mut told = None;
+        loop {
+            let why = match self.find_place()? {
+                Ok((identity, source)) => {
+                    if told.replace(identity.clone()).as_ref() != Some(&identity) {
+                        let (folder, address) = (self.settings.own_folder(), identity.address());
+                        info!(?folder, address, "this is node {} {source}", identity.node_id);
+                    }
+                    match self.open_at(&identity, notices)? {
+                        Ok(database) => return Ok((database, identity)),
+                        Err(why) => why,
+                    }
+                }
+                Err(why) => why,
+            };
+            self.program.startup.wait(&why, monitor)?;
+        }
+    }
+
+    fn find_place(&self) -> Result<joining::Found, Error> {
+        let evidence = Evidence::gather(self.settings, Machine::this())?;
+        match evidence.in_folder()? {
+            Some(identity) => Ok(Ok((identity, Source::Folder))),
+            None => joining::find_place(self.settings, &evidence),
+        }
+    }
+
+    /// The inner error is a reason to try again.
+    fn open_at(
+        &self,
+        identity: &Identity,
+        notices: &Sender<Notice>,
+    ) -> Result<Result<Database, String>, Error> {
+        let (settings, program) = (self.settings, self.program);
+        let listen = settings.port(LISTEN).unwrap_or_else(|| identity.address().to_owned());
+        for address in [listen].into_iter().chain(settings.port(ZOOKEEPER)) {
+            if let Some(why) = machine::lacks(&address) {
+                return Ok(Err(format!(
+                    "it waits for its own address, {address}: {why}; behind a router or a \
+                     container's ports, set listen to 0.0.0.0 with the port"
+                )));
+            }
+        }
+        let params = self.params(identity, notices)?;
+        let options = options::alone(settings, program.database.clone()).cluster(params);
+        let (name, dictionary, mut unread) = (&self.name, self.dictionary.clone(), None);
+        let opened = if settings.has(RESTORE) {
+            Database::open_or_restore(name, dictionary, options, || {
+                let backup = options::backup(settings).map_err(|error| unread = Some(error));
+                backup.ok().flatten().ok_or(RestoreError::NotEmpty)
+            })
+        } else {
+            Database::open(name, dictionary, options)
+        };
+        match (opened, unread) {
+            (Ok(database), _) => Ok(Ok(database)),
+            (Err(_), Some(error)) => Err(error),
+            (Err(error), None) => self.judge(error).map(Err),
+        }
+    }
+
+    fn params(
+        &self,
+        identity: &Identity,
+        notices: &Sender<Notice>,
+    ) -> Result<ClusterParams, Error> {
+        let Program { tune, startup, is_absent, .. } = self.program;
+        let params = options::cluster(self.settings, identity)?;
+        let mut params = credentials::with_user_secret(self.settings, params).with_endless_wait();
+        if *is_absent {
+            params = params.without_program();
+        }
+        if let Some(tune) = tune {
+            params = tune(params);
+        }
+        let (programs, notices) = (params.notify_callback.take(), notices.clone());
+        let params = params.with_notify(move |event, node| {
+            if matches!(event, ClusterEvent::RosterChanged { .. } | ClusterEvent::Lagged { .. }) {
+                let _ = notices.send(Notice::ListChanged); // the node may have closed
+            }
+            programs.as_ref().inspect(|callback| callback.call(event, node));
+        });
+        Ok(params.with_canceller(&startup.canceller).with_progress(&startup.progress))
+    }
+
+    /// The reason to try again, or else the error.
+    fn judge(&self, error: OpenError) -> Result<String, Error> {
+        use quorate::DurableError::{OfDatabase, Open};
+        match error {
+            OpenError::Cancelled => Err(Error::Cancelled),
+            OpenError::Cluster(ClusterError::Removed)
+            | OpenError::Rejected { reason: RejectReason::Removed, .. } => Err(Error::Removed),
+            OpenError::Rejected { .. }
+            | OpenError::Timeout { .. }
+            | OpenError::Cluster(ClusterError::NodesDiffer { .. }) => {
+                let why = error.to_string().replace("ClusterParams.secret", "secret_file");
+                Ok(format!("it waits for its cluster: {why}"))
+            }
+            OpenError::Params(error) => Err(options::explain(self.settings, &error)),
+            OpenError::Database(error) | OpenError::Durable(Open(error))
+                if self.settings.has(MEMORY) =>
+            {
+                Err(self.settings.refuse(MEMORY.name, error))
+            }
+            OpenError::Durable(OfDatabase) => Err(self.settings.refuse(
+                FOLDER.name,
+                "the folder is that of a database alone; save it with quorate backup save, and \
+                 give the node that file as restore, with a new folder",
+            )),
+            other => Err(Error::Open(other)),
+        }
+    }
+}
+
+/// A place for a node that does not know its own yet, with which its other settings can be checked.
+fn stand_in(settings: &Settings, evidence: &Evidence<'_>) -> Result<Identity, Error> {
+    let mut nodes = Member::of_list(&settings.nodes());
+    if nodes.is_empty() && settings.list(JOIN).is_empty() {
+        return Ok(evidence.in_settings()?.expect("a single node has a place").0);
+    }
+    if nodes.is_empty() {
+        nodes = Member::of_list(settings.list(JOIN));
+    }
+    let node_id = evidence.any_certificate().or(nodes.first().map(|it| it.id)).unwrap_or(0);
+    if nodes.iter().all(|member| member.id != node_id) {
+        nodes.push(Member { id: node_id, address: "unix:/new".to_owned(), rank: 1 });
+    }
+    Ok(Identity { node_id, nodes, given: Vec::new(), listed: 0 })
+}

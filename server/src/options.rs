@@ -1,0 +1,128 @@
+//! Translates settings into the library's options, and its complaints into the keys' words.
+
+use std::fs::File;
+use std::io::BufReader;
+
+use quorate::{
+    Backup, ClusterParams, DatabaseParams, Dictionary, Durability, Options, ParamsError,
+};
+
+use crate::credentials;
+use crate::error::Error;
+use crate::identity::Identity;
+use crate::settings::Settings;
+use crate::settings::file::read_text;
+use crate::settings::keys::{
+    ADDRESS, DURABILITY, ELECTION_TIMEOUT, JOIN, LISTEN, MEMORY, NAME, NODES, RESTORE, SCHEMA,
+    SECRET_FILE, TLS,
+};
+
+/// As in the library's defaults: 300 ms and 50 ms.
+const HEARTBEATS_PER_TIMEOUT: u64 = 6;
+
+const DEFAULT_NAME: &str = "quorate";
+
+/// The program's schema, else the file's, else one without classes.
+pub(crate) fn dictionary(
+    settings: &Settings,
+    own: Option<Dictionary>,
+) -> Result<Dictionary, Error> {
+    let Some(file) = settings.path(SCHEMA) else {
+        return own.map_or_else(|| empty(settings), Ok);
+    };
+    let (name, refuse) = (file.display(), |why: String| settings.refuse(SCHEMA.name, why));
+    let text = read_text(file).map_err(|error| refuse(format!("{name}: {error}")))?;
+    let read = Dictionary::parse(&text).map_err(|errors| refuse(format!("{name}: {errors}")))?;
+    match own {
+        Some(own) if own.as_stored() != read.as_stored() => Err(refuse(format!(
+            "{name} differs from the program's own schema; make them equal, or leave out the key"
+        ))),
+        own => Ok(own.unwrap_or(read)),
+    }
+}
+
+fn empty(settings: &Settings) -> Result<Dictionary, Error> {
+    let name = settings.text(NAME).unwrap_or(DEFAULT_NAME);
+    let parsed = Dictionary::parse(&format!("declare database {name};")).ok();
+    parsed.filter(|dictionary| dictionary.name() == name).ok_or_else(|| {
+        settings.refuse(NAME.name, format!("{name:?} is no name of letters, digits and _"))
+    })
+}
+
+pub(crate) fn name(settings: &Settings, dictionary: &Dictionary) -> String {
+    settings.text(NAME).unwrap_or(dictionary.name()).to_owned()
+}
+
+pub(crate) fn database(settings: &Settings, own: DatabaseParams) -> DatabaseParams {
+    match settings.number(MEMORY) {
+        Some(bytes) => own.with_segment_size_bytes(bytes),
+        None => own,
+    }
+}
+
+/// The options of a node, but for those of the cluster.
+pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Options {
+    let folder = settings.own_folder();
+    let durability = match settings.time(DURABILITY) {
+        Some(every) => Durability::every(folder, every),
+        None => Durability::sync(folder),
+    };
+    Options::from(database(settings, own)).durable(durability)
+}
+
+/// The parameters of a node at this place, checked. Reads certificates and secrets.
+pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<ClusterParams, Error> {
+    let mut params = ClusterParams::new(identity.node_id, identity.list());
+    if let Some(listen) = settings.port(LISTEN) {
+        params = params.with_listen(listen);
+    }
+    if let Some(timeout) = settings.time(ELECTION_TIMEOUT) {
+        let timeout_ms = timeout.as_millis() as u64;
+        params = params.with_election(timeout_ms, timeout_ms / HEARTBEATS_PER_TIMEOUT);
+        // The library's limits are ten and about seventeen of its default timeouts.
+        params.departed_after_ms = params.departed_after_ms.max(3 * timeout_ms);
+        params.commit_limit_ms = params.commit_limit_ms.max(4 * timeout_ms);
+    }
+    let params = credentials::admit(settings, params)?;
+    params.validate().map_err(|error| explain(settings, &error))?;
+    Ok(params)
+}
+
+/// The backup of `restore`, of which only the head is read yet.
+pub(crate) fn backup(settings: &Settings) -> Result<Option<Backup<'static>>, Error> {
+    let Some(path) = settings.path(RESTORE) else { return Ok(None) };
+    let refuse = |why: String| settings.refuse(RESTORE.name, format!("{}: {why}", path.display()));
+    let file = File::open(path).map_err(|error| refuse(error.to_string()))?;
+    let backup = Backup::read(BufReader::new(file)).map_err(|error| refuse(error.to_string()))?;
+    if backup.info().since.is_some() {
+        return Err(refuse("it is an incremental backup; give a full one".to_owned()));
+    }
+    Ok(Some(backup))
+}
+
+pub(crate) fn explain(settings: &Settings, error: &ParamsError) -> Error {
+    const PLAIN: &str = "is beyond loopback, where plain TCP is open to anyone; give tls, or \
+                         insecure if the network is trusted";
+    let list = [NODES, ADDRESS, LISTEN, JOIN].into_iter().find(|key| settings.has(key));
+    let list = list.unwrap_or(NODES);
+    let (key, why) = match error {
+        ParamsError::InsecureAddress { addr, .. } => (list, format!("{addr} {PLAIN}")),
+        ParamsError::Listen { addr, why } if why.contains("beyond loopback") => {
+            (LISTEN, format!("{addr} {PLAIN}"))
+        }
+        ParamsError::Listen { addr, why } => (LISTEN, format!("{addr:?}: {why}")),
+        ParamsError::MalformedAddress { addr, why, .. } => (list, format!("{addr:?}: {why}")),
+        ParamsError::DuplicateAddress { addr, first, second } => {
+            (list, format!("nodes {first} and {second} both have the address {addr}"))
+        }
+        ParamsError::TooManyNodes { nodes, limit } => {
+            (list, format!("{nodes} nodes are too many; a cluster has at most {limit}"))
+        }
+        ParamsError::Tls { value, why, .. } => (TLS, format!("{value}: {why}")),
+        ParamsError::RoleSecret { role, .. } => {
+            return settings.refuse(&format!("{role}_secret_file"), error);
+        }
+        other => (SECRET_FILE, other.to_string().replace("ClusterParams.", "")),
+    };
+    settings.refuse(key.name, why)
+}

@@ -1,0 +1,347 @@
+//! The settings of a node: a file, variables over it, and flags over both.
+//!
+//! Each value remembers where it was given, so that any later complaint can name that place. This
+//! module judges values and their combinations; it opens none of the files that they name.
+
+pub(crate) mod file;
+pub(crate) mod keys;
+#[cfg(test)]
+mod tests;
+mod value;
+
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
+use std::fmt::Display;
+use std::path::{self, Path, PathBuf};
+use std::time::Duration;
+
+use self::keys::{
+    ADDRESS, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, FOLDER, FORMER_SECRET_FILE, JOIN, KEYS,
+    Key, LISTEN, LOG_FORMAT, LOG_LEVEL, MONITOR_SECRET_FILE, NODE_ID, NODES, OPERATOR_SECRET_FILE,
+    PREFIX, READER_SECRET_FILE, RESTORE, SECRET_FILE, STATUS, STATUS_HOSTS, WRITER_SECRET_FILE,
+    ZOOKEEPER, ZOOKEEPER_TLS,
+};
+use self::value::{Raw, Value};
+use crate::error::Error;
+use crate::machine::{host_and_port, is_wildcard};
+
+/// The address of a node for which none is given.
+pub(crate) const DEFAULT_ADDRESS: &str = "127.0.0.1:7000";
+
+const DEFAULT_FOLDER: &str = "quorate-data";
+
+/// The variable that names the file. It is no key.
+#[doc(hidden)]
+pub const FILE_VARIABLE: &str = "QUORATE_SERVE_FILE";
+
+/// Keys that have no effect without another.
+const NEEDS: &[(&Key, &Key)] = &[
+    (BACKUP_INTERVAL, BACKUP_FOLDER),
+    (BACKUP_KEEP, BACKUP_FOLDER),
+    (STATUS_HOSTS, STATUS),
+    (ZOOKEEPER_TLS, ZOOKEEPER),
+    (FORMER_SECRET_FILE, SECRET_FILE),
+    (MONITOR_SECRET_FILE, SECRET_FILE),
+    (READER_SECRET_FILE, SECRET_FILE),
+    (WRITER_SECRET_FILE, SECRET_FILE),
+    (OPERATOR_SECRET_FILE, SECRET_FILE),
+];
+
+/// The settings of a node. `docs/serve.md` describes the keys.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    sources: Sources,
+    given: BTreeMap<&'static str, Given>,
+    is_log_taken: bool,
+}
+
+/// The settings of the log. A library sets up no log, so they are the program's to carry out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogSettings {
+    /// Whether `log_format` is `json`.
+    pub is_json: bool,
+    /// `log_level`, if it is given: `error`, `warn`, `info`, `debug` or `trace`.
+    pub level: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+struct Sources {
+    /// The current folder at the first reading; a program may change it later.
+    current: PathBuf,
+    file: Option<PathBuf>,
+    variables: Vec<(OsString, OsString)>,
+    flags: Vec<(&'static Key, String)>,
+}
+
+#[derive(Clone, Debug)]
+struct Given {
+    value: Value,
+    place: String,
+}
+
+impl Settings {
+    /// Reads a file, and the variables `QUORATE_SERVE_*`, which count over it.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Setting`], with the line and the key.
+    pub fn from_file(file: impl AsRef<Path>) -> Result<Self, Error> {
+        Self::read(Some(file.as_ref()), Vec::new())
+    }
+
+    /// As [`Settings::from_file`], for a command: `flags` count over the variables.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Setting`].
+    pub fn read(file: Option<&Path>, flags: Vec<(&'static Key, String)>) -> Result<Self, Error> {
+        let is_ours = |name: &OsString| name.as_encoded_bytes().starts_with(PREFIX.as_bytes());
+        let variables = env::vars_os().filter(|(name, _)| is_ours(name)).collect();
+        let current = path::absolute(".").unwrap_or_default();
+        Self::of(Sources { current, file: file.map(Path::to_owned), variables, flags })
+    }
+
+    /// The settings of the log. A program that calls this promises to set up its log by them;
+    /// otherwise the node refuses these keys.
+    pub fn take_log(&mut self) -> LogSettings {
+        self.is_log_taken = true;
+        let level = self.text(LOG_LEVEL).map(str::to_owned);
+        LogSettings { is_json: self.text(LOG_FORMAT) == Some("json"), level }
+    }
+
+    /// How many nodes are to run on this machine, if `nodes` is a number above 1 and no `node_id`
+    /// chooses one of them.
+    pub fn nodes_to_try(&self) -> Option<u32> {
+        self.count().filter(|_| !self.has(NODE_ID))
+    }
+
+    /// The same settings with a `node_id`, as for one of the [`Settings::nodes_to_try`].
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Setting`] if there is no such node.
+    pub fn with_node_id(&self, id: u32) -> Result<Self, Error> {
+        let mut sources = self.sources.clone();
+        sources.flags.push((NODE_ID, id.to_string()));
+        Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(sources)? })
+    }
+
+    /// The folder of the data. Each node of a try has its own folder in it.
+    pub fn folder(&self) -> PathBuf {
+        self.path(FOLDER).map_or_else(|| self.sources.current.join(DEFAULT_FOLDER), Path::to_owned)
+    }
+
+    /// Whether the file, a variable or a flag gives this key.
+    pub fn is_given(&self, key: &str) -> bool {
+        self.given.contains_key(key)
+    }
+
+    /// A complaint about a key, with the place where it was given.
+    pub fn refuse(&self, key: &str, why: impl Display) -> Error {
+        match (self.given.get(key), &self.sources.file) {
+            (Some(given), _) => Error::setting(&given.place, Some(key), why),
+            (None, Some(file)) => Error::setting(file.display(), Some(key), why),
+            (None, None) => Error::setting(format!("--{}", key.replace('_', "-")), Some(key), why),
+        }
+    }
+
+    fn of(sources: Sources) -> Result<Self, Error> {
+        let mut settings = Self { sources, given: BTreeMap::new(), is_log_taken: false };
+        let Sources { current, file, variables, flags } = settings.sources.clone();
+        if let Some(file) = file.map(|file| current.join(file)) {
+            for (key, raw, place) in file::entries(&file)? {
+                settings.set(key, raw, place, file.parent().unwrap_or(&current))?;
+            }
+        }
+        for (name, text) in variables.iter().filter(|(_, text)| !text.is_empty()) {
+            let name = name.to_string_lossy();
+            let Some(key) = key_of_variable(&name)? else { continue };
+            let text = text.to_str().ok_or_else(|| Error::setting(&name, None, "it is not UTF-8"));
+            settings.set(key, Raw::One(text?.to_owned()), name.into_owned(), &current)?;
+        }
+        for (key, text) in flags {
+            settings.set(key, Raw::One(text), format!("--{}", key.flag()), &current)?;
+        }
+        settings.check_combinations()?;
+        Ok(settings)
+    }
+
+    fn set(&mut self, key: &Key, raw: Raw, place: String, base: &Path) -> Result<(), Error> {
+        let value = key.kind.parse(raw, base);
+        let value = value.map_err(|why| Error::setting(&place, Some(key.name), why))?;
+        self.given.insert(key.name, Given { value, place });
+        Ok(())
+    }
+
+    fn check_combinations(&self) -> Result<(), Error> {
+        if self.sources.file.is_some() && !self.has(FOLDER) {
+            let why = "it is missing; say where the data is kept: folder = \"/var/lib/quorate\"";
+            return Err(self.refuse(FOLDER.name, why));
+        }
+        if let Some((key, other)) = NEEDS.iter().find(|(a, b)| self.has(a) && !self.has(b)) {
+            return Err(self.refuse(key.name, format!("it has no effect without {}", other.name)));
+        }
+        if self.has(RESTORE) && !self.list(JOIN).is_empty() {
+            let why = "a backup begins a new cluster, and join enters one that runs; give only one";
+            return Err(self.refuse(RESTORE.name, why));
+        }
+        for key in [NODES, JOIN, ADDRESS] {
+            let all = self.list(key).iter().map(String::as_str).chain(self.text(key));
+            if let Some(address) = all.into_iter().find(|address| is_wildcard(address)) {
+                let why = format!("no node can be reached at {address}, which only suits listen");
+                return Err(self.refuse(key.name, why));
+            }
+        }
+        let is_unix = |key: &&Key| self.text(key).is_some_and(|text| text.starts_with("unix:"));
+        if let Some(key) = [STATUS, ZOOKEEPER].into_iter().find(is_unix) {
+            return Err(self.refuse(key.name, "it takes HOST:PORT, not a unix socket"));
+        }
+        self.count().map_or(Ok(()), |count| self.check_try(count))
+    }
+
+    fn check_try(&self, count: u32) -> Result<(), Error> {
+        if let Some(key) = [JOIN, ADDRESS].into_iter().find(|key| self.has(key)) {
+            return Err(self.refuse(key.name, "it is for one node, and nodes is a number"));
+        }
+        if self.node_id().is_some_and(|id| id >= count) {
+            return Err(self.refuse(NODE_ID.name, format!("the nodes are 0 to {}", count - 1)));
+        }
+        let lacks_room =
+            |key: &&Key| self.text(key).is_some_and(|first| shifted(first, count - 1).is_none());
+        match [LISTEN, STATUS, ZOOKEEPER].into_iter().find(lacks_room) {
+            Some(key) => Err(self.refuse(key.name, format!("it needs {count} ports in a row"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Reads the file again.
+    pub(crate) fn read_again(&self) -> Result<Self, Error> {
+        Ok(Self { is_log_taken: self.is_log_taken, ..Self::of(self.sources.clone())? })
+    }
+
+    /// Takes these keys from `newer`, and returns the other keys in which the two differ.
+    pub(crate) fn adopt(&mut self, newer: &Self, keys: &[&Key]) -> Vec<&'static str> {
+        for key in keys {
+            self.given.remove(key.name);
+            self.given.extend(newer.given.get(key.name).map(|given| (key.name, given.clone())));
+        }
+        KEYS.iter().filter(|key| self.value(key) != newer.value(key)).map(|key| key.name).collect()
+    }
+
+    /// Refuses keys that only a program with more knowledge than this one could keep.
+    pub(crate) fn expect_all_kept(&self) -> Result<(), Error> {
+        if self.nodes_to_try().is_some() {
+            let why = "a program is one node; list the nodes' addresses, or give node_id too";
+            return Err(self.refuse(NODES.name, why));
+        }
+        let untaken = [LOG_FORMAT, LOG_LEVEL].into_iter().find(|key| self.has(key));
+        match untaken.filter(|_| !self.is_log_taken) {
+            None => Ok(()),
+            Some(key) => Err(self.refuse(
+                key.name,
+                format!(
+                    "this program sets up its own log; give quorate serve the variable {} instead, \
+                     or let the program call Settings::take_log",
+                    key.variable()
+                ),
+            )),
+        }
+    }
+
+    /// The number of nodes of a try.
+    pub(crate) fn count(&self) -> Option<u32> {
+        self.number(NODES).filter(|count| *count > 1).map(|count| count as u32)
+    }
+
+    pub(crate) fn node_id(&self) -> Option<u32> {
+        self.number(NODE_ID).map(|id| id as u32)
+    }
+
+    /// This node's folder.
+    pub(crate) fn own_folder(&self) -> PathBuf {
+        match self.count().and(self.node_id()) {
+            Some(id) => self.folder().join(format!("node-{id}")),
+            None => self.folder(),
+        }
+    }
+
+    /// One of this node's ports. The nodes of a try have neighbouring ones.
+    pub(crate) fn port(&self, key: &Key) -> Option<String> {
+        match self.count().and(self.node_id()) {
+            Some(id) => shifted(self.text(key)?, id),
+            None => self.text(key).map(str::to_owned),
+        }
+    }
+
+    /// The addresses that `nodes` lists, or stands for.
+    pub(crate) fn nodes(&self) -> Vec<String> {
+        let Some(count) = self.count() else { return self.list(NODES).to_vec() };
+        let first = self.text(LISTEN).unwrap_or(DEFAULT_ADDRESS);
+        let first = match host_and_port(first).filter(|_| is_wildcard(first)) {
+            Some((_, port)) => format!("127.0.0.1:{port}"),
+            None => first.to_owned(),
+        };
+        (0..count).filter_map(|id| shifted(&first, id)).collect()
+    }
+
+    /// The address by which the others reach this node, if a key says so.
+    pub(crate) fn own_address(&self) -> Option<&str> {
+        let has_list = self.count().is_some() || !self.list(NODES).is_empty();
+        self.text(ADDRESS).or(self.text(LISTEN).filter(|it| !has_list && !is_wildcard(it)))
+    }
+
+    pub(crate) fn has(&self, key: &Key) -> bool {
+        self.is_given(key.name)
+    }
+
+    pub(crate) fn is_on(&self, key: &Key) -> bool {
+        self.value(key) == Some(&Value::Switch(true))
+    }
+
+    pub(crate) fn path(&self, key: &Key) -> Option<&Path> {
+        self.paths(key).first().map(PathBuf::as_path)
+    }
+
+    pub(crate) fn paths(&self, key: &Key) -> &[PathBuf] {
+        if let Some(Value::Paths(paths)) = self.value(key) { paths } else { &[] }
+    }
+
+    pub(crate) fn text(&self, key: &Key) -> Option<&str> {
+        if let Value::Text(text) = self.value(key)? { Some(text) } else { None }
+    }
+
+    pub(crate) fn number(&self, key: &Key) -> Option<u64> {
+        if let Value::Number(number) = self.value(key)? { Some(*number) } else { None }
+    }
+
+    pub(crate) fn time(&self, key: &Key) -> Option<Duration> {
+        if let Value::Time(time) = self.value(key)? { Some(*time) } else { None }
+    }
+
+    pub(crate) fn list(&self, key: &Key) -> &[String] {
+        if let Some(Value::List(list)) = self.value(key) { list } else { &[] }
+    }
+
+    fn value(&self, key: &Key) -> Option<&Value> {
+        self.given.get(key.name).map(|given| &given.value)
+    }
+}
+
+fn key_of_variable(name: &str) -> Result<Option<&'static Key>, Error> {
+    let key = KEYS.iter().copied().find(|key| key.variable() == name);
+    // Kubernetes sets these for each service whose name begins with `quorate-serve`.
+    let is_of_service = name.contains("_PORT") || name.ends_with("_SERVICE_HOST");
+    if key.is_some() || is_of_service || name == FILE_VARIABLE {
+        return Ok(key);
+    }
+    let nearest = keys::nearest(name.trim_start_matches(PREFIX)).variable();
+    Err(Error::setting(name, None, format!("there is no such variable; the nearest is {nearest}")))
+}
+
+/// The address with a port that is higher by `by`.
+fn shifted(address: &str, by: u32) -> Option<String> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(by.try_into().ok()?)?))
+}
