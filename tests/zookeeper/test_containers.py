@@ -50,12 +50,12 @@ def grow_and_lose_disks(four: Ensemble, private: str) -> None:
             configure(server, founders)
         start(*founders)
         assert add(founders[0], "a") == "a"
+        configure(new, servers)
+        start(new)
         for server in founders:
             server.stop()
             configure(server, servers)
             start(server)
-        configure(new, servers)
-        start(new)
         await_vote(new)
         for server in (founders[0], new):
             wipe(server)
@@ -269,7 +269,9 @@ def test_changes_of_members_are_logged_and_sigterm_hands_over(ensemble: Make) ->
     leader = three.leader()
     address = f"{leader.host}:{leader.peer_port}"
     new = f"127.0.0.1:{free_port()}"
-    assert not run(quorate_command(), "member", "--node", address, "add", new, "--rank", "0").returncode
+    assert not run(
+        quorate_command(), "member", "--node", address, "add", new, "--rank", "0"
+    ).returncode
     await_log(leader, "caller")
     leader = three.leader()
     leader.stop()

@@ -33,16 +33,16 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    /// Opens each port as soon as the machine has its address. `names` are the addresses of the
-    /// client ports, which a monitoring port often shares: only those are waited for.
+    /// Opens the ports, and waits until the machine has the addresses of the client ports. A port
+    /// that has failed is then tried again, since it often has the same address.
     pub(super) fn open(
         settings: &Settings,
-        names: &[String],
+        client_ports: &[String],
         stop: &Stop,
     ) -> Result<Self, Failure> {
         let mut probes = Self::default();
         let failures = probes.open_missing(settings);
-        let has_waited = names.iter().try_fold(false, |has_waited, address| {
+        let has_waited = client_ports.iter().try_fold(false, |has_waited, address| {
             Ok::<_, Failure>(probes.await_address(address, "", stop)? || has_waited)
         })?;
         let failures = if has_waited { probes.open_missing(settings) } else { failures };

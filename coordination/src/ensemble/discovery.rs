@@ -8,8 +8,8 @@ use std::thread;
 use std::time::Duration;
 
 use quorate::{
-    AdminAnswer, AdminClient, AdminRequest, ClusterStatus, Database, DatabaseParams, GuestOptions,
-    Phase, printable,
+    AdminAnswer, AdminClient, AdminError, AdminRequest, ClusterStatus, Database, DatabaseParams,
+    GuestOptions, Phase, printable,
 };
 
 use super::EnsembleOptions;
@@ -29,6 +29,8 @@ pub struct Discovery {
     pub(super) troubles: Vec<String>,
     /// The address for a new node, if the ensemble has none for this server.
     wanted: Option<Endpoint>,
+    /// Whether the ensemble does not list this server, so that `wanted` may be wrong.
+    is_guess: bool,
 }
 
 impl Discovery {
@@ -41,7 +43,7 @@ impl Discovery {
             for (id, answer) in questions.into_iter().flat_map(|question| question.join()) {
                 match answer {
                     Ok(AdminAnswer::Status(status)) => discovery.answers.push((id, *status)),
-                    other => discovery.troubles.extend(other.err()),
+                    other => discovery.troubles.extend(trouble(id, other)),
                 }
             }
         });
@@ -78,7 +80,8 @@ impl Discovery {
         match place(ensemble, &identity, &status, config.as_ref(), asked) {
             Place::Node(node) => return Some(Identity { node, ..identity }),
             Place::New(address) => self.wanted = Some(address),
-            Place::Later(why) => self.troubles.push(format!("server.{id} ({})", printable(&why))),
+            Place::Guess(address) => (self.wanted, self.is_guess) = (Some(address), true),
+            Place::Later(why) => self.troubles.extend(trouble(id, Err(why))),
         }
         None
     }
@@ -100,9 +103,16 @@ impl Discovery {
     /// Asks an existing cluster for a node. The next round of discovery finds it.
     pub(super) fn apply(&mut self, ensemble: &EnsembleOptions) {
         let (Some((id, _)), Some(address)) = (self.member(), &self.wanted) else { return };
-        let request = AdminRequest::AddNode { addr: address.to_string(), rank: 0 };
-        let answer = ask(ensemble, *id, &request);
-        self.troubles.extend(answer.err());
+        let add = |address: &Endpoint| {
+            ask(ensemble, *id, &AdminRequest::AddNode { addr: address.to_string(), rank: 0 })
+        };
+        let mut answer = add(address);
+        // Containers on different machines often have the same private address.
+        let is_taken = matches!(answer, Ok(AdminAnswer::Refused(AdminError::AddressTaken { .. })));
+        if is_taken && ensemble.may_be_private() && self.is_guess {
+            answer = add(&placeholder(ensemble));
+        }
+        self.troubles.extend(trouble(*id, answer));
     }
 }
 
@@ -111,6 +121,8 @@ enum Place {
     Node(u32),
     /// It needs a new node, at this address.
     New(Endpoint),
+    /// The same, with an address that holds until the ensemble lists the server.
+    Guess(Endpoint),
     /// It has to ask again, for this reason.
     Later(String),
 }
@@ -160,13 +172,14 @@ fn place(
     // Until the ensemble lists this server, a guess will do: the newest node dials all others.
     let guess =
         if own.is_wildcard() { address_towards(asked, own.port) } else { Some(own.clone()) };
-    match listed.into_iter().chain(&guess).find_map(node_at) {
-        Some(place) => place,
-        None => listed.cloned().or(guess).map_or_else(
-            || Place::Later(format!("it does not list server.{myid} with an address")),
-            Place::New,
-        ),
-    }
+    let placeholder = placeholder(ensemble);
+    let added = listed.into_iter().chain(&guess).chain([&placeholder]).find_map(node_at);
+    added.or(listed.cloned().map(Place::New)).unwrap_or(Place::Guess(guess.unwrap_or(placeholder)))
+}
+
+/// An address that no other server has, and that never resolves.
+fn placeholder(ensemble: &EnsembleOptions) -> Endpoint {
+    Endpoint::new(&format!("server-{}.invalid", ensemble.myid), ensemble.own().peer.port)
 }
 
 /// The address from which this machine reaches `other`. No packet is sent.
@@ -197,10 +210,14 @@ fn ask(
 ) -> Result<AdminAnswer, String> {
     let address = ensemble.servers.0[&id].peer.to_string();
     let client = AdminClient::connect_as(&address, ASK_LIMIT, &ensemble.credentials);
-    let reason = match client.and_then(|mut client| client.request(request)) {
+    client.and_then(|mut client| client.request(request)).map_err(|error| error.to_string())
+}
+
+fn trouble(id: ServerId, answer: Result<AdminAnswer, String>) -> Option<String> {
+    let reason = match answer {
         Ok(AdminAnswer::Refused(error)) => error.to_string(),
-        Ok(answer) => return Ok(answer),
-        Err(error) => error.to_string(),
+        Ok(_) => return None,
+        Err(reason) => reason,
     };
-    Err(format!("server.{id} ({})", printable(&reason)))
+    Some(format!("server.{id} ({})", printable(&reason)))
 }

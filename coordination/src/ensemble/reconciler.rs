@@ -57,6 +57,8 @@ impl Reconciler {
                 )));
             }
             self.cluster.remove_node(former.info.node_id)?;
+        } else {
+            self.correct_guess(&config, &status);
         }
         let mut next = config.clone();
         if config.servers.0.is_empty() {
@@ -70,6 +72,22 @@ impl Reconciler {
         next.nodes.retain(|_, node| *node != identity.node);
         next.nodes.insert(myid, identity.node);
         stored.replace(&self.tree, &next)
+    }
+
+    /// A new node may have been added at a guessed address just before the ensemble listed its
+    /// server. Once the node is registered, [`Self::change`] sees to its address.
+    fn correct_guess(&self, config: &DynamicConfig, status: &ClusterStatus) {
+        let (options, node) = (&self.options, status.node_id);
+        let listed = config.servers.0.get(&options.myid).filter(|it| !it.peer.is_wildcard());
+        let own = status.members.iter().find(|it| it.info.node_id == node && it.info.qrank == 0);
+        if let Some((address, own)) = listed.map(|it| it.peer.to_string()).zip(own)
+            && options.may_be_private()
+            && options.can_ask()
+            && own.info.addr != address
+            && let Err(error) = self.cluster.set_address(node, &address)
+        {
+            tracing::warn!(%error, "node {node} keeps its address; use `quorate member address`");
+        }
     }
 
     /// This server's identity as it is now.

@@ -40,7 +40,7 @@ pub(super) const NOT_SERVING: &str = "This ZooKeeper instance is not currently s
 
 const WAITING_WORDS_MAX: usize = 64;
 
-/// The shortest pause after a round.
+/// The pause after a round.
 const REST: Duration = Duration::from_millis(20);
 
 /// The loop's end of the reporter. Dropping it ends the reporter's thread.
@@ -81,7 +81,7 @@ impl Source {
     }
 }
 
-/// Spaces the rounds, so that they take at most half of their thread's time.
+/// Keeps the pause between two rounds.
 struct Pace {
     next_round: Instant,
 }
@@ -98,10 +98,9 @@ impl Pace {
 
     /// Runs a round, if it is due.
     fn round(&mut self, round: impl FnOnce()) {
-        let began = Instant::now();
-        if began >= self.next_round {
+        if Instant::now() >= self.next_round {
             round();
-            self.next_round = Instant::now() + began.elapsed().max(REST);
+            self.next_round = Instant::now() + REST;
         }
     }
 }

@@ -54,10 +54,11 @@ impl Node {
 
 /// Opens connections in waves, sends a bad or a costly beginning on each, and reads nothing.
 fn flood(ports: &[SocketAddr], waves: &AtomicUsize, end: &Receiver<()>) {
-    let beginnings: [&[u8]; 7] = [
+    let beginnings: [&[u8]; 8] = [
         b"",
         b"stat",
         b"mntr",
+        b"dump",
         b"\x7f\xff\xff\xff",
         b"\0\0\0\x2c\0",
         b"GET /commands/cons HTTP/1.1\r\nHost: localhost\r\n\r\n",
@@ -90,11 +91,11 @@ fn check_guards(server: &Server) {
     assert!(metric("outstanding_tls_handshake") <= HANDSHAKES_MAX);
     assert!(open(server, &stored("by-twin.pem")).is_err());
     assert_eq!(ask(server.address(), "GET / HTTP/1.1\r\n\r\n"), "");
-    until(|| ask(server.address(), "wchp").contains("not a word"));
+    until(|| ask(server.address(), "stmk").contains("not a word"));
     for (head, status) in [
         ("GET /commands HTTP/1.1\r\nHost: a.example", 421),
         ("POST /commands/restore HTTP/1.1\r\nHost: localhost", 405),
-        ("GET /commands/dump HTTP/1.1\r\nHost: localhost", 404),
+        ("GET /commands/snapshot HTTP/1.1\r\nHost: localhost", 404),
         ("GET /commands/ruok HTTP/1.1\r\nHost: localhost", 200),
     ] {
         assert_eq!(admitted(|| Some(request(server, head).status).filter(|it| *it > 0)), status);
