@@ -41,6 +41,8 @@ use std::path::Path;
 
 pub use check::{Finding, check};
 pub use error::Error;
+#[doc(hidden)]
+pub use machine::lacks as lacks_address;
 pub use node::{Ending, Node};
 pub use program::Program;
 pub use settings::keys::{KEYS, Key};

@@ -72,7 +72,7 @@ pub(crate) fn is_loopback(address: &str) -> bool {
 
 /// Why this machine cannot listen at an address yet: its name is unknown, or no interface has it.
 /// May ask a name server.
-pub(crate) fn lacks(address: &str) -> Option<String> {
+pub fn lacks(address: &str) -> Option<String> {
     host_and_port(address)?;
     match address.to_socket_addrs() {
         Ok(found) => own(found).next().is_none().then(|| "this machine does not have it".into()),

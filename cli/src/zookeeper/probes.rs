@@ -5,9 +5,8 @@
 //! port, and ZooKeeper starts all the same.
 
 use std::cell::RefCell;
-use std::net::{TcpListener, ToSocketAddrs as _};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use quorate::{Database, Progress, printable};
 use quorate_coordination::{ReportPort, Server};
@@ -95,8 +94,8 @@ impl Probes {
         stop: &Stop,
     ) -> Result<bool, Failure> {
         let mut warned: Option<Instant> = None;
-        while let Err(error) = find_address(address) {
-            let reason = format!("it waits for its own address {}: {error}", printable(address));
+        while let Some(why) = quorate_server::lacks_address(address) {
+            let reason = format!("it waits for its own address {}: {why}", printable(address));
             self.wait(&reason);
             if warned.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
                 warned = Some(Instant::now());
@@ -123,17 +122,4 @@ impl Probes {
         self.admin.iter().chain(&self.metrics).for_each(|port| port.attach(server));
         notify::ready("it serves ZooKeeper's clients");
     }
-}
-
-/// Other failures than a missing address are left to the port's own bind.
-fn find_address(address: &str) -> io::Result<()> {
-    let mut missing = io::ErrorKind::AddrNotAvailable.into();
-    for mut found in address.to_socket_addrs()? {
-        found.set_port(0);
-        match TcpListener::bind(found) {
-            Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => missing = error,
-            _ => return Ok(()),
-        }
-    }
-    Err(missing)
 }
