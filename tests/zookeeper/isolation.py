@@ -3,17 +3,24 @@
 import ctypes
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import Protocol
 
 import pytest
-
-from servers import Server
 
 FLAGS = {"mnt": 0x20000, "net": 0x40000000}
 HOSTS = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+class Server(Protocol):
+    """A server of ZooKeeper's, or a node of `tests/serve`."""
+
+    myid: int
+    host: str
+    wrapper: Sequence[str]
 
 
 def run(*command: str | Path) -> None:
@@ -38,7 +45,7 @@ def mount_small_disks(folders: list[Path]) -> None:
 
 
 @contextmanager
-def network(servers: list[Server]) -> Iterator[None]:
+def network(servers: Sequence[Server]) -> Iterator[None]:
     """Gives each server a namespace, and puts this thread for good on a bridge between them."""
     with ExitStack() as handles:
         spaces = []
@@ -60,7 +67,7 @@ def network(servers: list[Server]) -> Iterator[None]:
 
 
 @contextmanager
-def cut(links: list[tuple[Server, Server]]) -> Iterator[None]:
+def cut(links: Sequence[tuple[Server, Server]]) -> Iterator[None]:
     """Loses all packets from the first to the second server of each pair, without an error."""
     for source, target in links:
         _ip(source, f"neighbour replace {target.host} lladdr 02:00:00:00:00:00 dev eth0")
