@@ -167,7 +167,7 @@ pub use quorate_cluster::{
     Revoked, UnknownRole, UserRole,
 };
 
-pub use quorate_cluster::{JoinError, Membership};
+pub use quorate_cluster::Membership;
 
 pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,

@@ -40,7 +40,7 @@ use route::Route;
 
 pub use cluster::Cluster;
 pub use connection::Connection;
-pub use membership::{JoinError, Membership};
+pub use membership::Membership;
 pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;
