@@ -162,7 +162,8 @@ impl OpenError {
     /// True if this node's own name does not resolve, or its address is not one of this machine.
     /// Both can pass, as while a machine boots or a container's network is set up.
     pub fn is_address_missing(&self) -> bool {
-        matches!(self, Self::Bind { source, .. } if source.kind() == io::ErrorKind::AddrNotAvailable)
+        let Self::Bind { source, .. } = self else { return false };
+        source.kind() == io::ErrorKind::AddrNotAvailable
     }
 }
 

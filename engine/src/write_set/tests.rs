@@ -43,7 +43,7 @@ fn a_large_write_set_holds_no_keys_and_has_the_same_footprint() {
     assert!(decoded.inserts.iter().all(|insert| insert.added.is_empty()));
     assert!(decoded.footprint(dictionary) == draft.write_set(dictionary).footprint(dictionary));
     let keys = draft.inserts.iter().flat_map(|insert| insert.added.iter());
-    assert_eq!(decoded.unmade_key_bytes, keys.map(|key| key.bytes.len() as u64).sum());
+    assert_eq!(decoded.unmade_key_bytes, keys.map(|key| key.bytes.len() as u64).sum::<u64>());
 }
 
 #[test]

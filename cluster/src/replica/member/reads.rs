@@ -497,6 +497,8 @@ impl Member {
 mod tests {
     use super::*;
 
+    const NOBODY: [u64; 0] = [];
+
     fn reads(tokens: std::ops::Range<u64>) -> Reads {
         let mut reads = Reads::default();
         for token in tokens {
@@ -512,13 +514,13 @@ mod tests {
         reads.insert(7, Reader { deadline: 200, limit_ms: 100, index: None });
         assert_eq!(reads.form_question(0), None, "one is under way");
         reads.confirm(9, EntryIndex(4), Term(1));
-        assert_eq!(reads.take_ready(EntryIndex(99), Term(1), Index(9)), [], "no such question");
+        assert_eq!(reads.take_ready(EntryIndex(99), Term(1), Index(9)), NOBODY, "no such question");
         reads.confirm(1, EntryIndex(4), Term(1));
-        assert_eq!(reads.take_ready(EntryIndex(3), Term(1), Index(9)), []);
+        assert_eq!(reads.take_ready(EntryIndex(3), Term(1), Index(9)), NOBODY);
         assert_eq!(reads.take_ready(EntryIndex(4), Term(1), Index(9)), [0, 1, 2]);
         assert_eq!(reads.form_question(0), Some(2), "for reader 7 alone");
         reads.confirm(1, EntryIndex(1), Term(1));
-        assert_eq!(reads.take_ready(EntryIndex(4), Term(1), Index(9)), [], "an old answer");
+        assert_eq!(reads.take_ready(EntryIndex(4), Term(1), Index(9)), NOBODY, "an old answer");
         reads.confirm(2, EntryIndex(5), Term(1));
         assert_eq!(reads.take_ready(EntryIndex(3), Term(2), Index(9)), [7], "a later term serves");
         assert!(reads.readers.is_empty() && reads.deadlines.is_empty());
@@ -570,6 +572,6 @@ mod tests {
         assert_eq!(expired(&mut reads, 60), [(8, false), (9, false)]);
         assert_eq!(expired(&mut reads, 1_000), [(0, true), (1, true), (2, true), (3, true)]);
         assert!(reads.confirmed.is_empty() && reads.next.is_empty() && reads.at_least.is_empty());
-        assert_eq!(reads.take_ready(EntryIndex(9), Term(9), Index(9)), []);
+        assert_eq!(reads.take_ready(EntryIndex(9), Term(9), Index(9)), NOBODY);
     }
 }
