@@ -163,26 +163,19 @@ pub use quorate_engine::{
 };
 
 pub use quorate_cluster::{
-    Caller, CertificateError, CertificateInfo, Denied, REVOKED_CLASS, ReloadError, Revocation,
-    Revoked, UnknownRole, UserRole,
-};
-
-pub use quorate_cluster::Membership;
-
-pub use quorate_cluster::{
     AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,
     BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallContext, CallError, CallHandle,
-    CallOptions, CallResult, Canceller, Checked, Cluster, ClusterError, ClusterEvent,
-    ClusterMember, ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters,
-    Credentials, Database, Durability, DurabilityMode, DurableError, Epoch, FreshError, Freshness,
-    GuestError, GuestOptions, GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle,
-    LogError, MpiError, NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback,
-    OpenError, Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, QueueOptions,
-    QuorumCallback, QuorumReason, RUN_LIMIT, Recovery, RejectReason, RestoreError, Role,
-    StoppedNode, StorageState, TlsParams, VerifyMode, WaitingFor, user_secret,
+    CallOptions, CallResult, Canceller, CertificateError, CertificateInfo, Checked, Cluster,
+    ClusterBackup, ClusterError, ClusterEvent, ClusterMember, ClusterNodeParams, ClusterParams,
+    ClusterStatus, Connection, Counters, Credentials, Database, Denied, Durability, DurabilityMode,
+    DurableError, Epoch, Expiry, FreshError, Freshness, GuestError, GuestInfo, GuestOptions,
+    GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, LogError, Membership, MpiError,
+    NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback, OpenError, Opening,
+    OpeningStep, Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, Progress,
+    QueueOptions, QuorumCallback, QuorumReason, REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason,
+    ReloadError, RestoreError, Revoked, Role, StoppedNode, StorageState, TlsParams, UnknownRole,
+    UserRole, VerifyMode, WaitingFor, user_secret,
 };
-
-pub use quorate_cluster::{Expiry, GuestInfo, Opening, OpeningStep, Progress};
 
 // For the crates that are built on this one.
 #[doc(hidden)]

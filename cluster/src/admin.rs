@@ -8,7 +8,7 @@ use quorate_engine::Index;
 use thiserror::Error;
 
 use crate::epoch::Epoch;
-use crate::rights::{Denied, UserRole};
+use crate::rights::{Denied, Revoked, UserRole};
 use crate::status::ClusterStatus;
 
 /// An operator's request to a node of a running cluster.
@@ -56,6 +56,10 @@ pub enum AdminRequest {
     /// Form the cluster again from this node, because a majority of rank is lost for good: in a new
     /// epoch, with this node's state and the nodes it is connected to.
     Recover,
+    /// Refuse these certificates on all nodes from now on, and close their connections.
+    Revoke(Revoked),
+    /// Take a revocation back.
+    Reinstate(Revoked),
 }
 
 impl AdminRequest {
@@ -68,6 +72,8 @@ impl AdminRequest {
             | Self::SetRank { .. }
             | Self::SetAddress { .. }
             | Self::TransferLeadership { .. }
+            | Self::Revoke(_)
+            | Self::Reinstate(_)
             | Self::Recover => UserRole::Operator,
         }
     }
@@ -92,6 +98,14 @@ pub enum AdminAnswer {
     Recovered(Recovery),
     /// The request was refused, or its outcome was not known in time.
     Refused(AdminError),
+    /// The list of revocations is as requested.
+    #[non_exhaustive]
+    RightsChanged {
+        /// The log index from which it is so.
+        index: Index,
+        /// The nodes that have not confirmed it. Each enforces it once it has caught up.
+        missing: Vec<NodeId>,
+    },
 }
 
 /// How a cluster was formed again from a survivor.

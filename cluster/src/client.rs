@@ -19,16 +19,17 @@ use rustls::{ClientConnection, StreamOwned};
 use thiserror::Error;
 
 use crate::address::Address;
-use crate::admin::{AdminAnswer, AdminRequest};
+use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::credentials::Credentials;
 use crate::error::{ParamsError, RejectReason};
+use crate::rights::Revoked;
 use crate::secret::{Calling, Secrets};
 use crate::tls::{TlsError, TlsParams, Who};
 use crate::transport::{self, Dialled, Line};
 use crate::wire::{
-    ADMIN_ANSWER_BYTES_MAX, AdminHello, AdminWelcome, FrameError, FrameWriter, HANDSHAKE_BYTES_MAX,
-    Incoming, Kind, PAYLOAD_BYTES_MAX, READS_GUESTS, Stamp, decode_admin_answer, decode_reject,
-    encode_admin_request, encode_proofs,
+    ADMIN_ANSWER_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, AdminHello, AdminWelcome, FrameError,
+    FrameWriter, HANDSHAKE_BYTES_MAX, Incoming, Kind, PAYLOAD_BYTES_MAX, READS_ROLES, Stamp,
+    decode_admin_answer, decode_reject, encode_admin_request, encode_proofs,
 };
 
 /// The size of one read, bytes.
@@ -118,6 +119,8 @@ pub struct AdminClient {
     node: NodeId,
     connection_epoch: u64,
     timeout: Duration,
+    /// The capability bits that the node named after its welcome.
+    granted: u64,
     /// Set after an error. No further request is sent, since an old answer may still arrive.
     broken: bool,
 }
@@ -177,24 +180,23 @@ impl AdminClient {
         timeout: Duration,
         credentials: &Credentials,
     ) -> Result<Self, AdminClientError> {
-        Self::dial(addr, timeout, credentials, 0).map(|(client, _)| client)
+        Self::dial(addr, timeout, credentials, 0)
     }
 
-    /// Connects as a guest; `None` if the node's release does not support guests. `wanted` are
-    /// further capability bits for the hello; the result has those that the node granted.
-    pub(crate) fn connect_guest(
-        addr: &str,
-        timeout: Duration,
-        credentials: &Credentials,
-        wanted: u64,
-    ) -> Result<Option<(Self, u64)>, AdminClientError> {
-        let (client, granted) = Self::dial(addr, timeout, credentials, READS_GUESTS | wanted)?;
-        Ok((granted & READS_GUESTS != 0).then_some((client, granted)))
+    pub(crate) fn is_granted(&self, capability: u64) -> bool {
+        self.granted & capability != 0
     }
 
-    /// Sends a guest's first message, and returns the node's answer.
+    /// Sends a guest's message, and returns the node's answer.
     pub(crate) fn exchange(&mut self, frame: FrameWriter) -> Result<Vec<u8>, AdminClientError> {
+        self.stream.timed().deadline = Instant::now() + self.timeout;
         self.send(Kind::Guest, frame)?;
+        self.next_message()
+    }
+
+    /// The node's next message to a guest.
+    pub(crate) fn next_message(&mut self) -> Result<Vec<u8>, AdminClientError> {
+        self.stream.timed().deadline = Instant::now() + self.timeout;
         match self.receive(PAYLOAD_BYTES_MAX)? {
             (Kind::Guest, payload) => Ok(payload),
             _ => Err(self.stranger("no answer to what was asked".to_string())),
@@ -214,14 +216,13 @@ impl AdminClient {
         Line::dialled(socket, session, self.connection_epoch, self.incoming)
     }
 
-    /// Connects with the capability bits `wanted` added to the hello. Also returns the bits that
-    /// the node granted after its welcome.
-    fn dial(
+    /// Connects with the capability bits `wanted` added to the hello.
+    pub(crate) fn dial(
         addr: &str,
         timeout: Duration,
         credentials: &Credentials,
         wanted: u64,
-    ) -> Result<(Self, u64), AdminClientError> {
+    ) -> Result<Self, AdminClientError> {
         let (tls, secrets) = credentials.load()?;
         let timeout = timeout.max(Duration::from_millis(1));
         let deadline = Instant::now() + timeout;
@@ -251,6 +252,7 @@ impl AdminClient {
             node: NodeId(0),
             connection_epoch: 0,
             timeout,
+            granted: 0,
             broken: false,
         };
         client.welcomed(&secrets, other_user, wanted)
@@ -263,7 +265,7 @@ impl AdminClient {
         secrets: &Secrets,
         other_user: Option<io::Error>,
         wanted: u64,
-    ) -> Result<(Self, u64), AdminClientError> {
+    ) -> Result<Self, AdminClientError> {
         let mut hello = Writer::new();
         let usual = AdminHello::new(secrets.offer());
         AdminHello { reads: usual.reads | wanted, ..usual }.encode(&mut hello);
@@ -292,7 +294,8 @@ impl AdminClient {
                 }
                 self.node = welcome.node;
                 self.connection_epoch = welcome.connection_epoch;
-                Ok((self, AdminWelcome::decode_granted(&mut reader)))
+                self.granted = AdminWelcome::decode_granted(&mut reader);
+                Ok(self)
             }
             Kind::Reject => {
                 let reason = self.decoded(decode_reject(&mut reader))?;
@@ -344,6 +347,9 @@ impl AdminClient {
         if self.broken {
             return Err(self.broke(io::ErrorKind::NotConnected));
         }
+        if let Some(error) = self.unreadable(request) {
+            return Ok(AdminAnswer::Refused(error));
+        }
         self.broken = true;
         self.stream.timed().deadline = Instant::now() + self.timeout;
         let mut frame = FrameWriter::new();
@@ -356,6 +362,27 @@ impl AdminClient {
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;
         Ok(answer)
+    }
+
+    /// Why the node could not read a request. It would close the connection, and so leave the
+    /// caller in doubt.
+    fn unreadable(&self, request: &AdminRequest) -> Option<AdminError> {
+        let text = match request {
+            AdminRequest::AddNode { addr, .. } | AdminRequest::SetAddress { addr, .. } => addr,
+            AdminRequest::Revoke(revoked) | AdminRequest::Reinstate(revoked) => {
+                if !self.is_granted(READS_ROLES) {
+                    let what = "its release has no revocations, so upgrade all nodes".to_owned();
+                    return Some(AdminError::Unsupported { what });
+                }
+                let (Revoked::Serial(text) | Revoked::User(text)) = revoked;
+                text
+            }
+            _ => return None,
+        };
+        let (bytes, limit) = (text.len(), ADMIN_TEXT_BYTES_MAX);
+        let what =
+            format!("an address or name has at most {limit} bytes, and this one has {bytes}");
+        (bytes > limit).then_some(AdminError::Invalid { what })
     }
 
     fn send(&mut self, kind: Kind, frame: FrameWriter) -> Result<(), AdminClientError> {

@@ -244,6 +244,12 @@ pub enum OutcomeError {
         /// Why, for people.
         reason: String,
     },
+    /// The database is a guest that may not write.
+    #[error(
+        "this needs the role writer, as the question can keep a transaction from committing; the \
+         outcome stays open, ask with a certificate or a secret of that role"
+    )]
+    Denied,
     /// No transaction has such an id.
     #[error("no transaction has the id {0}")]
     NoSuchId(TransactionId),

@@ -68,7 +68,7 @@ pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason,
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
-pub use guest::{GuestError, GuestOptions, GuestStatus};
+pub use guest::{ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
@@ -90,7 +90,7 @@ pub use quorate_durable::{
 pub use quorate_forks as forks;
 pub use quorate_log::{LogError, NewFile};
 pub use reason::QuorumReason;
-pub use rights::{Caller, Denied, REVOKED_CLASS, Revocation, Revoked, UnknownRole, UserRole};
+pub use rights::{Denied, REVOKED_CLASS, Revoked, UnknownRole, UserRole};
 pub use secret::user_secret;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;

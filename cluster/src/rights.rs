@@ -82,42 +82,46 @@ pub struct Denied {
 
 /// A program that is connected to a node and is not a node itself. All texts are [`printable`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Caller {
+pub(crate) struct Caller {
     /// The common name in its certificate. Without a certificate, the secret that it proved, such
     /// as `the reader's secret`, or `anonymous`.
-    pub name: String,
+    pub(crate) name: String,
     /// Its address, or at a unix socket its user.
-    pub address: String,
+    pub(crate) address: String,
     /// Its role: the lesser one if it showed both a certificate and a secret.
-    pub role: UserRole,
+    pub(crate) role: UserRole,
     /// The only classes that it may read; `None` for all.
-    pub classes: Option<Vec<String>>,
+    pub(crate) classes: Option<Vec<String>>,
     /// The serial number of its certificate, in hexadecimal digits.
-    pub serial: Option<String>,
-    /// When its certificate expires, seconds since the Unix epoch.
-    pub expires_unix_s: Option<u64>,
+    pub(crate) serial: Option<String>,
 }
 
 impl Caller {
     /// A caller without a certificate.
-    #[doc(hidden)]
-    pub fn new(name: &str, address: &str, role: UserRole) -> Self {
+    pub(crate) fn new(name: &str, address: &str, role: UserRole) -> Self {
         let [name, address] = [name, address].map(|text| printable(text).into_owned());
-        Self { name, address, role, classes: None, serial: None, expires_unix_s: None }
+        Self { name, address, role, classes: None, serial: None }
     }
 
     /// Checks that the caller has this role or a higher one.
-    ///
-    /// # Errors
-    ///
-    /// [`Denied`] names both roles.
-    pub fn require(&self, needs: UserRole) -> Result<(), Denied> {
+    pub(crate) fn require(&self, needs: UserRole) -> Result<(), Denied> {
         if self.role >= needs { Ok(()) } else { Err(Denied { has: self.role, needs }) }
     }
 
+    /// Whether a revocation, in its stored spelling, concerns this caller's certificate.
+    pub(crate) fn is_meant_by(&self, revoked: &Revoked) -> bool {
+        self.revocations().any(|own| own == *revoked)
+    }
+
+    /// The revocations that would concern this caller; none if it has no certificate.
+    pub(crate) fn revocations(&self) -> impl Iterator<Item = Revoked> {
+        let both =
+            |serial: &String| [Revoked::Serial(serial.clone()), Revoked::User(self.name.clone())];
+        self.serial.iter().flat_map(both)
+    }
+
     /// Whether the caller may read the class that has this name now.
-    pub fn may_read(&self, class: &str) -> bool {
+    pub(crate) fn may_read(&self, class: &str) -> bool {
         let is_listed = |classes: &Vec<String>| classes.iter().any(|listed| listed == class);
         self.role >= UserRole::Reader && self.classes.as_ref().is_none_or(is_listed)
     }
@@ -212,18 +216,6 @@ impl fmt::Display for Revoked {
 pub(crate) fn normal_serial(digits: &str) -> String {
     let digits = digits.trim_start_matches('0').to_ascii_uppercase();
     format!("{digits:0>width$}", width = digits.len().next_multiple_of(2).max(2))
-}
-
-/// An entry of a cluster's list of revocations.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Revocation {
-    /// What was revoked.
-    pub revoked: Revoked,
-    /// The name of the caller that revoked it.
-    pub by: String,
-    /// When, by the clock of the node that was asked, seconds since the Unix epoch.
-    pub at_unix_s: u64,
 }
 
 #[cfg(test)]

@@ -213,6 +213,12 @@ pub enum CommitError {
     /// The database is a guest that was opened for reading only.
     #[error("this guest is read-only; nothing was written, visit the cluster without read_only")]
     ReadOnlyGuest,
+    /// The database is a guest whose role does not allow the commit.
+    #[error("nothing was written: {reason}")]
+    Denied {
+        /// The guest's role and the one that is needed, for people.
+        reason: String,
+    },
 }
 
 impl CommitError {
@@ -521,6 +527,12 @@ pub enum SchemaChangeError {
     #[error("the schema may be changed or not, so look at it before you try again: {reason}")]
     InDoubt {
         /// Why that is not known.
+        reason: String,
+    },
+    /// The database is a guest whose role does not allow schema changes.
+    #[error("the schema was not changed: {reason}")]
+    Denied {
+        /// The guest's role and the one that is needed, for people.
         reason: String,
     },
 }

@@ -154,6 +154,10 @@ fn queries(table: &Table, tokens: &[Token<'_>], facts: &Facts) -> bool {
 }
 
 fn check(table: &Table, facts: &Facts) -> Result<(), Error> {
+    if table.name == quorate::REVOKED_CLASS {
+        let why = "SQL only reads the list of revocations; change it with quorate cert revoke";
+        return Err(Error::refused(why));
+    }
     if table.is_internal() {
         return Err(Error::refused(format!(
             "{} belongs to the coordination tree, and SQL only reads it; change the tree through \

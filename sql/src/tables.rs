@@ -166,7 +166,7 @@ fn address(dictionary: &Dictionary) -> usize {
 }
 
 pub(crate) fn is_internal(class: &str) -> bool {
-    INTERNAL.contains(&class)
+    INTERNAL.contains(&class) || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
 }
 
 impl Table {

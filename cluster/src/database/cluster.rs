@@ -13,6 +13,7 @@ use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 use crate::error::ReloadError;
 use crate::params::ClusterParams;
+use crate::rights::Revoked;
 use crate::runtime::Shared;
 use crate::status::ClusterStatus;
 use crate::transport::posts::POST_BYTES_MAX;
@@ -166,6 +167,20 @@ impl Cluster {
     pub fn recover(&self) -> Result<Recovery, AdminError> {
         match self.request(AdminRequest::Recover) {
             AdminAnswer::Recovered(recovery) => Ok(recovery),
+            other => Err(refusal(other)),
+        }
+    }
+
+    /// Makes all nodes refuse these certificates, and close their connections. Returns the nodes
+    /// that have not confirmed it; each does so once it has caught up.
+    /// [`AdminRequest::Reinstate`] takes it back.
+    ///
+    /// # Errors
+    ///
+    /// As [`Cluster::add_node`]. It is safe to ask again.
+    pub fn revoke(&self, revoked: Revoked) -> Result<Vec<NodeId>, AdminError> {
+        match self.request(AdminRequest::Revoke(revoked)) {
+            AdminAnswer::RightsChanged { missing, .. } => Ok(missing),
             other => Err(refusal(other)),
         }
     }

@@ -10,7 +10,7 @@ use quorate_engine::{Applier, ImageBuilder, ImageError, Index, dictionary_digest
 use quorate_schema::Dictionary;
 
 use super::error::TooSmall;
-use crate::wire::guest::INDEX_MAX;
+use crate::wire::guest::{INDEX_MAX, stored_names};
 
 /// The most log indexes that may be skipped at once. A node reports its progress far more often.
 const GAP_MAX: u64 = 1 << 24;
@@ -61,16 +61,20 @@ impl Copy {
         self.stage = Stage::Waiting;
     }
 
-    pub(super) fn begin_image(&mut self, ddl: &str) -> io::Result<()> {
+    /// Returns the stored names that the chosen classes have in this image, if the guest has any.
+    pub(super) fn begin_image(&mut self, ddl: &str) -> io::Result<Option<Vec<String>>> {
         self.stage = Stage::Waiting; // frees an unfinished image
         let dictionary = parse(ddl)?;
-        let builder = if dictionary_digest(&dictionary) == self.applier.dictionary_digest() {
-            self.applier.image_builder()
-        } else {
-            self.applier.image_builder_of(Arc::new(dictionary))
-        };
+        let chosen = self.applier.database().chosen_classes();
+        let stored = |dictionary: &Dictionary| chosen.map(|names| stored_names(dictionary, names));
+        let (needed, builder) =
+            if dictionary_digest(&dictionary) == self.applier.dictionary_digest() {
+                (stored(self.applier.dictionary()), self.applier.image_builder())
+            } else {
+                (stored(&dictionary), self.applier.image_builder_of(Arc::new(dictionary)))
+            };
         self.stage = Stage::Building(Box::new(builder));
-        Ok(())
+        Ok(needed)
     }
 
     /// Adds a piece to the image. Returns the number of objects received, or `None` if this was the

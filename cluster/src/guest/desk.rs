@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_consensus::NodeId;
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Index,
-    Outcome, Submission, TransactionId,
+    Outcome, SchemaChangeError, Submission, TransactionId,
 };
 use quorate_schema::bytes::Writer;
 
@@ -24,7 +24,7 @@ use crate::fresh::{FreshError, Freshness};
 use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::runtime::Slot;
 use crate::transport::Waker;
-use crate::wire::guest::Request;
+use crate::wire::guest::{Change, Request};
 
 /// Data that may be older than this counts as a problem.
 const AGE_MAX: Duration = Duration::from_secs(3);
@@ -167,6 +167,18 @@ impl Desk {
         let slot = Slot::new();
         let reply = Reply::Outcome(Arc::clone(&slot));
         self.ask(Question::new(Request::Outcome(id), reply, self.timeout));
+        slot.wait()
+    }
+
+    /// See [`Database::change_schema`](crate::Database::change_schema).
+    pub(crate) fn change(&self, change: Change) -> Result<Index, SchemaChangeError> {
+        if self.read_only {
+            let reason = "this guest is read-only; visit the cluster without read_only".to_owned();
+            return Err(SchemaChangeError::Unsupported { reason });
+        }
+        let slot = Slot::new();
+        let reply = Reply::Change { is_repeated: false, slot: Arc::clone(&slot) };
+        self.ask(Question::new(Request::Change(change), reply, self.timeout));
         slot.wait()
     }
 

@@ -31,6 +31,15 @@ pub enum GuestError {
         /// [`ClusterParams::max_guests`](crate::ClusterParams::max_guests).
         limit: u32,
     },
+    /// The caller's certificate does not list all the classes that it asks for.
+    #[error("the node at {addr} refuses the visit: {why}")]
+    #[non_exhaustive]
+    Denied {
+        /// The node's address.
+        addr: String,
+        /// The right that is missing.
+        why: String,
+    },
     /// A chosen class is not in the cluster's schema.
     #[error("the cluster has no class {name}; choose among {}", known.join(", "))]
     UnknownClass {

@@ -57,7 +57,8 @@ pub(super) struct Follower {
     given: String,
     listed: Vec<String>,
     cluster_id: u128,
-    /// The chosen classes, by their stored names.
+    /// The chosen classes, by their stored names: those that the node sends, or that the next
+    /// node is asked for.
     classes: Option<Vec<String>>,
     start: Instant,
     ping_at: Instant,
@@ -103,7 +104,6 @@ impl Follower {
     /// Follows until the guest is dropped, or is too small for the data.
     pub(super) fn run(mut self, first: Found) {
         self.cluster_id = first.admitted.cluster_id;
-        self.classes.clone_from(&first.admitted.classes);
         self.adopt(first);
         loop {
             let mut state = self.desk.state();
@@ -150,6 +150,9 @@ impl Follower {
             self.ping_at = now + PING;
             line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
         }
+        if has_read {
+            self.questions.await_changes_until(now + self.options.timeout.max(PATIENCE));
+        }
         self.settle(false); // first, as it makes room for more requests
         self.questions.send(&mut line, now)?;
         line.flush()?;
@@ -159,7 +162,7 @@ impl Follower {
 
     fn hear(&mut self, message: FromNode) -> io::Result<()> {
         match message {
-            FromNode::Image(ddl) => self.copy.begin_image(&ddl)?,
+            FromNode::Image(ddl) => self.begin_image(&ddl)?,
             FromNode::Piece(piece) => match self.copy.piece(&piece)? {
                 Some(objects) => {
                     let mut state = self.desk.state();
@@ -181,11 +184,27 @@ impl Follower {
             FromNode::Answer { token, after, answer } => {
                 self.questions.answered(token, after, answer);
             }
-            FromNode::Admitted(_) | FromNode::UnknownClass { .. } | FromNode::Unable(_) => {
+            FromNode::Admitted(_)
+            | FromNode::UnknownClass { .. }
+            | FromNode::Unable(_)
+            | FromNode::Denied(_) => {
                 return Err(io::Error::other("the node answered a visit twice"));
             }
         }
         Ok(())
+    }
+
+    /// A schema change can give a chosen name to a class that the node does not send. The guest
+    /// must not show that class as empty, so it visits again.
+    fn begin_image(&mut self, ddl: &str) -> io::Result<()> {
+        let needed = self.copy.begin_image(ddl)?;
+        let is_sent = |name| self.classes.as_ref().is_none_or(|sent| sent.contains(name));
+        let Some(name) = needed.iter().flatten().find(|name| !is_sent(*name)) else {
+            return Ok(());
+        };
+        let why = format!("the class {name} is new, or the guest may not read it");
+        self.classes = needed;
+        Err(io::Error::other(why))
     }
 
     /// Records the standing that the node had at some time after `asked_at`.
@@ -225,8 +244,9 @@ impl Follower {
     }
 
     fn adopt(&mut self, found: Found) {
-        let Found { mut line, node, address, admitted, asked_at } = found;
+        let Found { mut line, node, address, admitted, asked_at, takes_changes } = found;
         self.leave_node();
+        (self.classes, self.questions.node_takes_changes) = (admitted.classes, takes_changes);
         if let Err(error) = self.watch.add(&mut line) {
             return self.lose(&error.to_string());
         }

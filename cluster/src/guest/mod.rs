@@ -17,6 +17,7 @@
 //!
 //! The node's side is `runtime::guests`, and the messages are in `wire::guest`.
 
+mod backup;
 mod copy;
 mod desk;
 mod error;
@@ -36,6 +37,7 @@ use crate::wire::guest::Visit;
 use desk::Desk;
 use follower::Follower;
 
+pub use backup::ClusterBackup;
 pub use error::GuestError;
 pub use options::GuestOptions;
 pub use status::GuestStatus;
@@ -60,9 +62,11 @@ impl Guest {
         let (watch, waker) = Watch::new().map_err(GuestError::Io)?;
         let desk = Arc::new(Desk::new(waker, &options));
         let (name, params) = (&found.admitted.name, options.database.clone());
-        let chosen = options.classes.as_ref().map(|names| chosen(&dictionary, names));
+        // The node chooses for a reader whose certificate lists classes.
+        let chosen = found.admitted.classes.as_ref().map(|stored| chosen(&dictionary, stored));
         let engine = quorate_engine::Database::open_with(name, dictionary, params, desk.clone())?;
-        if let Some(chosen) = chosen {
+        if let Some(mut chosen) = chosen {
+            chosen.extend(options.coming_class.clone());
             engine.applier().choose(chosen);
         }
         let (reached, canceller) = (found.address.clone(), options.canceller.clone());
@@ -78,10 +82,12 @@ impl Guest {
     }
 }
 
-/// The replicated classes among `names`, each once.
+/// The present names of the replicated classes that have these stored names.
 fn chosen(dictionary: &Dictionary, names: &[String]) -> Vec<String> {
-    let replicated = dictionary.classes().iter().filter(|class| !class.local);
-    replicated.map(|class| class.name.clone()).filter(|name| names.contains(name)).collect()
+    let stored = dictionary.as_stored();
+    let both = dictionary.classes().iter().zip(stored.classes());
+    let named = both.filter(|(class, stored)| !class.local && names.contains(&stored.name));
+    named.map(|(class, _)| class.name.clone()).collect()
 }
 
 impl Drop for Guest {

@@ -16,6 +16,7 @@ pub(super) const LIMIT_MAX: Duration = Duration::from_secs(86_400 * 365);
 pub struct GuestOptions {
     pub(super) credentials: Credentials,
     pub(super) classes: Option<Vec<String>>,
+    pub(super) coming_class: Option<String>,
     pub(super) timeout: Duration,
     pub(super) read_only: bool,
     pub(super) addresses: Option<Vec<String>>,
@@ -28,6 +29,7 @@ impl Default for GuestOptions {
         Self {
             credentials: Credentials::default(),
             classes: None,
+            coming_class: None,
             timeout: Duration::from_secs(10),
             read_only: false,
             addresses: None,
@@ -38,8 +40,7 @@ impl Default for GuestOptions {
 }
 
 impl GuestOptions {
-    /// An operator's certificate and the cluster's secret, as for an
-    /// [`AdminClient`](crate::AdminClient).
+    /// The certificate and the secret that give the guest its [role](crate::UserRole).
     #[must_use]
     pub fn with_credentials(mut self, credentials: Credentials) -> Self {
         self.credentials = credentials;
@@ -55,6 +56,14 @@ impl GuestOptions {
         self
     }
 
+    /// Holds only a class that does not exist yet, from the moment at which it does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_coming_class(mut self, name: &str) -> Self {
+        (self.classes, self.coming_class) = (Some(Vec::new()), Some(name.to_owned()));
+        self
+    }
+
     /// How long `visit` waits for a node, or for more of the data; default 10 s. It is also the
     /// default limit of commits, fresh reads and requests for outcomes.
     #[must_use]
@@ -65,7 +74,7 @@ impl GuestOptions {
 
     /// If true, commits that write replicated classes end with
     /// [`CommitError::ReadOnlyGuest`](quorate_engine::CommitError::ReadOnlyGuest). That guards
-    /// against mistakes; the credentials still allow writing.
+    /// against mistakes; only the role reader takes the right away.
     #[must_use]
     pub fn with_read_only(mut self, read_only: bool) -> Self {
         self.read_only = read_only;

@@ -13,7 +13,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Acknowledged, CommitError, Index, Outcome, TransactionId};
+use quorate_engine::{Acknowledged, CommitError, Index, Outcome, SchemaChangeError, TransactionId};
 
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
@@ -53,6 +53,11 @@ pub(super) enum Reply {
         slot: Arc<Slot<Result<Index, FreshError>>>,
     },
     Outcome(Arc<Slot<Result<Outcome, OutcomeError>>>),
+    Change {
+        /// An earlier node got the request, and its answer was lost.
+        is_repeated: bool,
+        slot: Arc<Slot<Result<Index, SchemaChangeError>>>,
+    },
 }
 
 enum Progress {
@@ -70,6 +75,8 @@ pub(super) struct Questions {
     newest: u64,
     /// Reserved ids that the node may forget; the node has not been notified yet.
     heard: Vec<TransactionId>,
+    /// Whether the node's release changes the schema for guests.
+    pub(super) node_takes_changes: bool,
 }
 
 impl Question {
@@ -110,6 +117,11 @@ impl Question {
             (Reply::Outcome(slot), Progress::Answered(_, Answer::Outcome(told))) => slot.fill(told),
             (Reply::Outcome(slot), _) if is_sent => slot.fill(Err(OutcomeError::TimedOut)),
             (Reply::Outcome(slot), _) => slot.fill(Err(OutcomeError::NoQuorum { reason })),
+            (Reply::Change { is_repeated, slot }, _) => slot.fill(Err(if is_repeated || is_sent {
+                SchemaChangeError::InDoubt { reason }
+            } else {
+                SchemaChangeError::Unavailable { reason }
+            })),
         }
     }
 
@@ -124,6 +136,16 @@ impl Question {
                 slot.fill(result.map(|()| visible).map_err(no_quorum));
             }
             (Reply::Outcome(slot), Answer::Outcome(result)) => slot.fill(result),
+            // This node did nothing, but the earlier one may have.
+            (
+                Reply::Change { is_repeated: true, slot },
+                Answer::Change(Err(
+                    SchemaChangeError::Unavailable { reason }
+                    | SchemaChangeError::Unsupported { reason }
+                    | SchemaChangeError::Denied { reason },
+                )),
+            ) => slot.fill(Err(SchemaChangeError::InDoubt { reason })),
+            (Reply::Change { slot, .. }, Answer::Change(result)) => slot.fill(result),
             // An answer of the wrong kind counts as no answer.
             (reply, _) => Self { reply, progress: Progress::Sent, ..self }.give_up(visible, None),
         }
@@ -134,9 +156,10 @@ impl Question {
         matches!(self.progress, Progress::Sent) || matches!(self.reply, Reply::Commit { .. })
     }
 
-    /// True for a commit that some node may have.
+    /// True for a commit or a schema change that some node may have.
     fn is_in_doubt(&self) -> bool {
         matches!(self.reply, Reply::Commit { .. }) && !is_submit(&self.request)
+            || matches!(self.reply, Reply::Change { is_repeated: true, .. })
     }
 }
 
@@ -157,7 +180,13 @@ impl Questions {
         let mut under_way = self.open.values().filter(|question| question.is_under_way()).count();
         for (token, question) in &mut self.open {
             let is_due = matches!(question.progress, Progress::Unsent(from) if from <= now);
-            if is_due && (under_way < UNDER_WAY_MAX || is_submit(&question.request)) {
+            if is_due && matches!(question.request, Request::Change(_)) && !self.node_takes_changes
+            {
+                let reason = "the guest's node runs a release that changes no schema for guests; \
+                              upgrade it, or visit another node";
+                let refusal = SchemaChangeError::Unsupported { reason: reason.to_owned() };
+                question.progress = Progress::Answered(Index(0), Answer::Change(Err(refusal)));
+            } else if is_due && (under_way < UNDER_WAY_MAX || is_submit(&question.request)) {
                 line.send(FromGuest::Ask(*token, question.request.clone()).encode())?;
                 question.progress = Progress::Sent;
                 under_way += 1;
@@ -172,6 +201,15 @@ impl Questions {
             if matches!(question.request, Request::Reserve | Request::Submit { limit_ms: None, .. })
             {
                 question.deadline = question.deadline.max(now + EXCUSED);
+            }
+        }
+    }
+
+    /// A schema change takes as long as the data needs, so it is awaited while the node speaks.
+    pub(super) fn await_changes_until(&mut self, deadline: Instant) {
+        for question in self.open.values_mut() {
+            if matches!(question.request, Request::Change(_)) {
+                question.deadline = deadline;
             }
         }
     }
@@ -211,8 +249,10 @@ impl Questions {
         for question in self.open.values_mut().filter(|one| matches!(one.progress, Progress::Sent))
         {
             question.progress = Progress::Unsent(now);
-            if let Reply::Commit { id, .. } = question.reply {
-                question.request = Request::Outcome(id);
+            match &mut question.reply {
+                Reply::Commit { id, .. } => question.request = Request::Outcome(*id),
+                Reply::Change { is_repeated, .. } => *is_repeated = true,
+                _ => {}
             }
         }
     }

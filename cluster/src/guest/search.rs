@@ -10,6 +10,7 @@ use crate::client::AdminClient;
 use crate::credentials::Credentials;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
+use crate::wire::{READS_GUEST_CHANGES, READS_GUESTS};
 
 /// A node that admitted the guest, and is sending its image.
 pub(super) struct Found {
@@ -19,6 +20,8 @@ pub(super) struct Found {
     pub(super) admitted: Admitted,
     /// When the request was sent; the node's standing is newer than this.
     pub(super) asked_at: Instant,
+    /// Whether the node's release changes the schema for guests.
+    pub(super) takes_changes: bool,
 }
 
 /// Tries `address`, then the others of the options. The error is that of `address`.
@@ -60,19 +63,32 @@ fn ask(
     credentials: &Credentials,
     visit: &Visit,
 ) -> Result<Found, GuestError> {
-    let (addr, asked_at) = (address.to_owned(), Instant::now());
-    let Some((mut client, _)) = AdminClient::connect_guest(address, timeout, credentials, 0)?
-    else {
+    let asked_at = Instant::now();
+    let (client, admitted) = knock(address, timeout, credentials, visit, READS_GUESTS)?;
+    let (node, takes_changes) = (client.node(), client.is_granted(READS_GUEST_CHANGES));
+    let line = client.into_line().map_err(GuestError::Io)?;
+    Ok(Found { line, node, address: address.to_owned(), admitted, asked_at, takes_changes })
+}
+
+/// Asks a node to admit a visit. The node must have the capability `needed`.
+pub(super) fn knock(
+    address: &str,
+    timeout: Duration,
+    credentials: &Credentials,
+    visit: &Visit,
+    needed: u64,
+) -> Result<(AdminClient, Admitted), GuestError> {
+    let (addr, wanted) = (address.to_owned(), READS_GUESTS | READS_GUEST_CHANGES | needed);
+    let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;
+    if !client.is_granted(needed) {
         return Err(GuestError::Unsupported { addr });
-    };
+    }
     let answer = client.exchange(FromGuest::Visit(visit.clone()).encode())?;
     match FromNode::decode(&answer) {
-        Ok(FromNode::Admitted(admitted)) => {
-            let (node, line) = (client.node(), client.into_line().map_err(GuestError::Io)?);
-            Ok(Found { line, node, address: addr, admitted, asked_at })
-        }
+        Ok(FromNode::Admitted(admitted)) => Ok((client, admitted)),
         Ok(FromNode::UnknownClass { name, known }) => Err(GuestError::UnknownClass { name, known }),
         Ok(FromNode::Unable(why)) => Err(GuestError::Unable { addr, why }),
+        Ok(FromNode::Denied(why)) => Err(GuestError::Denied { addr, why }),
         _ => Err(GuestError::Broken { addr, why: "the node's answer makes no sense".to_owned() }),
     }
 }

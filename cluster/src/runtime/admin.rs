@@ -81,6 +81,13 @@ impl Runtime {
         let token = requests.next_token;
         requests.next_token += 1;
         requests.waiting.insert(token, (now + requests.limit_ms, reply));
+        if let AdminRequest::Revoke(revoked) | AdminRequest::Reinstate(revoked) = &request {
+            let is_revoked = matches!(request, AdminRequest::Revoke(_));
+            if let Err(error) = self.begin_revocation(token, &caller, revoked, is_revoked) {
+                self.admin_answered(token, AdminAnswer::Refused(error));
+            }
+            return;
+        }
         let (id, low_water) = self.shared.next_id();
         let random = self.next_random();
         let input = Input::Admin { token, request, id, low_water, random };

@@ -228,7 +228,7 @@ impl Runtime {
             sync_latency,
             disk_free_bytes,
             guests: self.guests.present(),
-            guest_list: Vec::new(),
+            guest_list: self.guests.listed(),
             phase: status.phase,
             role: status.role,
             ready: status.ready,

@@ -6,7 +6,7 @@ use quorate_engine::{CommitOptions, TransactionId};
 
 use super::admin::AdminReply;
 use super::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
-use crate::admin::AdminRequest;
+use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
@@ -45,6 +45,8 @@ pub(super) enum Command {
     Standing(Arc<Slot<Standing>>),
     /// An operator's request.
     Admin(AdminRequest, AdminReply),
+    /// A thread has carried out the request with this token.
+    AdminDone(u64, AdminAnswer),
     /// The program has read its certificates and secrets again.
     Reload(Box<Checked>, Arc<Slot<Result<(), ReloadError>>>),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.

@@ -47,8 +47,8 @@ impl Runtime {
                     self.hear_checkup(node, checkup);
                     continue;
                 }
-                LinkEvent::Guest { token, version, .. } => {
-                    self.guest_came(token, version);
+                LinkEvent::Guest { token, version, reads } => {
+                    self.guest_came(token, version, reads);
                     continue;
                 }
                 LinkEvent::NewerEpoch { node, epoch } => Input::NewerEpoch { node, epoch },
@@ -134,6 +134,7 @@ impl Runtime {
                 Input::Veto { on: !allowed }
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
+            Command::AdminDone(token, answer) => return self.admin_answered(token, answer),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             #[cfg(test)]
             Command::Panic => panic!("planted"),

@@ -35,6 +35,8 @@ mod pair;
 mod parting;
 mod patches;
 mod preparer;
+mod revocations;
+mod schema_change;
 mod settings;
 mod shared;
 mod slot;
@@ -70,6 +72,7 @@ use ending::EndSlot;
 use guests::Guests;
 use keeper::Keeper;
 use preparer::Preparer;
+use revocations::Revocations;
 use status_log::StatusLog;
 use waiting::Waiting;
 use wakeups::arrivals::ArrivalBatcher;
@@ -77,6 +80,7 @@ use wakeups::lease::Lone;
 use wakeups::linger::Linger;
 use worker::Worker;
 
+pub(crate) use schema_change::{expect_programs_kept, unavailable};
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
 pub(crate) use slot::Slot;
@@ -135,6 +139,7 @@ pub(crate) struct Runtime {
     random: u64,
     admin_requests: AdminRequests,
     guests: Guests,
+    revocations: Revocations,
     /// Whether addresses beyond loopback are allowed.
     allows_remote: bool,
     /// Whether `insecure` lets strangers join or eavesdrop.

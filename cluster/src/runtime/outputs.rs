@@ -78,6 +78,7 @@ impl Runtime {
                 Output::Finished(result) => self.finished = Some(result),
             }
         }
+        self.enforce_revocations();
         if self.outputs.is_empty() {
             self.outputs = outputs; // its memory is used again
         }

@@ -19,6 +19,7 @@ use super::guests::Guests;
 use super::headway::Deadline;
 use super::keeper::Keeper;
 use super::preparer::Preparer;
+use super::revocations::Revocations;
 use super::settings::replica_settings;
 use super::shared::Shared;
 use super::status_log::StatusLog;
@@ -178,6 +179,7 @@ impl Runtime {
             random: birth.random | 1,
             admin_requests: AdminRequests::new(params.stop_limit_ms),
             guests: Guests::new(params),
+            revocations: Revocations::default(),
             network: params.nw_type,
             allows_remote: params.insecure || params.tls.is_some(),
             insecure: checked.danger().is_some(),

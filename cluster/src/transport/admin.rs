@@ -20,7 +20,7 @@ use crate::admin::{AdminAnswer, AdminRequest};
 use crate::error::RejectReason;
 use crate::rights::UserRole;
 use crate::wire::{
-    AdminHello, AdminWelcome, FrameWriter, Kind, READS_GUESTS, VERSION, VERSION_MIN,
+    AdminHello, AdminWelcome, FrameWriter, Kind, READS_GUESTS, READS_ROLES, VERSION, VERSION_MIN,
     encode_admin_answer_for,
 };
 
@@ -92,6 +92,9 @@ impl Transport {
         let welcome = AdminWelcome { version, node, connection_epoch };
         let mut frame = FrameWriter::new();
         welcome.encode(frame.writer());
+        if hello.reads & READS_ROLES != 0 {
+            AdminWelcome::encode_granted(READS_ROLES, frame.writer());
+        }
         self.queue(token, Kind::AdminWelcome, frame);
         let since = self.now;
         let connection = self.connection(token);

@@ -94,7 +94,7 @@ impl Line {
     }
 
     /// Fails once the guest's rights have ended. So does every read and every flush.
-    pub(crate) fn check_rights(&self) -> io::Result<()> {
+    fn check_rights(&self) -> io::Result<()> {
         match self.pass.as_ref().and_then(|pass| pass.ended.get()) {
             None => Ok(()),
             Some(why) => Err(io::Error::new(ErrorKind::PermissionDenied, why.clone())),
@@ -158,6 +158,11 @@ impl Line {
     /// How many bytes wait to be sent.
     pub(crate) fn unsent_bytes(&self) -> usize {
         self.outgoing.bytes()
+    }
+
+    /// Counts the other end's silence from now on, as it had nothing to say so far.
+    pub(crate) fn excuse_silence(&mut self) {
+        self.heard = Instant::now();
     }
 
     /// For how long nothing has arrived.

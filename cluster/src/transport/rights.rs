@@ -62,9 +62,7 @@ pub(super) struct Rights {
 
 impl Rights {
     fn has_revoked(&self, caller: &Caller) -> bool {
-        let Some(serial) = &caller.serial else { return false };
-        self.revoked.contains(&Revoked::Serial(serial.clone()))
-            || self.revoked.contains(&Revoked::User(caller.name.clone()))
+        caller.revocations().any(|revoked| self.revoked.contains(&revoked))
     }
 }
 
@@ -72,6 +70,11 @@ impl Transport {
     /// Until when this node's certificate and its CA are valid; `None` if none is verified.
     pub(crate) fn validity(&self) -> Option<Validity> {
         self.settings.tls.as_ref()?.validity()
+    }
+
+    /// Whether callers have to show certificates, so that revocations mean something.
+    pub(crate) fn verifies_certificates(&self) -> bool {
+        self.settings.tls.as_ref().is_some_and(Tls::verifies)
     }
 
     /// The user at an admin connection; `None` if the connection has ended.
@@ -125,7 +128,7 @@ impl Transport {
             let certified = if tls.is_mutual() { named } else { Some(UserRole::Operator) };
             caller.role = role.min(certified.ok_or(RejectReason::NoOperator)?);
             (caller.name, caller.classes) = (info.name, info.classes);
-            (caller.serial, caller.expires_unix_s) = (Some(info.serial), Some(info.ends_unix_s));
+            caller.serial = Some(info.serial);
         }
         if secret.is_some_and(|secret| !self.settings.secrets.accepts(secret)) {
             return Err(RejectReason::NoSecret);

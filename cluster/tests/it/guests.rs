@@ -1,8 +1,11 @@
 //! Guests hold the cluster's data, follow its commits, and commit through their node.
 
+mod backups;
+mod changes;
 mod chosen;
 mod doors;
 mod faults;
+mod roles;
 mod wire;
 
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -43,7 +43,9 @@ use quorate_log::{LogError, Params};
 use quorate_planted::plant;
 use thiserror::Error;
 
-pub use backup::{Backup, BackupError, BackupInfo, RestoreError, backup, backup_since};
+pub use backup::{
+    Backup, BackupError, BackupInfo, RestoreError, backup, backup_giving_way, backup_since,
+};
 pub use checkpoint::{load_pieces, pieces_of};
 pub use keeper::Keeper;
 pub use pace::Pace;

@@ -163,6 +163,19 @@ impl Applier {
     ///
     /// The error with which the guest's commit ends.
     pub fn try_out(&self, submission: &[u8]) -> Result<Submission, CommitError> {
+        self.try_out_without(submission, &[])
+    }
+
+    /// As [`Applier::try_out`], and refuses a submission that writes one of the `closed` classes.
+    ///
+    /// # Errors
+    ///
+    /// The error with which the guest's commit ends.
+    pub fn try_out_without(
+        &self,
+        submission: &[u8],
+        closed: &[&str],
+    ) -> Result<Submission, CommitError> {
         let (shared, dictionary) = (&self.database.shared, self.dictionary());
         let rejected = |malformed: Malformed| {
             let (floor, snapshot) =
@@ -175,6 +188,11 @@ impl Applier {
         let submission =
             Submission::decode(&mut Reader::new(submission), dictionary).map_err(rejected)?;
         let write_set = WriteSet::decode(&submission.write_set, dictionary).map_err(rejected)?;
+        let mut closed = closed.iter().filter_map(|name| dictionary.class_by_name(name));
+        if let Some(class) = closed.find(|class| write_set.writes(class.id)) {
+            let reason = format!("only the nodes write the class {}", class.name);
+            return Err(CommitError::Denied { reason });
+        }
         if !write_set.counters.is_empty() && !shared.may_send_autoids() {
             return Err(CommitError::Rejected { reason: crate::transaction::OLDER_NODE.into() });
         }

@@ -27,12 +27,22 @@ impl Applier {
     /// thread may call this. The tap ends if more than `limit_bytes` are queued in it. `wake` is
     /// called while commits wait, so it must not block; see [`Tap::await_more`].
     pub fn tap(&self, limit_bytes: usize, wake: impl Fn() + Send + Sync + 'static) -> Tap {
+        self.open_tap(Some(limit_bytes), Box::new(wake))
+    }
+
+    /// A tap that has only the image, and is idle after it. Unlike [`Applier::image_stream`] it
+    /// ends if a commit needs the memory that it holds, so a slow reader harms nobody.
+    pub fn image_tap(&self) -> Tap {
+        self.open_tap(None, Box::new(|| ()))
+    }
+
+    fn open_tap(&self, limit_bytes: Option<usize>, wake: Box<dyn Fn() + Send + Sync>) -> Tap {
         let shared = &self.database.shared;
         let mut writer = shared.writer.lock();
         let held = writer.hold();
         let dictionary = &shared.dictionaries.of(held.version.meta.dictionary).dictionary;
         let image = ImageStream::new(Arc::clone(dictionary), held).without_history();
-        writer.taps.open((Arc::clone(dictionary), image), limit_bytes, Box::new(wake))
+        writer.taps.open((Arc::clone(dictionary), image), limit_bytes, wake)
     }
 
     /// [`Applier::image_stream`] read to its end. Takes time and memory linear in the data.

@@ -59,7 +59,11 @@ pub enum TapEnd {
 
 /// The writer's ends of all taps.
 #[derive(Default)]
-pub(crate) struct Taps(Vec<Weak<Pipe>>);
+pub(crate) struct Taps {
+    following: Vec<Weak<Pipe>>,
+    /// The taps that want no commits.
+    images: Vec<Weak<Pipe>>,
+}
 
 struct Pipe {
     /// Kept here and not in the [`Tap`], so that the writer can take its memory back.
@@ -97,6 +101,11 @@ impl Tap {
     /// The dictionary of the image and of all write sets.
     pub fn dictionary(&self) -> &Arc<Dictionary> {
         &self.dictionary
+    }
+
+    /// The log index and the state hash of the image; `None` once it is read or taken back.
+    pub fn image_state(&self) -> Option<(Index, u128)> {
+        self.pipe.image.lock().as_ref().map(|image| (image.index(), image.state_hash()))
     }
 
     /// Leaves out the records of all classes but these, given by their stored names
@@ -170,25 +179,27 @@ impl Tap {
 }
 
 impl Taps {
-    /// Opens a tap that begins with `image`, an image of the working state.
+    /// Opens a tap that begins with `image`, an image of the working state. Without a limit
+    /// for its queue it gets no commits.
     pub(crate) fn open(
         &mut self,
         (dictionary, image): (Arc<Dictionary>, ImageStream),
-        limit_bytes: usize,
+        limit_bytes: Option<usize>,
         wake: Box<dyn Fn() + Send + Sync>,
     ) -> Tap {
-        let told = image.index();
+        let pipes = if limit_bytes.is_some() { &mut self.following } else { &mut self.images };
+        let (told, limit_bytes) = (image.index(), limit_bytes.unwrap_or(0));
         let queue = Mutex::new(Queue { published: told, ..Queue::default() });
         let pipe = Arc::new(Pipe { image: Mutex::new(Some(image)), queue, limit_bytes, wake });
-        self.0.retain(|pipe| pipe.strong_count() > 0);
-        self.0.push(Arc::downgrade(&pipe));
+        pipes.retain(|pipe| pipe.strong_count() > 0);
+        pipes.push(Arc::downgrade(&pipe));
         Tap { pipe, dictionary, chosen: None, is_image_read: false, told }
     }
 
     /// A write set was applied.
     #[inline]
     pub(crate) fn applied(&mut self, index: Index, write_set: &[u8], given: &[Given]) {
-        if self.0.is_empty() {
+        if self.following.is_empty() {
             return;
         }
         let commit = Arc::new(Commit { index, write_set: write_set.into(), given: given.to_vec() });
@@ -210,7 +221,7 @@ impl Taps {
     /// Everything up to `index` is visible.
     #[inline]
     pub(crate) fn published(&mut self, index: Index) {
-        if self.0.is_empty() {
+        if self.following.is_empty() {
             return;
         }
         self.retain(|pipe| {
@@ -243,20 +254,22 @@ impl Taps {
     #[cold]
     pub(crate) fn release_images(&mut self) -> bool {
         let mut has_released = false;
-        self.retain(|pipe| {
+        let mut stays = |pipe: &Pipe| {
             let had_image = pipe.image.lock().take().is_some();
             if had_image {
                 pipe.end(TapEnd::Behind);
             }
             has_released |= had_image;
             !had_image
-        });
+        };
+        self.retain(&mut stays);
+        self.images.retain(|pipe| pipe.upgrade().is_some_and(|pipe| stays(&pipe)));
         has_released
     }
 
     /// Panics if an open tap breaks an invariant. `applied` is the newest applied log index.
     pub(crate) fn assert_invariants(&self, applied: Index) {
-        for pipe in self.0.iter().filter_map(Weak::upgrade) {
+        for pipe in self.following.iter().filter_map(Weak::upgrade) {
             let queue = pipe.queue.lock();
             let (count, bytes) = (queue.commits.len(), queue.bytes);
             let newest = queue.commits.back().map(|commit| commit.index);
@@ -273,7 +286,7 @@ impl Taps {
     }
 
     fn retain(&mut self, mut goes_on: impl FnMut(&Pipe) -> bool) {
-        self.0.retain(|pipe| pipe.upgrade().is_some_and(|pipe| goes_on(&pipe)));
+        self.following.retain(|pipe| pipe.upgrade().is_some_and(|pipe| goes_on(&pipe)));
     }
 }
 

@@ -232,6 +232,13 @@ impl<'a> WriteSet<'a> {
         self.changes.len() + self.inserts.len() + self.additions.len()
     }
 
+    /// True if it inserts, updates, deletes or adds to a record of this class.
+    pub(crate) fn writes(&self, class: ClassId) -> bool {
+        self.changes.iter().any(|change| change.class == class)
+            || self.inserts.iter().any(|insert| insert.class == class)
+            || self.additions.iter().any(|addition| addition.class == class)
+    }
+
     /// True if it reserves autoids. It does nothing else then.
     pub(crate) fn is_reservation(&self) -> bool {
         self.counters.iter().any(|counter| counter.reserved > 0)

@@ -8,6 +8,7 @@
 //! The listener only admits a guest. From then on it never waits for the guest, and the replica
 //! does not know that guests exist: their commits are commits of this node.
 
+mod backup;
 mod requests;
 mod visit;
 
@@ -18,19 +19,31 @@ use mio::Token;
 use tracing::warn;
 
 use super::Runtime;
+use crate::health::GuestInfo;
 use crate::params::ClusterParams;
 use crate::transport::{Waker, Watch};
+use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
+use crate::wire::{READS_GUEST_CHANGES, WANTS_BACKUP};
 use visit::Host;
 
 /// The visits of a node. Dropping it wakes their threads, which find that the node has ended.
 #[derive(Debug)]
 pub(super) struct Guests {
-    visits: Vec<(JoinHandle<()>, Arc<Waker>)>,
+    visits: Vec<Served>,
     limit: u32,
     queue_bytes: usize,
     /// How many guests came so far.
     count: u64,
+}
+
+#[derive(Debug)]
+struct Served {
+    thread: JoinHandle<()>,
+    waker: Arc<Waker>,
+    info: GuestInfo,
+    /// Backups have places of their own, as many as guests have.
+    is_backup: bool,
 }
 
 impl Guests {
@@ -41,28 +54,45 @@ impl Guests {
 
     /// How many guests are here now.
     pub(super) fn present(&self) -> u32 {
-        self.visits.iter().filter(|(thread, _)| !thread.is_finished()).count() as u32
+        self.running(false).count() as u32
+    }
+
+    pub(super) fn listed(&self) -> Vec<GuestInfo> {
+        self.running(false).map(|served| served.info.clone()).collect()
+    }
+
+    fn running(&self, is_backup: bool) -> impl Iterator<Item = &Served> {
+        self.visits.iter().filter(move |it| it.is_backup == is_backup && !it.thread.is_finished())
     }
 }
 
 impl Drop for Guests {
     fn drop(&mut self) {
-        for (_, waker) in &self.visits {
+        for Served { waker, .. } in &self.visits {
             let _ = waker.wake(); // else the thread's next look at the clock finds the end
         }
     }
 }
 
 impl Runtime {
-    /// Starts a thread for a guest that has shown an operator's credentials, if there is room.
-    pub(super) fn guest_came(&mut self, token: Token, version: u16) {
-        self.guests.visits.retain(|(thread, _)| !thread.is_finished());
-        let limit = self.guests.limit;
-        if self.guests.present() >= limit {
+    /// Starts a thread for a guest that may read, if there is room. `reads` is from its hello.
+    pub(super) fn guest_came(&mut self, token: Token, version: u16, reads: u64) {
+        self.guests.visits.retain(|served| !served.thread.is_finished());
+        let (limit, is_backup) = (self.guests.limit, reads & WANTS_BACKUP != 0);
+        if self.guests.running(is_backup).count() >= limit as usize {
             return self.transport().refuse_guest(token, limit);
         }
-        let Some(line) = self.transport().release_guest(token, version, 0) else { return };
+        let granted = reads & (READS_GUEST_CHANGES | WANTS_BACKUP);
+        let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;
+        let caller = line.caller().clone();
+        let info = GuestInfo {
+            name: caller.name.clone(),
+            role: caller.role.name().to_owned(),
+            address: caller.address.clone(),
+            serial: caller.serial.clone(),
+            since_unix_ms: unix_ms(),
+        };
         let started = Watch::new().and_then(|(watch, waker)| {
             let host = Host {
                 shared: Arc::clone(&self.shared),
@@ -70,10 +100,14 @@ impl Runtime {
                 waker: Arc::clone(&waker),
                 queue_bytes: self.guests.queue_bytes,
                 number: self.guests.count,
+                caller,
+                knows_roles: reads & READS_GUEST_CHANGES != 0,
+                wants_backup: is_backup,
             };
             let arrival = (self.replica.core().map(|_| self.stamp.0), self.standing());
             let serve = move || visit::serve(&host, line, watch, arrival);
-            Ok((thread::Builder::new().name("quorate-host".into()).spawn(serve)?, waker))
+            let thread = thread::Builder::new().name("quorate-host".into()).spawn(serve)?;
+            Ok(Served { thread, waker, info, is_backup })
         });
         match started {
             Ok(visit) => self.guests.visits.push(visit),

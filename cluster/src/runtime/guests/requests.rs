@@ -3,6 +3,8 @@
 //! A guest's commit has an id of this node, since leaders accept no others. The guest gets the id
 //! first, so that it can ask any node for the outcome if the answer is lost. The cluster remembers
 //! that outcome until the guest has received it, or for some seconds after the guest is gone.
+//!
+//! Each request is checked against the guest's role before anything else is done with it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -10,24 +12,30 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Submission, TransactionId};
+use quorate_engine::{
+    Acknowledge, CommitError, CommitOptions, Database, Index, SchemaChangeError, Submission,
+    TransactionId,
+};
+use tracing::info;
 
 use super::super::command::Command;
 use super::super::shared::LIMIT_MAX;
-use super::super::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
+use super::super::slot::{CommitSlot, FreshSlot, Slot};
+use super::super::{Shared, unavailable};
 use super::visit::{Host, UNSENT_BYTES_MAX};
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
 use crate::reason::QuorumReason;
+use crate::rights::{AUDIT, Denied, REVOKED_CLASS};
 use crate::transport::Line;
 use crate::wire::PAYLOAD_BYTES_MAX;
-use crate::wire::guest::{Answer, FromGuest, FromNode, Request, Standing};
+use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
 
 /// A guest with more requests under way is dropped. With more reserved ids it loses the oldest.
 const REQUESTS_MAX: usize = 1024;
 
-/// How many questions for outcomes may be under way; each has a thread.
-const OUTCOMES_MAX: usize = 16;
+/// How many schema changes and questions for outcomes may be under way; each has a thread.
+const THREADS_MAX: usize = 16;
 
 /// How long an id is reserved. Meanwhile no outcome of this node's later commits is forgotten.
 const RESERVED: Duration = Duration::from_secs(30);
@@ -45,13 +53,15 @@ pub(super) struct Requests<'h> {
     /// The reserved ids, by sequence.
     reserved: BTreeMap<u64, Reservation>,
     ping: Option<(u64, Arc<Slot<Standing>>)>,
+    /// Only a guest's first refusal is logged, so that it cannot flood the log.
+    was_denied: bool,
 }
 
 enum Awaited {
     Known(Answer),
     Commit(Arc<CommitSlot>),
     Fresh(Arc<FreshSlot>),
-    Outcome(Arc<OutcomeSlot>),
+    Thread(Arc<Slot<Answer>>),
 }
 
 struct Queued {
@@ -71,7 +81,7 @@ struct Reservation {
 impl<'h> Requests<'h> {
     pub(super) fn new(host: &'h Host) -> Self {
         let (under_way, queued, reserved) = Default::default();
-        Self { host, under_way, queued, reserved, ping: None }
+        Self { host, under_way, queued, reserved, ping: None, was_denied: false }
     }
 
     /// True if a commit waits for room. This thread is not woken when there is room, so it polls.
@@ -98,7 +108,10 @@ impl<'h> Requests<'h> {
                 return Err(io::Error::other("it has too many requests under way"));
             }
             FromGuest::Ask(token, request) => {
-                let awaited = self.begin(request);
+                let awaited = match self.host.caller.require(request.needs()) {
+                    Ok(()) => self.begin(request),
+                    Err(denied) => Awaited::Known(self.deny(token, &request, denied)),
+                };
                 self.under_way.push_back((token, awaited));
             }
         }
@@ -125,9 +138,27 @@ impl<'h> Requests<'h> {
             // The node answers only when the commit, or the commit that it lost to, is visible.
             let visible = self.host.applier.database().visible_index();
             let after = if matches!(answer, Answer::Reserved(..)) { Index(0) } else { visible };
+            let answer = if self.host.knows_roles { answer } else { answer.without_roles() };
             line.send(FromNode::Answer { token, after, answer }.encode())?;
         }
         Ok(())
+    }
+
+    fn deny(&mut self, token: u64, request: &Request, denied: Denied) -> Answer {
+        if !std::mem::replace(&mut self.was_denied, true) {
+            self.host.audit(&format!("refused a request that needs the role {}", denied.needs));
+        }
+        let reason = denied.to_string();
+        match request {
+            // This answer has no room for an error. The id is no node's, and its commit is refused.
+            Request::Reserve => {
+                Answer::Reserved(TransactionId { origin: u128::MAX, sequence: token }, 0)
+            }
+            Request::Submit { .. } => Answer::Commit(Err(CommitError::Denied { reason })),
+            Request::Fresh { .. } => Answer::Fresh(Err(reason)),
+            Request::Outcome(_) => Answer::Outcome(Err(OutcomeError::Denied)),
+            Request::Change(_) => Answer::Change(Err(SchemaChangeError::Denied { reason })),
+        }
     }
 
     fn begin(&mut self, request: Request) -> Awaited {
@@ -159,6 +190,7 @@ impl<'h> Requests<'h> {
                 Awaited::Fresh(slot)
             }
             Request::Outcome(id) => self.ask_outcome(id),
+            Request::Change(change) => self.change_schema(change),
         }
     }
 
@@ -172,7 +204,7 @@ impl<'h> Requests<'h> {
         {
             return Err(self.full());
         }
-        let mut submission = self.host.applier.try_out(encoded)?;
+        let mut submission = self.host.applier.try_out_without(encoded, &[REVOKED_CLASS])?;
         let given = (submission.id, submission.low_water);
         match self.reserved.get_mut(&submission.id.sequence) {
             Some(one) if !one.is_used && (one.id, one.low_water) == given => one.is_used = true,
@@ -220,16 +252,51 @@ impl<'h> Requests<'h> {
     /// A thread asks as a client of the node does, and settles the id of the question even if the
     /// guest is gone by then.
     fn ask_outcome(&self, id: TransactionId) -> Awaited {
-        let asked = self.under_way.iter().filter(|(_, one)| matches!(one, Awaited::Outcome(_)));
-        if asked.count() < OUTCOMES_MAX {
-            let (shared, slot) = (Arc::clone(&self.host.shared), self.slot());
-            let (database, answer) = (self.host.applier.database().clone(), Arc::clone(&slot));
-            let ask = move || answer.fill(shared.final_outcome(id, database.known_outcome(id)));
-            if thread::Builder::new().name("quorate-outcome".into()).spawn(ask).is_ok() {
-                return Awaited::Outcome(slot);
+        let asked = self.in_thread("quorate-outcome", move |shared, database| {
+            Answer::Outcome(shared.final_outcome(id, database.known_outcome(id)))
+        });
+        asked.unwrap_or(Awaited::Known(Answer::Outcome(Err(OutcomeError::TimedOut))))
+    }
+
+    fn change_schema(&self, change: Change) -> Awaited {
+        let caller = self.host.caller.clone();
+        let begun = self.in_thread("quorate-change", move |shared, database| {
+            let before = database.dictionary();
+            let changed = shared.change_schema_for_guest(database, &change);
+            let (from, serial) = (&caller.address, &caller.serial);
+            match &changed {
+                // Another node has made the change, and logged it.
+                Ok(_) if std::ptr::eq(before, database.dictionary()) => {}
+                Ok(_) => {
+                    let diff = before.diff(database.dictionary()).to_string();
+                    let change = diff.split_whitespace().collect::<Vec<_>>().join(" ");
+                    info!(target: AUDIT, %caller, from, serial, change, "changed the schema");
+                }
+                Err(SchemaChangeError::InDoubt { .. }) => {
+                    info!(target: AUDIT, %caller, from, serial, "may have changed the schema");
+                }
+                Err(_) => {}
             }
+            Answer::Change(changed)
+        });
+        let busy = || unavailable("the guest has too many requests under way".to_owned());
+        begun.unwrap_or_else(|| Awaited::Known(Answer::Change(Err(busy()))))
+    }
+
+    /// Does blocking work beside the guest's thread; `None` if no thread is to be had.
+    fn in_thread(
+        &self,
+        name: &str,
+        work: impl FnOnce(&Shared, &Database) -> Answer + Send + 'static,
+    ) -> Option<Awaited> {
+        let threads = self.under_way.iter().filter(|(_, one)| matches!(one, Awaited::Thread(_)));
+        if threads.count() >= THREADS_MAX {
+            return None;
         }
-        Awaited::Known(Answer::Outcome(Err(OutcomeError::TimedOut)))
+        let (shared, slot) = (Arc::clone(&self.host.shared), self.slot());
+        let (database, answer) = (self.host.applier.database().clone(), Arc::clone(&slot));
+        let work = move || answer.fill(work(&shared, &database));
+        thread::Builder::new().name(name.into()).spawn(work).ok().map(|_| Awaited::Thread(slot))
     }
 
     fn slot<T>(&self) -> Arc<Slot<T>> {
@@ -258,7 +325,7 @@ impl Awaited {
             Self::Known(answer) => Some(answer.clone()),
             Self::Commit(slot) => slot.try_wait().map(Answer::Commit),
             Self::Fresh(slot) => Some(Answer::Fresh(slot.try_wait()?.map(drop).map_err(why))),
-            Self::Outcome(slot) => slot.try_wait().map(Answer::Outcome),
+            Self::Thread(slot) => slot.try_wait(),
         }
     }
 }

@@ -15,9 +15,11 @@ use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
 use super::super::Shared;
+use super::backup;
 use super::requests::Requests;
+use crate::rights::{AUDIT, Caller};
 use crate::transport::{Line, Waker, Watch};
-use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit};
+use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 
 /// Nothing more is queued for the socket while this many bytes wait for it.
 pub(super) const UNSENT_BYTES_MAX: usize = 1 << 20;
@@ -26,7 +28,7 @@ pub(super) const UNSENT_BYTES_MAX: usize = 1 << 20;
 const TAKES_A_TURN: usize = 4096;
 
 /// The longest wait, after which silence is noticed.
-const TICK: Duration = Duration::from_millis(500);
+pub(super) const TICK: Duration = Duration::from_millis(500);
 
 /// While commits flow the thread looks for more after this long, so that the listener need not wake
 /// it for each.
@@ -44,6 +46,45 @@ pub(super) struct Host {
     pub(super) queue_bytes: usize,
     /// Distinguishes this guest from the node's other guests.
     pub(super) number: u64,
+    pub(super) caller: Caller,
+    /// Whether the guest's release reads refusals for lack of rights.
+    pub(super) knows_roles: bool,
+    pub(super) wants_backup: bool,
+}
+
+impl Host {
+    /// Logs something that the guest has done or tried, with its name.
+    pub(super) fn audit(&self, what: &str) {
+        let Caller { name, address: from, role, serial, .. } = &self.caller;
+        info!(target: AUDIT, caller = %name, from, %role, serial, "{what}");
+    }
+
+    /// The stored names of the classes that the guest may read, among those that it has chosen;
+    /// `None` for all. Rights go by present names, which a schema change can pass to other classes.
+    fn readable(&self, dictionary: &Dictionary, chosen: Option<&[String]>) -> Option<Vec<String>> {
+        let Some(listed) = &self.caller.classes else { return chosen.map(<[_]>::to_vec) };
+        let mut names = stored_names(dictionary, listed);
+        names.retain(|name| chosen.is_none_or(|chosen| chosen.contains(name)));
+        Some(names)
+    }
+
+    /// The refusal of a visit that asks for more than the certificate lists.
+    fn denial(&self, visit: &Visit, dictionary: &Dictionary) -> Option<FromNode> {
+        let listed = self.caller.classes.as_ref()?.join(", ");
+        let is_closed = |name: &&String| {
+            dictionary.class_by_name(name).is_some() && !self.caller.may_read(name)
+        };
+        let wanted = match (&visit.classes, visit.holds) {
+            _ if self.wants_backup => "all, as a backup does",
+            (Some(names), None) => names.iter().find(is_closed)?,
+            // These guests would take the other classes for empty.
+            (None, holds) if holds.is_some() || !self.knows_roles => "all",
+            _ => return None,
+        };
+        let why = format!("the certificate allows to read {listed}, and not {wanted}");
+        self.audit(&format!("refused a guest: {why}"));
+        Some(if self.knows_roles { FromNode::Denied(why) } else { FromNode::Unable(why) })
+    }
 }
 
 /// The data on its way to the guest.
@@ -71,6 +112,12 @@ fn run(
 ) -> io::Result<()> {
     watch.add(line)?;
     let answer = admit(host, &first_message(line, &mut watch)?, arrival);
+    let answer = match answer {
+        FromNode::Admitted(admitted) if host.wants_backup => {
+            return backup::send(host, line, &mut watch, admitted);
+        }
+        other => other,
+    };
     line.send(answer.encode())?;
     let FromNode::Admitted(Admitted { classes, .. }) = answer else {
         line.flush()?;
@@ -172,28 +219,22 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
         _ => {}
     }
     let dictionary = host.applier.dictionary();
+    if let Some(denial) = host.denial(visit, dictionary) {
+        return denial;
+    }
     let classes = match &visit.classes {
-        Some(names) if visit.holds.is_none() => match as_stored(dictionary, names) {
-            Ok(stored) => Some(stored),
-            Err(name) => {
-                let known = dictionary.live_classes().map(|class| class.name.clone()).collect();
+        Some(names) if visit.holds.is_none() => {
+            let known: Vec<_> = dictionary.live_classes().map(|it| it.name.clone()).collect();
+            if let Some(name) = names.iter().find(|name| !known.contains(name)) {
                 return FromNode::UnknownClass { name: name.clone(), known };
             }
-        },
+            Some(stored_names(dictionary, names))
+        }
         classes => classes.clone(),
     };
+    let classes = host.readable(dictionary, classes.as_deref());
     let (name, ddl) = (host.applier.database().name().to_owned(), dictionary.to_kept_ddl());
     FromNode::Admitted(Admitted { cluster_id, name, ddl, classes, standing })
-}
-
-/// The stored names of these classes of the node's program; the error is a name that is no class.
-fn as_stored<'n>(dictionary: &Dictionary, names: &'n [String]) -> Result<Vec<String>, &'n String> {
-    let stored = dictionary.as_stored();
-    let of_data = |name: &'n String| {
-        let class = dictionary.live_classes().find(|class| class.name == *name).ok_or(name)?;
-        Ok(stored.classes()[class.id.0 as usize].name.clone())
-    };
-    names.iter().map(of_data).collect()
 }
 
 impl Feed {
@@ -229,8 +270,8 @@ impl Feed {
         let waker = Arc::clone(&host.waker);
         let tap = host.applier.tap(host.queue_bytes, move || drop(waker.wake()));
         let tap = self.tap.insert(tap);
-        if let Some(classes) = &self.classes {
-            tap.choose(classes);
+        if let Some(classes) = host.readable(tap.dictionary(), self.classes.as_deref()) {
+            tap.choose(&classes);
         }
         FromNode::Image(tap.dictionary().to_kept_ddl())
     }

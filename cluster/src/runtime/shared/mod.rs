@@ -315,6 +315,7 @@ impl Shared {
                 }
                 Command::Admin(_, AdminReply::Connection(_)) // its connection is closed
                 | Command::Standing(_) // its thread ends
+                | Command::AdminDone(..)
                 | Command::Verdict { .. }
                 | Command::Ran(_)
                 | Command::Worked(_)

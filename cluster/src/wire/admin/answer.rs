@@ -20,6 +20,7 @@ const RECOVERED: u8 = 4;
 const REFUSED: u8 = 5;
 const STATUS_WITH_SECURITY: u8 = 6;
 const STATUS_WITH_HEALTH: u8 = 7;
+const RIGHTS_CHANGED: u8 = 8;
 
 /// Appends an answer.
 pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
@@ -54,6 +55,11 @@ pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Wr
         AdminAnswer::Changed { index, node } => {
             writer.u8(CHANGED);
             (*index, *node).encode(writer);
+        }
+        AdminAnswer::RightsChanged { index, missing } => {
+            writer.u8(RIGHTS_CHANGED);
+            index.encode(writer);
+            missing.encode(writer);
         }
         AdminAnswer::Transferred => writer.u8(TRANSFERRED),
         AdminAnswer::Recovered(recovery) => {
@@ -109,6 +115,10 @@ pub fn decode_admin_answer(bytes: &[u8]) -> Result<AdminAnswer, Malformed> {
         CHANGED => {
             let (index, node) = Wire::decode(&mut reader)?;
             AdminAnswer::Changed { index, node }
+        }
+        RIGHTS_CHANGED => {
+            let (index, missing) = Wire::decode(&mut reader)?;
+            AdminAnswer::RightsChanged { index, missing }
         }
         TRANSFERRED => AdminAnswer::Transferred,
         RECOVERED => AdminAnswer::Recovered(Recovery::decode(&mut reader)?),

@@ -19,6 +19,8 @@ wire_enum!(AdminRequest, "no such admin request", {
     5 => SetAddress { node, addr: short_text },
     6 => TransferLeadership { to },
     7 => Recover,
+    8 => Revoke(revoked),
+    9 => Reinstate(revoked),
 });
 
 /// Appends a request.
@@ -38,7 +40,7 @@ pub fn decode_admin_request(bytes: &[u8]) -> Result<AdminRequest, Malformed> {
     Ok(request)
 }
 
-fn short_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+pub(super) fn short_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     let text = reader.str()?;
     if text.len() > ADMIN_TEXT_BYTES_MAX {
         return Err(reader.malformed("a text longer than any address"));

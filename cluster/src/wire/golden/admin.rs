@@ -13,6 +13,7 @@ use crate::error::RejectReason;
 use crate::event::NodeInfo;
 use crate::health::{Latency, NodeHealth, StorageState};
 use crate::phase::Phase;
+use crate::rights::Revoked;
 use crate::status::{ClusterMember, ClusterStatus};
 use crate::wire::{self, AdminHello, AdminWelcome, Checkup, Offer, READS, READS_SECRETS};
 
@@ -55,6 +56,8 @@ fn requests() -> Vec<AdminRequest> {
         AdminRequest::SetAddress { node: NODE, addr: "a:1".into() },
         AdminRequest::TransferLeadership { to: NODE },
         AdminRequest::Recover,
+        AdminRequest::Revoke(Revoked::Serial("0A".into())),
+        AdminRequest::Reinstate(Revoked::User("ann".into())),
     ]
 }
 
@@ -81,6 +84,7 @@ fn answers() -> Vec<AdminAnswer> {
     let others = [
         AdminAnswer::Changed { index: Index(1), node: NODE },
         AdminAnswer::Transferred,
+        AdminAnswer::RightsChanged { index: Index(3), missing: vec![NodeId(2)] },
         AdminAnswer::Recovered(Recovery::new(EPOCH, Index(3), Index(4), text())),
     ];
     others.into_iter().chain(errors.map(AdminAnswer::Refused)).collect()

@@ -1,6 +1,8 @@
 //! A node's answers to the requests of a guest, errors included.
 
-use quorate_engine::{Acknowledged, CommitError, Outcome, TransactionId};
+use quorate_engine::{
+    Acknowledged, CommitError, EvolveError, Index, Outcome, SchemaChangeError, TransactionId,
+};
 
 use super::{log_index, text, transaction_id};
 use crate::codec::wire_cases;
@@ -15,6 +17,22 @@ pub(crate) enum Answer {
     /// The error is a human-readable text.
     Fresh(Result<(), String>),
     Outcome(Result<Outcome, OutcomeError>),
+    Change(Result<Index, SchemaChangeError>),
+}
+
+impl Answer {
+    /// The same in the terms of a guest without `READS_GUEST_CHANGES`.
+    pub(crate) fn without_roles(self) -> Self {
+        match self {
+            Self::Commit(Err(CommitError::Denied { reason })) => {
+                Self::Commit(Err(CommitError::Rejected { reason }))
+            }
+            Self::Outcome(Err(denied @ OutcomeError::Denied)) => {
+                Self::Outcome(Err(OutcomeError::Refused { reason: denied.to_string() }))
+            }
+            other => other,
+        }
+    }
 }
 
 wire_cases!(Answer, "no answer to a guest", {
@@ -29,6 +47,9 @@ wire_cases!(Answer, "no answer to a guest", {
     9 () => [Self::Outcome(Err(OutcomeError::TimedOut))],
     10 (reason: text) => [Self::Outcome(Err(OutcomeError::NoQuorum { reason }))],
     11 (reason: text) => [Self::Outcome(Err(OutcomeError::Refused { reason }))],
+    12 (index: log_index) => [Self::Change(Ok(index))],
+    13 (error) => [Self::Change(Err(error))],
+    14 () => [Self::Outcome(Err(OutcomeError::Denied))],
 } else {
     Self::Outcome(Ok(Outcome::Unknown)) => Self::Outcome(Err(OutcomeError::TimedOut)),
     Self::Outcome(Err(other)) => {
@@ -49,7 +70,21 @@ wire_cases!(CommitError, "no error of a commit", {
     9 () => [Self::Stopped],
     10 () => [Self::NotListening],
     11 (reason: text) => [Self::Rejected { reason }],
+    12 (reason: text) => [Self::Denied { reason }],
 } else {
     // Every other error means that nothing was written.
     other => Self::Rejected { reason: other.to_string() },
+});
+
+wire_cases!(SchemaChangeError, "no error of a schema change", {
+    1 () => [Self::Stale],
+    2 (reason: text) => [Self::Unsupported { reason }],
+    3 (reason: text) => [Self::Unavailable { reason }],
+    4 (reason: text) => [Self::InDoubt { reason }],
+    5 (reason: text) => [Self::Denied { reason }],
+    6 (class: text, index: text, key: text)
+        => [Self::Evolve(EvolveError::NotUnique { class, index, key })],
+    7 () => [Self::Evolve(EvolveError::Memory)],
+} else {
+    other => Self::Unsupported { reason: other.to_string() },
 });

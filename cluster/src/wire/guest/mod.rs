@@ -11,6 +11,9 @@
 //!                                  <-------   Pong, Answer
 //! ```
 //!
+//! After a hello and a welcome with `WANTS_BACKUP`, `Admitted` is followed by the bytes of a backup
+//! in `Piece`s and by `Reached`, or by `Unable`. The guest sends a `Ping` once it has stored them.
+//!
 //! Decoding trusts nothing: it allocates no more than the payload justifies, lists have limits, and
 //! text for people is made printable. Schemas, images and write sets are checked by their readers.
 
@@ -21,10 +24,12 @@ pub(super) mod tests;
 use std::sync::Arc;
 
 use quorate_engine::{Index, TransactionId};
+use quorate_schema::Dictionary;
 use quorate_schema::bytes::{Malformed, Reader};
 
 use super::FrameWriter;
 use crate::codec::{Wire, decode_list, decode_option, wire_cases, wire_enum, wire_struct};
+use crate::rights::UserRole;
 use crate::text::printable;
 
 pub(crate) use answer::Answer;
@@ -69,6 +74,31 @@ pub(crate) enum Request {
     Fresh { limit_ms: u64 },
     /// Report the outcome of a transaction.
     Outcome(TransactionId),
+    /// Change the schema; only for a node with `READS_GUEST_CHANGES`. It may be repeated.
+    Change(Change),
+}
+
+impl Request {
+    /// The least role that may ask for this.
+    pub(crate) fn needs(&self) -> UserRole {
+        match self {
+            Self::Fresh { .. } => UserRole::Reader,
+            // A question for an outcome can keep another caller's transaction from committing.
+            Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
+            Self::Change(_) => UserRole::Operator,
+        }
+    }
+}
+
+/// A schema change that a guest has worked out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    /// The digest of the schema that it changes.
+    pub(crate) from: u128,
+    /// The new schema, in the form in which it is stored.
+    pub(crate) ddl: String,
+    /// The number of a class that no commit may have written since this log index.
+    pub(crate) unwritten: Option<(u32, Index)>,
 }
 
 /// A message from a node to a guest.
@@ -82,6 +112,8 @@ pub(crate) enum FromNode {
     },
     /// Why the node cannot serve this guest now.
     Unable(String),
+    /// Why the guest's rights do not allow this visit; only for one with `READS_GUEST_CHANGES`.
+    Denied(String),
     /// An image begins; the text is the DDL of its schema.
     Image(String),
     Piece(Arc<[u8]>),
@@ -122,6 +154,14 @@ pub(crate) struct Standing {
     pub(crate) addresses: Vec<String>,
 }
 
+/// The names by which messages choose these classes: those that the data has on every node. A name
+/// that is no class is left out.
+pub(crate) fn stored_names(dictionary: &Dictionary, names: &[String]) -> Vec<String> {
+    let stored = dictionary.as_stored();
+    let named = dictionary.live_classes().filter(|class| names.contains(&class.name));
+    named.map(|class| stored.classes()[class.id.0 as usize].name.clone()).collect()
+}
+
 impl FromGuest {
     pub(crate) fn encode(&self) -> FrameWriter {
         framed(self)
@@ -151,6 +191,7 @@ wire_cases!(FromGuest, "no message of a guest", {
         => [Self::Ask(token, Request::Submit { submission, limit_ms, everywhere })],
     6 (token, limit_ms) => [Self::Ask(token, Request::Fresh { limit_ms })],
     7 (token, id: transaction_id) => [Self::Ask(token, Request::Outcome(id))],
+    8 (token, change) => [Self::Ask(token, Request::Change(change))],
 });
 
 wire_enum!(FromNode, "no message of a node to a guest", {
@@ -164,8 +205,10 @@ wire_enum!(FromNode, "no message of a node to a guest", {
     8 => Pong(at_ms, standing),
     9 => Answer { token, after: log_index, answer },
     10 => Receiving,
+    11 => Denied(why: text),
 });
 
+wire_struct!(Change { from, ddl, unwritten });
 wire_struct!(Visit { classes: classes, holds: holds, needs_current });
 wire_struct!(Admitted { cluster_id, name: text, ddl, classes: classes, standing });
 wire_struct!(Standing { index: log_index, trouble: trouble, addresses: names });

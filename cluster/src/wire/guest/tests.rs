@@ -5,7 +5,7 @@
 use proptest::collection::vec;
 use proptest::option::of;
 use proptest::prelude::*;
-use quorate_engine::{Acknowledged, CommitError, Outcome};
+use quorate_engine::{Acknowledged, CommitError, EvolveError, Outcome, SchemaChangeError};
 
 use super::*;
 use crate::error::OutcomeError;
@@ -41,7 +41,7 @@ prop_compose! {
 }
 
 fn from_guest(parts: Parts) -> Vec<FromGuest> {
-    let Parts { number, maybe, index, id, names, bytes, .. } = parts;
+    let Parts { number, maybe, index, id, names, bytes, text, .. } = parts;
     let (holds, flag) = (maybe.map(|_| (id.origin, index)), number % 2 == 0);
     let requests = [
         Request::Reserve,
@@ -50,7 +50,9 @@ fn from_guest(parts: Parts) -> Vec<FromGuest> {
         Request::Outcome(id),
     ];
     let visit = Visit { classes: names, holds, needs_current: flag };
-    let others = [FromGuest::Visit(visit), FromGuest::Ping(number), FromGuest::Heard(id)];
+    let change = Change { from: id.origin, ddl: text, unwritten: maybe.map(|_| (1, index)) };
+    let change = FromGuest::Ask(number, Request::Change(change));
+    let others = [FromGuest::Visit(visit), FromGuest::Ping(number), FromGuest::Heard(id), change];
     requests.map(|request| FromGuest::Ask(number, request)).into_iter().chain(others).collect()
 }
 
@@ -81,8 +83,26 @@ fn answers(parts: &Parts) -> Vec<Answer> {
         Answer::Outcome(Err(OutcomeError::TimedOut)),
         Answer::Outcome(Err(OutcomeError::NoQuorum { reason: reason() })),
         Answer::Outcome(Err(OutcomeError::Refused { reason: reason() })),
+        Answer::Outcome(Err(OutcomeError::Denied)),
+        Answer::Commit(Err(CommitError::Denied { reason: reason() })),
+        Answer::Change(Ok(index)),
     ];
-    errors.map(|error| Answer::Commit(Err(error))).into_iter().chain(others).collect()
+    let refusals = [
+        SchemaChangeError::Stale,
+        SchemaChangeError::Unsupported { reason: reason() },
+        SchemaChangeError::Unavailable { reason: reason() },
+        SchemaChangeError::InDoubt { reason: reason() },
+        SchemaChangeError::Denied { reason: reason() },
+        EvolveError::NotUnique { class: "A".into(), index: "i".into(), key: reason() }.into(),
+        EvolveError::Memory.into(),
+    ];
+    let refusals = refusals.map(|error| Answer::Change(Err(error)));
+    errors
+        .map(|error| Answer::Commit(Err(error)))
+        .into_iter()
+        .chain(others)
+        .chain(refusals)
+        .collect()
 }
 
 fn from_node(parts: Parts) -> Vec<FromNode> {
@@ -97,11 +117,12 @@ fn from_node(parts: Parts) -> Vec<FromNode> {
         FromNode::Image(ddl.clone()),
         FromNode::Admitted(Admitted { cluster_id: id.origin, name, ddl, classes: names, standing }),
         FromNode::UnknownClass { name: text.clone(), known },
-        FromNode::Unable(text),
+        FromNode::Unable(text.clone()),
         FromNode::Piece(bytes.clone()),
         FromNode::Commit(index, bytes),
         FromNode::Reached(index),
         FromNode::Receiving,
+        FromNode::Denied(text),
     ];
     let answers = answers.map(|answer| FromNode::Answer { token: number, after: index, answer });
     answers.chain(others).collect()

@@ -1,9 +1,7 @@
 //! Guests that hold some classes only, and guests under schema changes.
 
 use quorate_cluster::{BackupError, Database, Freshness, GuestError};
-use quorate_engine::{
-    Access, CommitError, Error, Handle, Interest, Isolation, SchemaChangeError, Transaction,
-};
+use quorate_engine::{Access, CommitError, Error, Handle, Interest, Isolation, Transaction};
 use quorate_schema::{Dictionary, Value};
 
 use super::wire::Wire;
@@ -118,14 +116,10 @@ fn a_class_that_was_not_chosen_does_not_pass_for_an_empty_one() {
 }
 
 #[test]
-fn guests_follow_schema_changes_and_make_none() {
+fn guests_follow_schema_changes() {
     let cluster = Cluster::start(&[1, 1]);
     let whole = visit(&cluster, 1);
     let part = Database::visit(&cluster.addresses[0], patient().with_classes(["Counter"])).unwrap();
-    let from = whole.dictionary();
-    let refused = whole.change_schema(from, &from.including(SHOP).unwrap());
-    assert!(matches!(refused, Err(SchemaChangeError::Unsupported { .. })), "{refused:?}");
-
     let mut events = whole.subscribe(Interest::class("Counter")).unwrap();
     try_add(&whole, "before", 1).unwrap();
     assert!(matches!(events.next_timeout(PATIENCE), Some(Ok(_))));

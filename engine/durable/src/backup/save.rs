@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
-use quorate_engine::{Database, Index, WriteSet};
+use quorate_engine::{Database, Index, Tapped, WriteSet};
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Writer;
 use tracing::warn;
@@ -45,6 +45,29 @@ pub fn backup(
     let mut frames = begin(image.dictionary(), &info, to)?;
     while let Some(piece) = image.next_piece(PIECE_OBJECTS, PIECE_BYTES) {
         frames.put(Kind::Piece, &piece)?;
+    }
+    frames.finish()?;
+    Ok(info)
+}
+
+/// As [`backup`], for a destination that the database cannot rely on to be quick: the backup fails
+/// if commits need the memory of the versions that it holds.
+///
+/// # Errors
+///
+/// [`BackupError::Write`], with [`io::ErrorKind::OutOfMemory`] in that case.
+pub fn backup_giving_way(database: &Database, to: impl Write) -> Result<BackupInfo, BackupError> {
+    let gave_way = || io::Error::from(io::ErrorKind::OutOfMemory);
+    let mut tap = database.applier().image_tap();
+    let (index, state_hash) = tap.image_state().ok_or_else(gave_way)?;
+    let info = BackupInfo { name: database.name().to_owned(), since: None, index, state_hash };
+    let mut frames = begin(tap.dictionary(), &info, to)?;
+    loop {
+        match tap.take() {
+            Tapped::Piece(piece) => frames.put(Kind::Piece, &piece)?,
+            Tapped::Idle => break,
+            _ => return Err(gave_way().into()),
+        }
     }
     frames.finish()?;
     Ok(info)

@@ -1,0 +1,95 @@
+//! Sends a backup to a caller, piece by piece as the socket takes it. Neither end holds a copy.
+
+use std::io::{self, ErrorKind, Write};
+use std::time::{Duration, Instant};
+
+use quorate_durable::{BackupError, backup_giving_way};
+
+use super::visit::{Host, TICK, UNSENT_BYTES_MAX};
+use crate::fresh::Freshness;
+use crate::transport::{Line, Watch};
+use crate::wall_clock::unix_ms;
+use crate::wire::guest::{Admitted, FromNode};
+
+/// A quorum answers much sooner. Without one, a backup with a warning is better than none.
+const FRESH_LIMIT: Duration = Duration::from_secs(5);
+
+/// How long the caller may take no byte, or take to store the backup: a pipe's reader may ask for a
+/// password, and a sync of gigabytes takes minutes.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+const GAVE_WAY: &str = "commits needed the memory that the backup held; write it to a faster \
+                        destination, or give the node more memory";
+
+pub(super) fn send(
+    host: &Host,
+    line: &mut Line,
+    watch: &mut Watch,
+    mut admitted: Admitted,
+) -> io::Result<()> {
+    let lag = || host.shared.fresh(Freshness::Linearizable, Some(FRESH_LIMIT)).err();
+    let trouble = &mut admitted.standing.trouble;
+    *trouble = trouble.take().or_else(|| Some(lag()?.to_string()));
+    let (is_current, database) = (trouble.is_none(), host.applier.database());
+    let mut sender = Sender { host, line, watch };
+    host.audit("sends a backup");
+    sender.send(&FromNode::Admitted(admitted), 0)?;
+    let index = match backup_giving_way(database, &mut sender) {
+        Ok(info) => info.index,
+        Err(BackupError::Write(error)) if error.kind() == ErrorKind::OutOfMemory => {
+            sender.send(&FromNode::Unable(GAVE_WAY.to_owned()), 0)?;
+            return sender.await_receipt();
+        }
+        Err(error) => return Err(io::Error::other(error)),
+    };
+    sender.send(&FromNode::Reached(index), 0)?;
+    sender.await_receipt()?;
+    if is_current {
+        database.note_backup(unix_ms());
+    }
+    sender.send(&FromNode::Receiving, 0)
+}
+
+struct Sender<'s> {
+    host: &'s Host,
+    line: &'s mut Line,
+    watch: &'s mut Watch,
+}
+
+impl Sender<'_> {
+    /// Blocks until at most `unsent_bytes` wait for the socket.
+    fn send(&mut self, message: &FromNode, unsent_bytes: usize) -> io::Result<()> {
+        self.line.send(message.encode())?;
+        self.until(|line| Ok(line.unsent_bytes() <= unsent_bytes))
+    }
+
+    fn await_receipt(&mut self) -> io::Result<()> {
+        self.until(|line| {
+            line.excuse_silence();
+            line.read()
+        })
+    }
+
+    fn until(&mut self, is_done: impl Fn(&mut Line) -> io::Result<bool>) -> io::Result<()> {
+        let start = Instant::now();
+        while start.elapsed() < PATIENCE && self.host.shared.ended().is_none() {
+            self.line.flush()?;
+            if is_done(self.line)? {
+                return Ok(());
+            }
+            self.watch.wait(TICK)?;
+        }
+        Err(io::Error::other("it stopped taking its backup, or the node has ended"))
+    }
+}
+
+impl Write for Sender<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(UNSENT_BYTES_MAX)];
+        self.send(&FromNode::Piece(piece.into()), UNSENT_BYTES_MAX).map(|()| piece.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(()) // the message that ends the backup follows
+    }
+}

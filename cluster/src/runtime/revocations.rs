@@ -1,0 +1,249 @@
+//! The cluster's list of revoked certificates: records of an ordinary class, so that logs, images
+//! and backups carry them.
+//!
+//! Records are only ever added, with rising numbers, and the newest about a subject counts. So the
+//! listener tells by one lookup whether the list has changed. It looks before the frames of a turn
+//! leave: a node that reports a revocation as applied enforces it already. Closing connections is
+//! the transport's job.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::thread;
+
+use quorate_consensus::NodeId;
+use quorate_engine::{
+    Access, Acknowledge, CommitError, CommitOptions, Connection, Database, Error, Index, Isolation,
+    SchemaChangeError, Transaction,
+};
+use quorate_schema::Value;
+use tracing::{error, info};
+
+use super::command::Command;
+use super::{Runtime, Shared};
+use crate::admin::{AdminAnswer, AdminError};
+use crate::epoch::Epoch;
+use crate::fresh::Freshness;
+use crate::rights::{AUDIT, Caller, REVOKED_CLASS, Revoked};
+use crate::wall_clock::unix_ms;
+use crate::wire::READS_ROLES;
+
+/// The members of the class: a stored format.
+const MEMBERS: &str = "unsigned<8> number; string kind; string subject; boolean revoked; \
+                       string caller; datetime at; unique tree<number> by_number;";
+const BY_NUMBER: &str = "by_number";
+const SERIAL: &str = "serial";
+const USER: &str = "user";
+
+/// The most records. The listener reads all of them after each change.
+const RECORDS_MAX: u64 = 100_000;
+
+/// How often a revocation is tried while other ones, or schema changes, come first.
+const ATTEMPTS: usize = 32;
+
+/// How far the listener has read the list. Another epoch may have other records of equal numbers.
+#[derive(Default)]
+pub(super) struct Revocations {
+    connection: Option<Connection>,
+    looked_at: (Epoch, Index),
+    /// With the number of the newest record.
+    enforced: (Epoch, u64),
+    is_unreadable: bool,
+}
+
+impl Revocations {
+    /// The list, if it differs from the one that was returned last.
+    fn changed(&mut self, database: &Database) -> Result<Option<BTreeSet<Revoked>>, Error> {
+        if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {
+            return Ok((std::mem::take(&mut self.enforced.1) > 0).then(BTreeSet::new));
+        }
+        let connection = match &mut self.connection {
+            Some(connection) => connection,
+            none => none.insert(database.connect_internal()?),
+        };
+        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
+        let newest = (self.looked_at.0, newest_number(&tx)?);
+        let list = (newest != self.enforced).then(|| read(&tx)).transpose()?;
+        self.enforced = newest;
+        Ok(list)
+    }
+}
+
+impl Runtime {
+    /// Gives the transport the list, if the visible state has another one.
+    pub(super) fn enforce_revocations(&mut self) {
+        let verifying = self.transport.as_mut().filter(|it| it.verifies_certificates());
+        let Some(transport) = verifying else { return };
+        let (database, revocations) = (self.applier.database(), &mut self.revocations);
+        let now = (self.stamp.1, database.visible_index());
+        if std::mem::replace(&mut revocations.looked_at, now) == now {
+            return;
+        }
+        match revocations.changed(database) {
+            Ok(Some(list)) => {
+                info!(target: AUDIT, revoked = list.len(), "enforces a new list of revocations");
+                transport.set_revoked(list);
+            }
+            // The program has closed the database, and the node ends.
+            Ok(None) | Err(Error::Connect(_) | Error::Begin(_)) => {}
+            Err(why) => {
+                if !std::mem::replace(&mut revocations.is_unreadable, true) {
+                    error!(
+                        "{REVOKED_CLASS} cannot be read, so new revocations do not count: {why}"
+                    );
+                }
+            }
+        }
+    }
+
+    /// Starts a thread that commits a revocation or its end, and answers the request `token`.
+    pub(super) fn begin_revocation(
+        &mut self,
+        token: u64,
+        caller: &Caller,
+        subject: &Revoked,
+        is_revoked: bool,
+    ) -> Result<(), AdminError> {
+        let subject = subject.normal().map_err(invalid)?;
+        let transport = self.transport.as_ref().ok_or(AdminError::Stopped)?;
+        if !transport.verifies_certificates() {
+            return Err(invalid("this cluster checks no certificates; change the secret instead"));
+        }
+        if caller.is_meant_by(&subject) && is_revoked {
+            return Err(invalid(format!(
+                "{subject} is the caller itself; ask with another operator's certificate, so that \
+                 one is left"
+            )));
+        }
+        let is_older = |reads| reads != 0 && reads & READS_ROLES == 0;
+        if let Some(node) = self.connected.iter().find(|node| is_older(transport.reads(**node))) {
+            let what = format!("node {node} runs a release without revocations, so upgrade it");
+            return Err(AdminError::Unsupported { what });
+        }
+        let (shared, database) = (Arc::clone(&self.shared), self.applier.database().clone());
+        let entry = Entry { subject, is_revoked, caller: caller.name.clone() };
+        let commit = move || {
+            let answer = entry.commit(&shared, &database).unwrap_or_else(AdminAnswer::Refused);
+            shared.tell(Command::AdminDone(token, answer));
+        };
+        let started = thread::Builder::new().name("quorate-revoke".into()).spawn(commit);
+        started
+            .map(drop)
+            .map_err(|why| AdminError::Unsupported { what: format!("no thread: {why}") })
+    }
+}
+
+/// A record that is to be added.
+struct Entry {
+    subject: Revoked,
+    is_revoked: bool,
+    caller: String,
+}
+
+impl Entry {
+    /// A repeated revocation is committed again, which tells anew which nodes have it.
+    fn commit(&self, shared: &Shared, database: &Database) -> Result<AdminAnswer, AdminError> {
+        let mut connection = database.connect_internal().map_err(|_| AdminError::Stopped)?;
+        for _ in 0..ATTEMPTS {
+            let fresh = shared.fresh(Freshness::Linearizable, None);
+            fresh.map_err(|error| AdminError::NoQuorum { reason: error.to_string() })?;
+            if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {
+                self.expect_sense(&BTreeSet::new())?;
+                create_class(shared, database)?;
+                continue;
+            }
+            let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).map_err(invalid)?;
+            self.insert(&tx)?;
+            let options = CommitOptions::default().acknowledge(Acknowledge::AllLive);
+            let (index, confirmed) = match tx.commit_with(options) {
+                Ok(committed) => (committed.index, committed.applied_by.unwrap_or_default()),
+                Err(CommitError::NotEverywhere { index, missing }) => {
+                    let members = shared.status().map(|status| status.members).unwrap_or_default();
+                    let live = members.iter().filter(|it| it.connected).map(|it| it.info.node_id.0);
+                    (index, live.filter(|node| !missing.contains(node)).collect())
+                }
+                Err(error) if error.is_retryable() => continue,
+                Err(CommitError::NoQuorum { reason }) => {
+                    return Err(AdminError::NoQuorum { reason });
+                }
+                Err(CommitError::InDoubt(_)) => {
+                    let limit_ms = shared.limits.wait.as_millis() as u64;
+                    return Err(AdminError::TimedOut { limit_ms });
+                }
+                Err(error) => return Err(invalid(error)),
+            };
+            let done = if self.is_revoked { "revoked" } else { "reinstated" };
+            info!(target: AUDIT, caller = %self.caller, "{} is {done}", self.subject);
+            let nodes = shared.nodes().into_iter().map(|node| node.node_id);
+            let missing = nodes.filter(|NodeId(node)| !confirmed.contains(node)).collect();
+            return Ok(AdminAnswer::RightsChanged { index, missing });
+        }
+        Err(AdminError::Busy)
+    }
+
+    fn expect_sense(&self, list: &BTreeSet<Revoked>) -> Result<(), AdminError> {
+        if self.is_revoked || list.contains(&self.subject) {
+            return Ok(());
+        }
+        Err(invalid(format!("{} is not revoked", self.subject)))
+    }
+
+    fn insert(&self, tx: &Transaction<'_>) -> Result<(), AdminError> {
+        self.expect_sense(&read(tx).map_err(invalid)?)?;
+        let newest = newest_number(tx).map_err(invalid)?;
+        if newest >= RECORDS_MAX {
+            return Err(invalid(format!("the list has {RECORDS_MAX} entries; change the CA")));
+        }
+        let (kind, subject) = match &self.subject {
+            Revoked::Serial(serial) => (SERIAL, serial),
+            Revoked::User(name) => (USER, name),
+        };
+        let values = [
+            ("number", Value::Unsigned(newest + 1)),
+            ("kind", kind.into()),
+            ("subject", subject.as_str().into()),
+            ("revoked", Value::Boolean(self.is_revoked)),
+            ("caller", self.caller.as_str().into()),
+            ("at", Value::DateTime((unix_ms() as i64).saturating_mul(1_000_000))),
+        ];
+        tx.insert_values(REVOKED_CLASS, &values).map(drop).map_err(invalid)
+    }
+}
+
+/// Tries once to add the class. The caller looks whether it is there.
+fn create_class(shared: &Shared, database: &Database) -> Result<(), AdminError> {
+    let from = database.dictionary();
+    let to = from.including(&format!("class {REVOKED_CLASS} {{ {MEMBERS} }};")).map_err(invalid)?;
+    let wanted = from.changed_to(&to, getrandom::u64().map_err(invalid)?);
+    let wanted = wanted.ok_or_else(|| invalid("the schema has no room for the list"))?;
+    match shared.change_schema(from, wanted, None) {
+        Ok(_) | Err(SchemaChangeError::Stale) => Ok(()),
+        Err(error) => Err(invalid(format!("the list could not be created: {error}"))),
+    }
+}
+
+fn newest_number(tx: &Transaction<'_>) -> Result<u64, Error> {
+    let newest = tx.cursor(REVOKED_CLASS, BY_NUMBER)?.last();
+    let number = newest.map(|(_, record)| record.value("number")).transpose()?;
+    Ok(if let Some(Value::Unsigned(number)) = number { number } else { 0 })
+}
+
+fn read(tx: &Transaction<'_>) -> Result<BTreeSet<Revoked>, Error> {
+    let mut list = BTreeSet::new();
+    for (_, record) in tx.cursor(REVOKED_CLASS, BY_NUMBER)?.rows() {
+        let subject = match (record.value("kind")?, record.value("subject")?) {
+            (Value::Text(kind), Value::Text(serial)) if kind == SERIAL => Revoked::Serial(serial),
+            (Value::Text(kind), Value::Text(name)) if kind == USER => Revoked::User(name),
+            _ => continue,
+        };
+        if record.value("revoked")? == Value::Boolean(false) {
+            list.remove(&subject);
+        } else {
+            list.insert(subject);
+        }
+    }
+    Ok(list)
+}
+
+fn invalid(what: impl ToString) -> AdminError {
+    AdminError::Invalid { what: what.to_string() }
+}

@@ -1,0 +1,98 @@
+//! Guests change the schema through their node.
+
+use std::thread;
+
+use quorate_cluster::Database;
+use quorate_engine::{Access, Index, Isolation, SchemaChangeError};
+use quorate_schema::Dictionary;
+
+use super::wire::{ANSWER_LOST, COMMIT_LOST, Wire};
+use super::{expect_equal, patient, visit};
+use crate::support::{Cluster, eventually, text};
+
+pub(super) fn create(db: &Database, class: &str) -> Result<Index, SchemaChangeError> {
+    let ddl = format!("declare database d; class {class} {{ string text; list; }};");
+    let (from, new) = (db.dictionary(), Dictionary::parse(&ddl).unwrap());
+    db.change_schema(from, &from.edit().add_all(&new).finish().unwrap())
+}
+
+pub(super) fn rename(db: &Database, class: &str, new: &str) {
+    let from = db.dictionary();
+    db.change_schema(from, &from.edit().rename_class(class, new).finish().unwrap()).unwrap();
+}
+
+pub(super) fn put(db: &Database, class: &str, words: &str) {
+    db.transact(Isolation::Snapshot, |tx| tx.insert_values(class, &[("text", text(words))]))
+        .unwrap();
+}
+
+pub(super) fn count(db: &Database, class: &str) -> Option<usize> {
+    db.transact(Isolation::Snapshot, |tx| Ok(tx.scan(class)?.count())).ok()
+}
+
+#[test]
+fn a_guest_creates_and_drops_a_class_and_loses_no_write_by_it() {
+    let cluster = Cluster::start(&[1, 1, 1]);
+    let guest = visit(&cluster, 2);
+    let before = guest.dictionary();
+    create(&guest, "Memo").unwrap();
+    let late = before.including("class Late { date day; };").unwrap();
+    assert_eq!(guest.change_schema(before, &late), Err(SchemaChangeError::Stale));
+
+    let from = guest.dictionary();
+    let without = |class| from.edit().drop_class(class).finish().unwrap();
+    let declared = guest.change_schema(from, &without("Counter"));
+    assert!(matches!(declared, Err(SchemaChangeError::Unsupported { .. })), "{declared:?}");
+    let (mut con, memo) = (guest.connect().unwrap(), from.class_by_name("Memo").unwrap().id);
+    let reader = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    put(&guest, "Memo", "unseen");
+    let dropped = guest.change_schema_if_unwritten(&reader, memo, &without("Memo"));
+    assert_eq!((dropped, count(&guest, "Memo")), (Err(SchemaChangeError::Stale), Some(1)));
+    drop(reader);
+    guest.change_schema(from, &without("Memo")).unwrap();
+    assert!(guest.dictionary().live_classes().all(|class| class.name != "Memo"));
+    cluster.settle();
+    expect_equal(&guest, cluster.db(0));
+
+    let careful = Database::visit(&cluster.addresses[0], patient().with_read_only(true)).unwrap();
+    assert!(matches!(create(&careful, "Other"), Err(SchemaChangeError::Unsupported { .. })));
+    cluster.stop();
+}
+
+#[test]
+fn a_change_whose_request_or_answer_is_lost_is_made_once() {
+    for loss in [ANSWER_LOST, COMMIT_LOST] {
+        let cluster = Cluster::start(&[1, 1]);
+        let wire = Wire::to(&cluster.addresses[0]);
+        let options = patient().with_addresses([&cluster.addresses[1]]);
+        let guest = Database::visit(&wire.relay.addr(), options).unwrap();
+        let from = guest.dictionary();
+        let to = from.including(&format!("class Memo {{ string text = \"{loss}\"; }};")).unwrap();
+        thread::scope(|scope| {
+            let changed = scope.spawn(|| guest.change_schema(from, &to));
+            eventually("the wire has lost it", || wire.has_lost());
+            let is_made = || count(cluster.db(0), "Memo").is_some();
+            eventually("the node has done its part", || is_made() || loss == COMMIT_LOST);
+            drop(wire);
+            changed.join().unwrap().unwrap();
+        });
+        assert_eq!(count(&guest, "Memo"), Some(0));
+        cluster.stop();
+    }
+}
+
+#[test]
+fn a_chosen_name_follows_the_class_that_has_it() {
+    let cluster = Cluster::start(&[1]);
+    let node = cluster.db(0);
+    let guest =
+        Database::visit(&cluster.addresses[0], patient().with_coming_class("Memo")).unwrap();
+    create(&guest, "Memo").unwrap();
+    put(&guest, "Memo", "old");
+    rename(node, "Memo", "Former");
+    create(node, "Memo").unwrap();
+    (0..2).for_each(|_| put(node, "Memo", "new"));
+    eventually("the guest has caught up", || guest.visible_index() == node.visible_index());
+    assert_eq!((count(&guest, "Memo"), count(&guest, "Former")), (Some(2), None));
+    cluster.stop();
+}

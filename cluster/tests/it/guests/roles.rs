@@ -1,0 +1,216 @@
+//! Every request with every role, by certificate and by secret, and the end of rights.
+
+use quorate_cluster::{
+    AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, CertificateInfo,
+    ClusterBackup, Credentials, Database, Freshness, GuestError, GuestOptions, NodeId,
+    OutcomeError, REVOKED_CLASS, RejectReason, Revoked, TlsParams, UserRole,
+};
+use quorate_engine::{CommitError, Error, Isolation, SchemaChangeError, TransactionId};
+use quorate_kit::certificates::{Ca, Certificate};
+use quorate_kit::counters;
+use rcgen::SanType;
+
+use super::changes::{count, create, put, rename};
+use super::patient;
+use crate::support::{Cluster, PATIENCE, amount, eventually, try_add};
+
+const SECRET: &str = "the secret of all nodes";
+
+fn secret(role: UserRole) -> String {
+    format!("the secret of the {role}")
+}
+
+fn with_tls(ranks: &[u32]) -> (Cluster, Ca) {
+    let ca = Ca::new();
+    let files: Vec<_> = (0..ranks.len() as u32).map(|id| ca.node(id)).collect();
+    let cluster = Cluster::start_by(ranks, move |params| {
+        let tls = files[params.node_id as usize].clone();
+        counters::open(params.with_tls(tls))
+    });
+    (cluster, ca)
+}
+
+fn user(ca: &Ca, name: &str, role: UserRole, classes: &[&str]) -> Credentials {
+    let made = Certificate::new(name, Some(&ca.root), |params| {
+        let uri =
+            |class: &&str| SanType::URI(CertificateInfo::class_uri(class).try_into().unwrap());
+        let host = SanType::DnsName(format!("{role}.quorate").try_into().unwrap());
+        params.subject_alt_names = classes.iter().map(uri).chain([host]).collect();
+    });
+    Credentials::default().with_tls(TlsParams::new(made.pem, made.key, ca.path("ca.pem")))
+}
+
+fn options(credentials: &Credentials) -> GuestOptions {
+    patient().with_credentials(credentials.clone())
+}
+
+/// Makes every request, and returns the names of those that were not denied.
+fn allowed(cluster: &Cluster, credentials: &Credentials) -> String {
+    use {AdminClientError::Rejected, GuestError::Connect, RejectReason::Denied};
+    let (address, node) = (&cluster.addresses[0], NodeId(9));
+    let nobody = || Revoked::User("nobody".into());
+    let requests = [
+        ("status", AdminRequest::Status),
+        ("add", AdminRequest::AddNode { addr: address.clone(), rank: 0 }),
+        ("remove", AdminRequest::RemoveNode { node }),
+        ("rank", AdminRequest::SetRank { node, rank: 1 }),
+        ("address", AdminRequest::SetAddress { node, addr: address.clone() }),
+        ("transfer", AdminRequest::TransferLeadership { to: node }),
+        ("recover", AdminRequest::Recover),
+        ("revoke", AdminRequest::Revoke(nobody())),
+        ("reinstate", AdminRequest::Reinstate(nobody())),
+    ];
+    let mut client = AdminClient::connect_as(address, PATIENCE, credentials).unwrap();
+    let mut names = Vec::new();
+    for (name, request) in requests {
+        if !matches!(client.request(&request).unwrap(), AdminAnswer::Refused(AdminError::Denied(_)))
+        {
+            names.push(name);
+        }
+    }
+    macro_rules! attempt {
+        ($name:literal, $result:expr, $denied:pat) => {
+            match $result {
+                Err($denied) => None,
+                other => Some(other.unwrap()).inspect(|_| names.push($name)),
+            }
+        };
+    }
+    let options = options(credentials);
+    attempt!(
+        "backup",
+        ClusterBackup::begin(address, &options),
+        Connect(Rejected { reason: Denied(_), .. })
+    );
+    let guest = attempt!(
+        "visit",
+        Database::visit(address, options),
+        Connect(Rejected { reason: Denied(_), .. })
+    );
+    if let Some(guest) = guest {
+        guest.connect().unwrap().fresh(Freshness::Linearizable, None).unwrap();
+        let id = TransactionId { origin: 7, sequence: 7 };
+        let name = format!("T{}", guest.visible_index().0);
+        attempt!("commit", try_add(&guest, &name, 1), CommitError::Denied { .. });
+        attempt!("outcome", guest.outcome(id), OutcomeError::Denied);
+        attempt!("schema", create(&guest, &name), SchemaChangeError::Denied { .. });
+    }
+    names.join(" ")
+}
+
+const ALLOWED: [&str; 4] = [
+    "status",
+    "status backup visit",
+    "status backup visit commit outcome",
+    "status add remove rank address transfer recover revoke reinstate backup visit commit outcome \
+     schema",
+];
+
+#[test]
+fn a_certificate_allows_the_requests_of_its_role() {
+    let (cluster, ca) = with_tls(&[1]);
+    assert_eq!(UserRole::ALL.map(|role| allowed(&cluster, &user(&ca, "ann", role, &[]))), ALLOWED);
+    assert_eq!(count(cluster.db(0), "Counter"), Some(2));
+    let released = |name| allowed(&cluster, &Credentials::default().with_tls(ca.named(name)));
+    assert_eq!([released("operator"), released("node-5")], [ALLOWED[3], ALLOWED[0]]);
+    cluster.stop();
+}
+
+#[test]
+fn a_secret_allows_the_requests_of_its_role_until_it_is_withdrawn() {
+    let cluster = Cluster::start_with(&[1], |params| {
+        let roles = UserRole::ALL.into_iter();
+        roles.fold(params.with_secret(SECRET), |it, role| it.with_role_secret(role, secret(role)))
+    });
+    let of = |role| Credentials::default().with_secret(secret(role));
+    assert_eq!(UserRole::ALL.map(|role| allowed(&cluster, &of(role))), ALLOWED);
+    assert_eq!(allowed(&cluster, &Credentials::default().with_secret(SECRET)), ALLOWED[3]);
+
+    let writer = Database::visit(&cluster.addresses[0], options(&of(UserRole::Writer))).unwrap();
+    let without = quorate_kit::cluster::params(&cluster.addresses, &[1], 0).with_secret(SECRET);
+    cluster.db(0).cluster().unwrap().reload_credentials(&without).unwrap();
+    try_add(&writer, "late", 1).unwrap_err();
+    assert_eq!(count(cluster.db(0), "Counter"), Some(3));
+    cluster.stop();
+}
+
+#[test]
+fn a_reader_of_listed_classes_gets_no_other_record() {
+    let (cluster, ca) = with_tls(&[1]);
+    let (node, address) = (cluster.db(0), &cluster.addresses[0]);
+    create(node, "Open").unwrap();
+    put(node, "Open", "for all");
+    try_add(node, "hidden", 1).unwrap();
+    let ann = options(&user(&ca, "ann", UserRole::Reader, &["Open", "Missing"]));
+    let greedy = Database::visit(address, ann.clone().with_classes(["Open", "Counter"]));
+    assert!(matches!(greedy, Err(GuestError::Denied { .. })), "{greedy:?}");
+    assert!(matches!(ClusterBackup::begin(address, &ann), Err(GuestError::Denied { .. })));
+
+    let guest = Database::visit(address, ann).unwrap();
+    let held = || guest.statistics().classes.iter().map(|class| class.records).sum::<u64>();
+    assert_eq!((count(&guest, "Open"), count(&guest, "Counter"), held()), (Some(1), None, 1));
+    rename(node, "Open", "Closed");
+    put(node, "Closed", "for few");
+    eventually("the guest has caught up", || guest.visible_index() == node.visible_index());
+    assert_eq!(held(), 0, "the right goes by the name");
+    cluster.stop();
+}
+
+fn is_refused(address: &str, credentials: &Credentials) -> bool {
+    match AdminClient::connect_as(address, PATIENCE, credentials) {
+        Err(AdminClientError::Rejected { reason: RejectReason::Revoked, .. }) => true,
+        other => other.map(|_| false).unwrap(),
+    }
+}
+
+#[test]
+fn a_revocation_ends_open_connections_on_all_nodes_and_reaches_those_that_were_away() {
+    let (mut cluster, ca) = with_tls(&[1, 1, 1]);
+    let addresses = cluster.addresses.clone();
+    let [ann, bob] = ["ann", "bob"].map(|name| user(&ca, name, UserRole::Operator, &[]));
+    let guests = [&ann, &bob].map(|it| Database::visit(&addresses[1], options(it)).unwrap());
+    let mut client = AdminClient::connect_as(&addresses[1], PATIENCE, &ann).unwrap();
+    let listed = cluster.db(1).health().guest_list.remove(0);
+    assert_eq!((&*listed.name, &*listed.role), ("ann", "operator"));
+    let serial = Revoked::Serial(listed.serial.unwrap());
+    let own = client.request(&AdminRequest::Revoke(serial.clone())).unwrap();
+    assert!(matches!(own, AdminAnswer::Refused(AdminError::Invalid { .. })), "{own:?}");
+
+    cluster.kill(2);
+    let operator = cluster.db(0).cluster().unwrap();
+    assert_eq!(operator.revoke(serial), Ok(vec![NodeId(2)]));
+    client.request(&AdminRequest::Status).unwrap_err();
+    try_add(&guests[0], "by ann", 1).unwrap_err();
+    try_add(&guests[1], "by bob", 1).unwrap();
+    assert_eq!(amount(&guests[1], "by ann"), None);
+    let erased = guests[1].transact(Isolation::Snapshot, |tx| {
+        let (handle, _) = tx.scan(REVOKED_CLASS)?.next().unwrap();
+        tx.delete(handle)
+    });
+    assert!(matches!(erased, Err(Error::Commit(CommitError::Denied { .. }))), "{erased:?}");
+    cluster.open_all(&[2]);
+    assert!(
+        addresses.iter().all(|address| is_refused(address, &ann) && !is_refused(address, &bob))
+    );
+
+    let (renewed, name) = (user(&ca, "ann", UserRole::Reader, &[]), Revoked::User("ann".into()));
+    assert!(!is_refused(&addresses[0], &renewed));
+    operator.revoke(name.clone()).unwrap();
+    assert!(is_refused(&addresses[0], &renewed));
+    operator.request(AdminRequest::Reinstate(name));
+    assert!(!is_refused(&addresses[0], &renewed) && is_refused(&addresses[0], &ann));
+    cluster.stop();
+}
+
+#[test]
+fn a_node_with_a_revoked_certificate_is_cut_off_until_it_has_another() {
+    let (cluster, ca) = with_tls(&[1, 1, 1]);
+    let serial = CertificateInfo::read(ca.path("node-2.pem")).unwrap().serial;
+    cluster.db(0).cluster().unwrap().revoke(Revoked::Serial(serial)).unwrap();
+    let is_linked = |id| cluster.db(id).cluster_status().unwrap().members[2].connected;
+    eventually("both have closed their links", || !is_linked(0) && !is_linked(1));
+    try_add(cluster.db(0), "meanwhile", 1).unwrap();
+    assert_eq!(amount(cluster.db(2), "meanwhile"), None);
+    ca.node(2);
+    eventually("it is back", || amount(cluster.db(2), "meanwhile") == Some(1));
+}
