@@ -9,10 +9,10 @@ use clap_complete::Shell;
 
 use crate::backup::has_node;
 use crate::backup::options::{self as backup, ActionOptions};
-use crate::cert::CertOptions;
+use crate::cert::{CertAction, CertOptions};
 use crate::demo::DemoOptions;
 use crate::doctor::DoctorOptions;
-use crate::operator::{MemberOptions, RecoverOptions, StatusOptions};
+use crate::operator::{MemberOptions, RecoverOptions, RevokeOptions, StatusOptions};
 use crate::schema::SchemaOptions;
 use crate::shell::options as data;
 use crate::transfer::commands as transfer;
@@ -90,7 +90,7 @@ pub(crate) enum Subcommand {
     /// The former name of quorate backup
     #[command(hide = true, name = "snapshot", after_help = help::SNAPSHOT)]
     BackupAction(ActionOptions),
-    /// Make the certificates of a cluster that speaks TLS
+    /// Make, renew and revoke the certificates of a cluster that speaks TLS
     #[command(after_help = help::CERT)]
     Cert(CertOptions),
     /// Serve ZooKeeper's clients, with ZooKeeper's own configuration file
@@ -174,6 +174,11 @@ impl Arguments {
         }
         if let Subcommand::Status(StatusOptions { reach, .. })
         | Subcommand::Member(MemberOptions { reach, .. })
+        | Subcommand::Cert(CertOptions {
+            action:
+                CertAction::Revoke(RevokeOptions { reach, .. })
+                | CertAction::Reinstate(RevokeOptions { reach, .. }),
+        })
         | Subcommand::Recover(RecoverOptions { reach, .. }) = &arguments.subcommand
             && !reach.is_complete()
         {
@@ -322,7 +327,9 @@ mod tests {
                 let Some(name) = argument.get_long() else { continue };
                 // A variable must not turn the backup of a folder into that of a cluster.
                 let is_chosen = (command.get_name(), name) == ("save", "node");
-                if name == "help" || name == "version" || is_chosen {
+                // Nor may one decide who gets or loses which rights.
+                let is_right = ["role", "classes", "user"].contains(&name);
+                if name == "help" || name == "version" || is_chosen || is_right {
                     continue;
                 }
                 let variable = argument.get_env().and_then(|v| v.to_str()).expect("has a variable");

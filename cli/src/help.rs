@@ -161,12 +161,16 @@ Exit status:
   2    wrong arguments";
 
 pub(crate) const CERT: &str = "\
-The flag can be given as the environment variable shown beside it.
+Examples:
+  quorate cert user certs ann --role reader
+  quorate cert renew certs node-0 node-1 node-2
+  quorate cert revoke --user ann --node db0:7000
 
 Exit status:
-  0    made
-  1    not made; no file that existed was changed
-  2    wrong arguments";
+  0    done
+  1    not done; only renew changes files that exist
+  2    wrong arguments
+  3    the revocation may still happen; run it again";
 
 pub(crate) const COMPLETIONS: &str = "\
 The script goes to standard output. For bash, in this shell and in all later ones:

@@ -39,7 +39,7 @@ pub(crate) struct Node {
     #[arg(long, value_name = "FILE", env = "QUORATE_CA")]
     ca: Option<PathBuf>,
 
-    /// The operator's certificate, made by `quorate cert operator`
+    /// Your certificate, made by `quorate cert operator` or `quorate cert user`
     #[arg(long, value_name = "FILE", env = "QUORATE_CERT")]
     cert: Option<PathBuf>,
 
@@ -54,9 +54,16 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    fn reach(&self) -> Reach {
+    pub(crate) fn guest_options(&self) -> Result<GuestOptions, Failure> {
         let Node { timeout, ca, cert, key, secret_file, .. } = self.clone();
-        Reach { json: false, timeout, ca, cert, key, secret_file }
+        let reach = Reach { json: false, timeout, ca, cert, key, secret_file };
+        if !reach.is_complete() {
+            return Err(Failure::new("TLS needs all three: --ca, --cert and --key"));
+        }
+        Ok(GuestOptions::default()
+            .with_credentials(operator::credentials(&reach).map_err(Failure::new)?)
+            .with_timeout(Duration::from_secs(timeout))
+            .with_database(params()))
     }
 }
 
@@ -92,8 +99,6 @@ pub(crate) struct Opened {
     pub(crate) description: String,
     /// The reason why nothing may be written.
     pub(crate) read_only: Option<&'static str>,
-    /// The classes that a guest fetched; empty for all.
-    classes: Vec<String>,
 }
 
 impl Opened {
@@ -104,7 +109,7 @@ impl Opened {
 
     /// Whether the records of a table are here.
     pub(crate) fn has(&self, table: &str) -> bool {
-        self.classes.is_empty() || self.classes.iter().any(|name| name.eq_ignore_ascii_case(table))
+        self.database.chosen_classes().is_none_or(|chosen| chosen.iter().any(|name| name == table))
     }
 }
 
@@ -151,7 +156,7 @@ pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
             (database, "An empty database in memory; it is gone when you leave.".to_owned())
         }
     };
-    Ok(Opened { database, description, read_only, classes: source.classes.clone() })
+    Ok(Opened { database, description, read_only })
 }
 
 /// Memory is taken as it is used. People type slowly, so a transaction has no time limit.
@@ -171,21 +176,13 @@ fn schema(file: &Path) -> Result<Dictionary, Failure> {
     parsed.map_err(|errors| failed(errors.to_string()))
 }
 
-pub(crate) fn visit(
+fn visit(
     address: &str,
     node: &Node,
     classes: &[String],
     is_read_only: bool,
 ) -> Result<Database, Failure> {
-    let reach = node.reach();
-    if !reach.is_complete() {
-        return Err(Failure::new("TLS needs all three: --ca, --cert and --key"));
-    }
-    let options = GuestOptions::default()
-        .with_credentials(operator::credentials(&reach).map_err(Failure::new)?)
-        .with_timeout(Duration::from_secs(reach.timeout))
-        .with_read_only(is_read_only)
-        .with_database(params());
+    let options = node.guest_options()?.with_read_only(is_read_only);
     let choose = |names: Vec<&String>| match names.is_empty() {
         true => options.clone(),
         false => options.clone().with_classes(names),
@@ -200,16 +197,20 @@ pub(crate) fn visit(
         other => other,
     };
     let database = visited.map_err(Failure::new)?;
-    // A command must see the writes of the command before it, even through another node.
-    let lag = lag(&database).or_else(|| match database.connect() {
+    catch_up(&database).inspect(|why| warn_of_lag(why));
+    Ok(database)
+}
+
+/// A command must see the writes of the command before it, even through another node. Returns the
+/// reason if a guest may not.
+pub(crate) fn catch_up(database: &Database) -> Option<String> {
+    lag(database).or_else(|| match database.connect() {
         Ok(connection) => connection
             .fresh(quorate::Freshness::Linearizable, Some(FRESH_LIMIT))
             .err()
             .map(|e| e.to_string()),
         Err(error) => Some(error.to_string()),
-    });
-    lag.inspect(|why| warn_of_lag(why));
-    Ok(database)
+    })
 }
 
 /// The reason why a guest's copy may be out of date.

@@ -44,8 +44,8 @@ const CLI: Layers = &[
     &["failure"],
     &["whole_file"],
     // The subcommands, each with its options.
-    &["cert", "demo", "doctor", "lock", "operator", "schema", "zookeeper"],
-    &["serve", "source"],
+    &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],
+    &["cert", "serve", "source"],
     &["backup", "transfer"],
     &["shell"],
     // The grammar of all subcommands, and the program.

@@ -1,5 +1,6 @@
 //! `quorate backup`: of a running cluster, and the subcommands save, verify, inspect and restore.
 
+mod cluster;
 pub(crate) mod options;
 
 use std::error::Error;
@@ -12,12 +13,10 @@ use quorate::{
     StoppedNode,
 };
 
+pub(crate) use self::cluster::of_cluster;
 use self::options::{Action, ActionOptions, BackupOptions};
-use crate::failure::{Failure, status};
 use crate::report::{self, Done, at};
-use crate::source::{self, of_node, unnamed};
-use crate::whole_file::WholeFile;
-use crate::{interrupt, output};
+use crate::source::{self, of_node};
 
 /// Runs a subcommand of `quorate backup`.
 pub(crate) fn run(options: &ActionOptions) -> u8 {
@@ -29,7 +28,7 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
         }
         Action::Save { folder: None, file, cluster, .. } => {
             let (file, node) = (file.clone(), cluster.clone());
-            return of_cluster(&BackupOptions { file, force: false, node });
+            return of_cluster(&BackupOptions { file, force: false, require_quorum: false, node });
         }
         Action::Verify { files } => verify(files, params),
         Action::Inspect { file } => inspect(file),
@@ -41,25 +40,6 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
 /// Whether `--node` or its environment variable names a node.
 pub(crate) fn has_node(options: &BackupOptions) -> bool {
     source::address(&options.node).is_some()
-}
-
-/// Runs `quorate backup --node`.
-pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
-    let Some(address) = source::address(&options.node) else { return unnamed("--node ADDR") };
-    let save = || {
-        // Tried first, so that a wrong name is told before all data is fetched.
-        drop(WholeFile::create(&options.file, options.force)?);
-        let database = source::visit(&address, &options.node, &[], true)?;
-        interrupt::catch(false);
-        let mut file = WholeFile::create(&options.file, options.force)?;
-        let info = database.backup(&mut file).map_err(|error| {
-            Failure::new(format!("{} was not written: {error}", options.file.display()))
-        })?;
-        file.keep()?;
-        output::line(&told(&info));
-        Ok(())
-    };
-    status(save())
 }
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,

@@ -21,12 +21,17 @@ const USAGE: &str = "quorate backup <COMMAND>\n       \
 /// Options of the short form of `quorate backup`, for a running cluster.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BackupOptions {
-    /// The file for the backup of a running cluster; only its owner can read it
+    /// The file for the backup of a running cluster, which only its owner can read; - for standard
+    /// output
     pub(crate) file: PathBuf,
 
     /// Replace the file if it exists
     #[arg(long)]
     pub(crate) force: bool,
+
+    /// Write no backup that may lack commits, as from a node without a quorum
+    #[arg(long)]
+    pub(crate) require_quorum: bool,
 
     #[command(flatten)]
     pub(crate) node: Node,
@@ -73,7 +78,7 @@ pub(crate) enum Action {
         /// The backup
         file: PathBuf,
     },
-    /// Create a database from backups
+    /// Create a database alone from backups; for a cluster see quorate serve --restore
     Restore {
         /// A full backup followed by its increments in order
         #[arg(required = true)]
@@ -125,13 +130,16 @@ pub(crate) fn action(
 pub(crate) const BACKUP_HELP: &str = "\
 Examples:
   quorate backup --node 127.0.0.1:7000 shop.backup
+  quorate backup --node 127.0.0.1:7000 - | gzip > shop.backup.gz
   quorate backup save data/shop shop.backup
   quorate backup restore shop.backup --into data/copy
 
-A cluster goes on working during its backup. quorate shell FILE looks into a backup.
+A cluster goes on working during its backup. quorate shell FILE looks into a backup, and \
+quorate serve --restore FILE begins a cluster with it.
 
 Exit status:
   0    done; a saved backup is complete and on disk
   1    not done, or the backup is damaged; no backup was made or changed
   2    wrong arguments
+  4    no quorum, with --require-quorum
   130  interrupted";

@@ -1,29 +1,25 @@
 //! `quorate cert`: certificates for clusters that speak TLS.
 //!
-//! A folder holds one CA and the certificates it issued. No file in it is ever overwritten, and
-//! only their owner can read the keys. The cluster decides which names a node expects in a
-//! certificate; this module only writes them.
+//! A folder holds one CA and the certificates it issued. Only `renew` overwrites a file in it.
+
+mod issue;
 
 use std::error::Error;
-use std::fs::{self, DirBuilder};
-use std::io::Write as _;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
-use nix::sys::stat::{Mode, fchmod};
-use quorate::NewFile;
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
-};
+use quorate::schema::calendar::date_text;
+use quorate::{CertificateInfo, NodeId, UserRole, printable};
 
-use crate::report::{self, Done, at};
+use self::issue::{Authority, Owner};
+use crate::operator::{self, RevokeOptions};
+use crate::report::{self, Done};
 
-const DAY: Duration = Duration::from_secs(86_400);
+/// The limit of a common name in X.509, characters.
+const NAME_MAX: usize = 64;
 
-/// How far a new certificate is backdated, because clocks differ.
-const BEGUN: Duration = Duration::from_secs(3_600);
+/// The most bytes of classes in a certificate: with them it stays within the 16 KiB that nodes take
+/// by default.
+const CLASSES_BYTES_MAX: usize = 12 << 10;
 
 /// Options of `quorate cert`.
 #[derive(clap::Args, Clone, Debug)]
@@ -52,40 +48,85 @@ pub(crate) enum CertAction {
         /// The ids of the nodes
         #[arg(required = true, value_name = "ID")]
         ids: Vec<u32>,
-        /// How many days they are valid, 1 to 36500
-        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
-        days: u64,
+        #[command(flatten)]
+        life: Life,
     },
     /// Make the certificate for quorate status, member and recover
     Operator {
         /// The folder of the CA
         folder: PathBuf,
-        /// How many days it is valid, 1 to 36500
-        #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
-        #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
-        days: u64,
+        #[command(flatten)]
+        life: Life,
     },
+    /// Make the certificate of a person or a program, with a role
+    User {
+        /// The folder of the CA
+        folder: PathBuf,
+        /// The name for the log, the status and the files, such as ann
+        #[arg(value_parser = user_name)]
+        name: String,
+        /// monitor (status), reader (also queries and backups), writer (also commits), or operator
+        /// (also schema, members and revocations)
+        #[arg(long, value_name = "ROLE")]
+        role: UserRole,
+        /// The only tables that a reader may read, spelled as in the schema, such as Item,Order
+        #[arg(long, value_name = "NAMES", value_delimiter = ',', visible_alias = "tables")]
+        classes: Vec<String>,
+        #[command(flatten)]
+        life: Life,
+    },
+    /// Replace certificates and their keys by new ones with the same rights
+    Renew {
+        /// The folder of the CA
+        folder: PathBuf,
+        /// The names of their files in that folder, such as node-0, operator or ann
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+        #[command(flatten)]
+        life: Life,
+    },
+    /// Show the name, rights, serial number and last day of certificates
+    Show {
+        /// Files in PEM
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+    },
+    /// Make a running cluster refuse a certificate, and close its connections
+    Revoke(RevokeOptions),
+    /// Take a revocation back
+    Reinstate(RevokeOptions),
+}
+
+/// How long the certificates of nodes and users last.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct Life {
+    /// How many days a new certificate is valid, 1 to 36500
+    #[arg(long, value_name = "DAYS", env = "QUORATE_DAYS", default_value_t = 365)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=36_500))]
+    days: u64,
 }
 
 /// Runs `quorate cert`.
 pub(crate) fn run(options: &CertOptions) -> u8 {
     let done = match &options.action {
         CertAction::Ca { folder, days } => make_ca(folder, *days),
-        CertAction::Node { folder, ids, days } => make_nodes(folder, ids, *days),
-        CertAction::Operator { folder, days } => make_operator(folder, *days),
+        CertAction::Node { folder, ids, life } => make_nodes(folder, ids, life.days),
+        CertAction::Operator { folder, life } => {
+            make_user(folder, "operator", UserRole::Operator, &[], life.days)
+        }
+        CertAction::User { folder, name, role, classes, life } => {
+            make_user(folder, name, *role, classes, life.days)
+        }
+        CertAction::Renew { folder, names, life } => renew(folder, names, life.days),
+        CertAction::Show { files } => show(files),
+        CertAction::Revoke(options) => return operator::revoke(options, true),
+        CertAction::Reinstate(options) => return operator::revoke(options, false),
     };
     report::finish(done)
 }
 
 fn make_ca(folder: &Path, days: u64) -> Done {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| at(folder, &error))?;
-    refuse_old(folder, &["ca".to_owned()])?;
-    let mut params = ca_params();
-    set_days(&mut params, days)?;
-    let key = KeyPair::generate()?;
-    write(folder, "ca", &key, &params.self_signed(&key)?.pem())?;
+    Authority::create(folder, days)?;
     let shown = folder.display();
     Ok(format!(
         "The CA is made, for {days} days. {shown}/ca.pem is for every node and operator. Whoever \
@@ -99,111 +140,104 @@ fn make_nodes(folder: &Path, ids: &[u32], days: u64) -> Done {
     ids.sort_unstable();
     ids.dedup();
     let files: Vec<String> = ids.iter().map(|id| format!("node-{id}")).collect();
-    let both = [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    issue(folder, &files, &both, days)?;
+    let authority = Authority::read(folder)?;
+    issue::refuse_old(folder, &files)?;
+    for (id, file) in ids.iter().zip(&files) {
+        let owner = Owner { name: file.clone(), nodes: vec![NodeId(*id)], ..Owner::default() };
+        authority.issue(file, &owner, days, false)?;
+    }
     let shown = folder.display();
     let mut lines = vec![format!("Made, for {days} days:")];
     lines.extend(files.iter().map(|file| format!("  {shown}/{file}.pem and {file}.key")));
     lines.push(format!(
         "\nNext: copy each pair, and ca.pem, to the node's machine, and open the node with\n  \
          ClusterParams::with_tls(TlsParams::new(\"{0}.pem\", \"{0}.key\", \"ca.pem\"))\n\
+         or for quorate serve, name their folder in the key tls.\n\
          For quorate status and the like:  quorate cert operator {shown}",
         files[0]
     ));
     Ok(lines.join("\n"))
 }
 
-fn make_operator(folder: &Path, days: u64) -> Done {
-    issue(folder, &["operator".to_owned()], &[ExtendedKeyUsagePurpose::ClientAuth], days)?;
+fn make_user(folder: &Path, name: &str, role: UserRole, classes: &[String], days: u64) -> Done {
+    expect_classes(role, classes).map_err(|why| format!("{why}; nothing was made"))?;
+    let authority = Authority::read(folder)?;
+    issue::refuse_old(folder, &[name.to_owned()])?;
+    let owner =
+        Owner { name: name.into(), nodes: vec![], role: Some(role), classes: classes.into() };
+    authority.issue(name, &owner, days, false)?;
     let shown = folder.display();
     Ok(format!(
-        "Made, for {days} days: {shown}/operator.pem and operator.key\n\n\
-         Next: quorate status --node ADDR --ca {shown}/ca.pem --cert {shown}/operator.pem \
-         --key {shown}/operator.key\nor set QUORATE_CA, QUORATE_CERT and QUORATE_KEY once"
+        "Made, for {days} days: {shown}/{name}.pem and {name}.key\n\n\
+         Next: quorate status --node ADDR --ca {shown}/ca.pem --cert {shown}/{name}.pem \
+         --key {shown}/{name}.key\nor set QUORATE_CA, QUORATE_CERT and QUORATE_KEY once"
     ))
 }
 
-/// Makes a key and a certificate for each file; the certificate is named after its file.
-fn issue(
-    folder: &Path,
-    files: &[String],
-    usages: &[ExtendedKeyUsagePurpose],
-    days: u64,
-) -> Result<(), Box<dyn Error>> {
-    let path = folder.join("ca.key");
-    let key = fs::read_to_string(&path).map_err(|error| {
-        format!(
-            "{}: {error}; make a CA first: quorate cert ca {}",
-            path.display(),
-            folder.display()
-        )
-    })?;
-    refuse_old(folder, files)?;
-    // The CA's certificate is not needed: all CAs of this program have the same subject.
-    let issuer = Issuer::new(ca_params(), KeyPair::from_pem(&key)?);
+fn expect_classes(role: UserRole, classes: &[String]) -> Result<(), String> {
+    let is_odd = |name: &&String| name.is_empty() || printable(name.trim()) != **name;
+    let bytes: usize = classes.iter().map(|name| CertificateInfo::class_uri(name).len() + 4).sum();
+    if !classes.is_empty() && role != UserRole::Reader {
+        Err(format!("only a reader can be limited to classes, and not the role {role}"))
+    } else if let Some(name) = classes.iter().find(is_odd) {
+        Err(format!("{name:?} is no name of a class; separate the names by commas alone"))
+    } else if bytes > CLASSES_BYTES_MAX {
+        Err(format!("the classes take {bytes} bytes, and a certificate holds {CLASSES_BYTES_MAX}"))
+    } else {
+        Ok(())
+    }
+}
+
+/// The name becomes that of two files, and a part of the commands that are printed.
+fn user_name(name: &str) -> Result<String, String> {
+    let is_plain = name.chars().all(|sign| sign.is_alphanumeric() || "._-@+".contains(sign));
+    if !is_plain || !name.starts_with(char::is_alphanumeric) || name.chars().count() > NAME_MAX {
+        return Err(format!(
+            "a name has at most {NAME_MAX} letters, digits and ._-@+, and no sign first"
+        ));
+    }
+    if name == "ca" || name.strip_prefix("node-").is_some_and(|id| id.parse::<u32>().is_ok()) {
+        return Err("the files of the CA or of a node have that name".to_owned());
+    }
+    Ok(name.to_owned())
+}
+
+fn renew(folder: &Path, names: &[String], days: u64) -> Done {
+    let authority = Authority::read(folder)?;
+    let files: Vec<_> = names.iter().map(|it| it.strip_suffix(".pem").unwrap_or(it)).collect();
+    let read = |file: &&str| -> Result<CertificateInfo, Box<dyn Error>> {
+        let old = CertificateInfo::read(folder.join(format!("{file}.pem")))?;
+        if old.nodes.is_empty() && old.role.is_none() {
+            return Err(format!("{file}.pem is neither a node's nor a user's certificate").into());
+        }
+        Ok(old)
+    };
+    let olds = files.iter().map(read).collect::<Result<Vec<_>, _>>();
+    let olds = olds.map_err(|why| format!("{why}; nothing was renewed"))?;
+    let mut text = format!("Renewed, for {days} days:\n");
+    for (file, old) in files.iter().zip(olds) {
+        let CertificateInfo { name, nodes, role, classes, serial, .. } = old;
+        let owner = Owner { name, nodes, role, classes: classes.unwrap_or_default() };
+        let issued = authority.issue(file, &owner, days, true);
+        issued.map_err(|why| format!("{why}; those before {file} are renewed, run it again"))?;
+        text += &format!("  {}/{file}.pem and {file}.key, for serial {serial}\n", folder.display());
+    }
+    Ok(text
+        + "\nNext: copy each pair over the old one. A node takes it within a second, without a \
+               restart.\nAn old certificate counts until it expires or is revoked.")
+}
+
+fn show(files: &[PathBuf]) -> Done {
+    let mut parts = Vec::new();
     for file in files {
-        let mut params = CertificateParams::new([format!("{file}.quorate")])?;
-        params.distinguished_name = named(file);
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = usages.to_vec();
-        params.use_authority_key_identifier_extension = true;
-        set_days(&mut params, days)?;
-        let key = KeyPair::generate()?;
-        write(folder, file, &key, &params.signed_by(&key, &issuer)?.pem())?;
+        let CertificateInfo { name, nodes, role, classes, serial, ends_unix_s, .. } =
+            CertificateInfo::read(file)?;
+        let of = classes.map(|classes| format!(" of {}", classes.join(", "))).unwrap_or_default();
+        let nodes = nodes.iter().map(|node| format!("node {node}"));
+        let rights: Vec<_> = nodes.chain(role.map(|role| format!("{role}{of}"))).collect();
+        let rights = if rights.is_empty() { "none".to_owned() } else { rights.join(", ") };
+        let last = date_text((ends_unix_s / 86_400) as i32);
+        parts.push(format!("name    {name}\nrole    {rights}\nserial  {serial}\nuntil   {last}"));
     }
-    Ok(())
-}
-
-fn ca_params() -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = named("Quorate CA");
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params
-}
-
-fn named(name: &str) -> DistinguishedName {
-    let mut names = DistinguishedName::new();
-    names.push(DnType::CommonName, name);
-    names
-}
-
-fn set_days(params: &mut CertificateParams, days: u64) -> Result<(), Box<dyn Error>> {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
-    let begin = date_time_ymd(1970, 1, 1);
-    params.not_before = begin + now.saturating_sub(BEGUN);
-    params.not_after = begin + now + DAY * u32::try_from(days)?;
-    Ok(())
-}
-
-/// Fails if any of the files exists. Called before the first file is written.
-fn refuse_old(folder: &Path, files: &[String]) -> Result<(), Box<dyn Error>> {
-    let paths = files.iter().flat_map(|file| pair(folder, file));
-    match paths.into_iter().find(|path| path.exists()) {
-        None => Ok(()),
-        Some(path) => Err(format!(
-            "{} exists and is left as it is; nothing was made; move it away first",
-            path.display()
-        )
-        .into()),
-    }
-}
-
-/// The paths of a key and its certificate.
-fn pair(folder: &Path, file: &str) -> [PathBuf; 2] {
-    [folder.join(format!("{file}.key")), folder.join(format!("{file}.pem"))]
-}
-
-fn write(folder: &Path, file: &str, key: &KeyPair, pem: &str) -> Result<(), Box<dyn Error>> {
-    let [secret, open] = pair(folder, file);
-    for (path, mode, text) in [(secret, 0o600, &*key.serialize_pem()), (open, 0o644, pem)] {
-        let written = NewFile::create(&path).and_then(|mut file| {
-            // A file system without modes refuses this, and the file is good all the same.
-            let _ = fchmod(&file, Mode::from_bits_truncate(mode));
-            file.write_all(text.as_bytes())?;
-            file.keep()
-        });
-        written.map_err(|error| at(&path, &error))?;
-    }
-    Ok(())
+    Ok(parts.join("\n\n"))
 }

@@ -17,7 +17,7 @@ use tracing_subscriber::EnvFilter;
 use crate::output;
 
 /// What is shown unless the operator says otherwise.
-const USUAL_FILTER: &str =
+pub(crate) const USUAL_FILTER: &str =
     "warn,quorate::audit=info,quorate_cli=info,quorate_coordination=info,quorate_server=info";
 
 /// How many bytes may wait for the reader: some thousand lines.
@@ -71,8 +71,14 @@ pub(crate) fn start(format: Format, filter: Option<&str>) -> Log {
 }
 
 impl Log {
+    /// Leaves out all further lines, until the command fails.
+    pub(crate) fn mute(&self) {
+        self.queue.lock().is_muted = true;
+    }
+
     /// Says why the command fails, whatever the filter is. Unlike [`output::note`] it cannot block.
     pub(crate) fn fail(&self, text: &str) {
+        self.queue.lock().is_muted = false;
         match self.format {
             Format::Text => self.queue.push(&output::shown(text)),
             Format::Json => {
@@ -140,6 +146,7 @@ struct Waiting {
     text: String,
     dropped: u64,
     is_writing: bool,
+    is_muted: bool,
 }
 
 impl Queue {
@@ -149,6 +156,9 @@ impl Queue {
 
     fn push(&self, line: &str) {
         let mut waiting = self.lock();
+        if waiting.is_muted {
+            return;
+        }
         if waiting.text.len() >= QUEUE_BYTES_MAX {
             waiting.dropped += 1;
             return;
@@ -166,8 +176,11 @@ impl Queue {
     /// Waits for lines, and writes them.
     fn write_next_to(&self, out: &mut impl Write) {
         let waiting = self.changed.wait_while(self.lock(), |waiting| waiting.text.is_empty());
-        let writing = Waiting { is_writing: true, ..Waiting::default() };
-        let taken = mem::replace(&mut *waiting.unwrap_or_else(PoisonError::into_inner), writing);
+        let mut waiting = waiting.unwrap_or_else(PoisonError::into_inner);
+        let writing =
+            Waiting { is_writing: true, is_muted: waiting.is_muted, ..Waiting::default() };
+        let taken = mem::replace(&mut *waiting, writing);
+        drop(waiting);
         if taken.dropped > 0 {
             tracing::error!(lines = taken.dropped, "the log was not read, so lines were dropped");
         }

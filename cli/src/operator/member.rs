@@ -7,6 +7,10 @@ use super::status::{members, table};
 use super::{Failure, Reach, ask_change, ask_status, connect, to_json};
 use crate::{SUCCESS, output};
 
+/// How all releases refuse a rank or an address that a node has already. The refusal has no variant
+/// of its own, and a script that runs twice must not fail.
+const UNCHANGED: &str = "it is so already";
+
 /// Options of `quorate member`.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct MemberOptions {
@@ -89,12 +93,14 @@ fn run(options: &MemberOptions) -> Result<String, Failure> {
         let status = ask_status(&mut client)?;
         return Ok(if json { to_json(&members(&status)) } else { table(&status) });
     };
-    let answer = ask_change(&mut client, &request, &options.reach)?;
-    let (done, node, index) = match answer {
-        AdminAnswer::Changed { index, node } => (done(&options.action), node.0, Some(index.0)),
-        AdminAnswer::Transferred => (done(&options.action), node, None),
-        other => return Err(Failure::unexpected(&other)),
+    let (node, index) = match ask_change(&mut client, &request, &options.reach) {
+        Ok(AdminAnswer::Changed { index, node }) => (node.0, Some(index.0)),
+        Ok(AdminAnswer::Transferred) => (node, None),
+        Ok(other) => return Err(Failure::unexpected(&other)),
+        Err(failure) if failure.error.starts_with(UNCHANGED) => (node, None),
+        Err(failure) => return Err(failure),
     };
+    let done = done(&options.action);
     Ok(if json { to_json(&Done { done, node, index }) } else { told(&options.action, node) })
 }
 

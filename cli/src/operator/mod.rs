@@ -5,6 +5,7 @@
 
 mod member;
 mod recover;
+mod revoke;
 mod status;
 
 use std::ffi::OsString;
@@ -23,6 +24,7 @@ use serde::Serialize;
 use crate::output::{self, to_json};
 pub(crate) use member::{MemberOptions, member};
 pub(crate) use recover::{RecoverOptions, recover};
+pub(crate) use revoke::{RevokeOptions, revoke};
 pub(crate) use status::{StatusOptions, status};
 
 /// How long an attempt to connect may take: a node that runs accepts at once.
@@ -53,7 +55,7 @@ pub(crate) struct Reach {
     #[arg(long, value_name = "FILE", env = "QUORATE_CA", global = true)]
     pub(crate) ca: Option<PathBuf>,
 
-    /// The operator's certificate, made by `quorate cert operator`
+    /// Your certificate, made by `quorate cert operator` or `quorate cert user`
     #[arg(long, value_name = "FILE", env = "QUORATE_CERT", global = true)]
     pub(crate) cert: Option<PathBuf>,
 

@@ -14,17 +14,13 @@ use std::io::{self, IsTerminal as _};
 use quorate_server::{Error, Program, Settings};
 
 pub(crate) use self::options::{HELP, ServeOptions};
-use crate::daemon::log::{self, Format};
+use crate::daemon::log::{self, Format, USUAL_FILTER};
 use crate::daemon::{self, Request, Signals};
 use crate::failure::USAGE;
 use crate::{FAILURE, SUCCESS, output};
 
 /// The exit status of a node that a supervisor should not start again.
 const FINAL: u8 = 3;
-
-/// The warnings of all, and the events of the node that an operator wants to find later.
-const INFO_FILTER: &str =
-    "warn,quorate::audit=info,quorate_cli=info,quorate_coordination=info,quorate_server=info";
 
 pub(crate) fn run(options: &ServeOptions, program: &[OsString]) -> u8 {
     let mut settings = match Settings::read(options.file().as_deref(), options.flags.0.clone()) {
@@ -39,12 +35,12 @@ pub(crate) fn run(options: &ServeOptions, program: &[OsString]) -> u8 {
     // Three nodes' events in one terminal would bury the advice.
     let is_quiet = options.internal_child && std::env::var_os("QUORATE_LOG").is_none();
     let level = wanted.level.as_deref().or(is_quiet.then_some("warn"));
-    let log = log::start(format, level.map(|it| if it == "info" { INFO_FILTER } else { it }));
+    let log = log::start(format, level.map(|it| if it == "info" { USUAL_FILTER } else { it }));
     daemon::allow_many_files();
     let advice = advice::Advice::new(options, &settings, program);
     let ended = match settings.nodes_to_try() {
         Some(count) => several::run(options, &settings, count, program, &advice),
-        None => one::run(settings, options.internal_child, &advice),
+        None => one::run(settings, options.internal_child, &advice, &log),
     };
     ended.map_or_else(
         |Ended { status, why }| {

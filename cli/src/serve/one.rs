@@ -15,6 +15,7 @@ use tracing::{error, info, warn};
 
 use super::advice::Advice;
 use super::{Ended, catch_signals};
+use crate::daemon::log::Log;
 use crate::daemon::{Request, notify};
 use crate::{FAILURE, output};
 
@@ -34,7 +35,12 @@ enum Event {
     Left(Result<(), Error>),
 }
 
-pub(super) fn run(settings: Settings, is_child: bool, advice: &Advice) -> Result<(), Ended> {
+pub(super) fn run(
+    settings: Settings,
+    is_child: bool,
+    advice: &Advice,
+    log: &Log,
+) -> Result<(), Ended> {
     let (sender, events) = mpsc::channel();
     let signals = sender.clone();
     let _signals = catch_signals(move |request| drop(signals.send(Event::Asked(request))))?;
@@ -63,6 +69,9 @@ pub(super) fn run(settings: Settings, is_child: bool, advice: &Advice) -> Result
             _ => break Ok(()),
         }
     };
+    if is_child {
+        log.mute(); // the nodes of a try end together, and the last would warn of a lost quorum
+    }
     notify::stopping();
     close(node)?;
     Ok(ended?)

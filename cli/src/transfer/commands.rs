@@ -2,6 +2,7 @@
 
 use clap::Args;
 use quorate::Database;
+use quorate::schema::Type;
 
 use super::options::{ExportOptions, ImportOptions};
 use crate::failure::{Failure, status};
@@ -38,11 +39,37 @@ pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
     if let Some(error) = options.file.metadata().err().filter(|_| options.file.as_os_str() != "-") {
         return Failure::new(format!("{}: {error}", options.file.display())).show();
     }
-    status(source::open(source).and_then(|opened| {
-        opened.expect_writable()?;
+    status(destination(source, options).and_then(|database| {
         interrupt::catch(false);
-        import_and_tell(&opened.database, options, false)
+        import_and_tell(&database, options, false)
     }))
+}
+
+/// Of a cluster, only the table of the import is fetched, unless it may refer to others.
+fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Failure> {
+    let mut source = source.clone();
+    let is_guest = source.db.is_none() && !source.read_only;
+    if let Some(address) = source::address(&source.node).filter(|_| is_guest) {
+        let guest = source.node.guest_options()?;
+        let visit = |options| Database::visit(&address, options).map_err(Failure::new);
+        let empty = visit(guest.clone().with_classes([""; 0]))?;
+        source::catch_up(&empty); // without a quorum the import fails later, and says why
+        let table = super::import::table_name(empty.dictionary(), options).unwrap_or_default();
+        let may_refer = |ty: &Type| {
+            matches!(ty, Type::Ref(_) | Type::Struct(_) | Type::Vector(_) | Type::Array(..))
+        };
+        let class = empty.dictionary().class_by_name(&table);
+        let is_alone = class.map(|class| !class.fields.iter().any(|field| may_refer(&field.ty)));
+        drop(empty);
+        match is_alone {
+            None => return visit(guest.with_coming_class(&table)),
+            Some(true) => source.classes.push(table),
+            Some(false) => {}
+        }
+    }
+    let opened = source::open(&source)?;
+    opened.expect_writable()?;
+    Ok(opened.database)
 }
 
 /// Among the results of a script the summary is `aside`, on standard error.

@@ -64,7 +64,10 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     Ok(Imported { summary, notes })
 }
 
-fn table_name(dictionary: &Dictionary, options: &ImportOptions) -> Result<String, String> {
+pub(super) fn table_name(
+    dictionary: &Dictionary,
+    options: &ImportOptions,
+) -> Result<String, String> {
     let stem = options.file.file_stem().map(|stem| stem.to_string_lossy());
     let known = stem.as_deref().and_then(|stem| class_named(dictionary, stem));
     let of_file = known.map(|class| class.name.clone()).or_else(|| names::identifier(&stem?));

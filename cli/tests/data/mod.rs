@@ -131,7 +131,7 @@ fn a_cluster_is_asked_changed_and_backed_up_from_outside() {
     let changed =
         ["query", "--node", node, "--classes", "a", "--csv", "INSERT INTO A VALUES (4)", sum];
     assert_eq!(place.good(&changed), "s\n9\n");
-    assert!(place.bad(&["import", "--node", node, "a.csv", "B"]).contains("cannot be created"));
+    assert!(place.good(&["import", "--node", node, "a.csv", "B"]).contains("created the table B"));
 
     assert!(place.good(&["backup", "--node", node, "full"]).contains("full backup"));
     assert_eq!(place.mode("full"), 0o600);

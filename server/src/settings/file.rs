@@ -77,8 +77,9 @@ fn entry(name: &str, value: &DeValue<'_>) -> Result<(&'static Key, Raw), String>
     if let DeValue::Table(inner) = value {
         let first = inner.keys().next().map_or("", |key| key.get_ref());
         let plain = KEYS.iter().copied().find(|key| key.name == first);
-        let joined = nearest(&format!("{name}_{first}"));
-        let key = plain.filter(|_| !joined.name.starts_with(name)).unwrap_or(joined);
+        let both = format!("{name}_{first}");
+        let joined = nearest(&both);
+        let key = plain.filter(|_| joined.name != both).unwrap_or(joined);
         return Err(format!("the file has no sections; write keys such as {} alone", key.name));
     }
     let unknown = || format!("there is no such key; the nearest is {}", nearest(name).name);

@@ -1,0 +1,86 @@
+//! `quorate backup --node`: passes the backup that a node sends into a file or a pipe.
+
+use std::io::{self, IsTerminal as _, Write};
+
+use quorate::{BackupError, BackupInfo, ClusterBackup, Database, GuestError};
+
+use super::options::BackupOptions;
+use super::told;
+use crate::failure::{Failure, status};
+use crate::source::{self, unnamed};
+use crate::whole_file::WholeFile;
+use crate::{interrupt, output};
+
+enum Origin {
+    Node(Box<ClusterBackup>),
+    /// A guest's copy of all data, since a node of version 0.1.0 sends no backup.
+    Copy(Database),
+}
+
+/// Runs `quorate backup --node`.
+pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
+    let Some(address) = source::address(&options.node) else { return unnamed("--node ADDR") };
+    let save = if options.file.as_os_str() == "-" { to_output } else { to_file };
+    status(save(&address, options))
+}
+
+fn to_file(address: &str, options: &BackupOptions) -> Result<(), Failure> {
+    // Tried first, so that a wrong name is told before the node is asked.
+    drop(WholeFile::create(&options.file, options.force)?);
+    let mut origin = Origin::ask(address, options)?;
+    interrupt::catch(false);
+    let mut file = WholeFile::create(&options.file, options.force)?;
+    let info = origin.write_to(&mut file).map_err(|error| {
+        Failure::new(format!("{} was not written: {error}", options.file.display()))
+    })?;
+    file.keep()?;
+    origin.confirm();
+    output::line(&told(&info));
+    Ok(())
+}
+
+fn to_output(address: &str, options: &BackupOptions) -> Result<(), Failure> {
+    if io::stdout().is_terminal() {
+        return Err(Failure::new("a backup is no text; name a file, or pipe it into a command"));
+    }
+    let mut origin = Origin::ask(address, options)?;
+    let info = origin.write_to(io::stdout().lock()).map_err(Failure::new)?;
+    origin.confirm();
+    output::note(&told(&info));
+    Ok(())
+}
+
+impl Origin {
+    fn ask(address: &str, options: &BackupOptions) -> Result<Self, Failure> {
+        let guest = options.node.guest_options()?.with_read_only(true);
+        let (lag, origin) = match ClusterBackup::begin(address, &guest) {
+            Ok(backup) => (backup.lag().map(str::to_owned), Self::Node(Box::new(backup))),
+            Err(GuestError::Unsupported { .. }) => {
+                let copy = Database::visit(address, guest).map_err(Failure::new)?;
+                (source::catch_up(&copy), Self::Copy(copy))
+            }
+            Err(error) => return Err(Failure::new(error)),
+        };
+        if let Some(why) = lag {
+            if options.require_quorum {
+                let message = format!("no backup was written, as it might lack commits: {why}");
+                return Err(Failure { is_passing: true, ..Failure::new(message) });
+            }
+            source::warn_of_lag(&why);
+        }
+        Ok(origin)
+    }
+
+    fn write_to(&mut self, to: impl Write) -> Result<BackupInfo, BackupError> {
+        match self {
+            Self::Node(backup) => backup.write_to(to),
+            Self::Copy(database) => database.backup(to),
+        }
+    }
+
+    fn confirm(self) {
+        if let Self::Node(backup) = self {
+            backup.confirm();
+        }
+    }
+}
