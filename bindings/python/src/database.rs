@@ -23,7 +23,7 @@ use crate::waiting::{
     PATIENCE, Process, PyCanceller, let_go, limit_of, patiently, until_cancelled,
 };
 use crate::zookeeper::{self, Attached, tree_options};
-use crate::{backups, guests, options, procedures, sql, status};
+use crate::{backups, guests, nodes, options, procedures, sql, status};
 
 /// A database that this process has open, alone or as a node of a cluster. Threads may share it.
 #[pyclass(frozen, weakref, module = "quorate")]
@@ -40,6 +40,8 @@ pub(crate) struct Database {
     pub(crate) procedures: OnceLock<Py<PyAny>>,
     pub(crate) tree: zookeeper::Slot,
     pub(crate) monitors: Mutex<Vec<status::Served>>,
+    /// The ports and timers of a settings file.
+    node: Mutex<Option<quorate_server::Node>>,
     pub(crate) sessions: sql::Sessions,
     /// True if a commit waits for a disk or for other nodes.
     pub(crate) has_slow_commits: bool,
@@ -92,6 +94,37 @@ impl Database {
         let visit = move || quorate::Database::visit(&address, options);
         let inner = until_cancelled(py, Some(&canceller.0), visit)?.or_raise(py)?;
         Ok(Database::new(inner, false, true))
+    }
+
+    /// Opens the node that a settings file describes. It serves after `start()`.
+    #[staticmethod]
+    fn open_node(
+        file: PathBuf,
+        dictionary: Option<&Dictionary>,
+        params: &Bound<'_, PyDict>,
+        set_up_log: &Bound<'_, PyAny>,
+        canceller: &PyCanceller,
+    ) -> PyResult<Database> {
+        let node = nodes::open(&file, dictionary, params, set_up_log, &canceller.0)?;
+        let database = Database::new(node.database().clone(), false, true);
+        *database.tree.write() = node.coordination().cloned().map(Attached::new);
+        *database.node.lock() = Some(node);
+        Ok(database)
+    }
+
+    /// True if it has ZooKeeper's tree.
+    #[getter]
+    fn has_tree(&self) -> bool {
+        self.tree.read().is_some()
+    }
+
+    /// Reads the settings file, certificates and secrets again; returns the keys that need a
+    /// restart.
+    fn reload(&self, py: Python<'_>) -> PyResult<Vec<&'static str>> {
+        self.ask(py, |_| ())?;
+        let reloaded = py.detach(|| self.node.lock().as_mut().map(quorate_server::Node::reload));
+        let no_file = || error(py, "UsageError", "only a database of open_node has settings");
+        reloaded.ok_or_else(no_file)?.or_raise(py)
     }
 
     /// The database's name.
@@ -154,6 +187,10 @@ impl Database {
 
     /// As `listen`, in a thread of the library's own; returns at once.
     fn start(&self, py: Python<'_>) -> PyResult<()> {
+        self.process.check(py)?;
+        if let Some(ran) = py.detach(|| self.node.lock().as_mut().map(quorate_server::Node::run)) {
+            return ran.or_raise(py);
+        }
         self.ask(py, |database| database.spawn_listener())?.or_raise(py).map(drop)
     }
 
@@ -180,7 +217,8 @@ impl Database {
         let tree = self.tree.write().take();
         let monitors = status::take_monitors(&self.monitors);
         py.detach(|| self.sessions.end());
-        let_go((monitors, tree, last), self.process);
+        let node = py.detach(|| self.node.lock().take());
+        let_go((monitors, tree, node, last), self.process);
         Ok(())
     }
 
@@ -382,6 +420,7 @@ impl Database {
             procedures: OnceLock::new(),
             tree: zookeeper::Slot::default(),
             monitors: Mutex::default(),
+            node: Mutex::default(),
             sessions: sql::Sessions::default(),
             has_slow_commits,
         }
@@ -465,6 +504,7 @@ impl Drop for Database {
         }
         let_go(std::mem::take(&mut self.sessions), self.process);
         let_go(self.tree.get_mut().take(), self.process);
+        let_go(self.node.get_mut().take(), self.process);
         let_go(std::mem::take(self.idle.get_mut()), self.process);
         let_go(self.inner.get_mut().take(), self.process);
     }

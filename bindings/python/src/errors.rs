@@ -86,6 +86,7 @@ impl Raise for CommitError {
                     made.setattr("missing", missing)
                 });
             }
+            CommitError::Denied { .. } => "DeniedError",
             CommitError::Stopped => "StoppedError",
             _ => "CommitError",
         };
@@ -206,6 +207,7 @@ impl Raise for OutcomeError {
     fn raise(self, py: Python<'_>) -> PyErr {
         let class = match self {
             OutcomeError::NoQuorum { .. } => "NoQuorumError",
+            OutcomeError::Denied => "DeniedError",
             OutcomeError::Stopped => "StoppedError",
             OutcomeError::NotListening => return error(py, "NotListeningError", NOT_LISTENING),
             _ => "ClusterError",

@@ -23,6 +23,7 @@ mod guests;
 mod hindrances;
 mod logs;
 mod members;
+mod nodes;
 mod options;
 mod packed;
 mod procedures;

@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyString, PyTuple};
 use quorate::{
     ClusterNodeParams, ClusterParams, DatabaseParams, Durability, NetworkType, Options, TlsParams,
-    VerifyMode,
+    UserRole, VerifyMode,
 };
 
 use crate::callbacks;
@@ -113,7 +113,7 @@ fn cluster(given: &Bound<'_, PyDict>) -> PyResult<ClusterParams> {
             {
                 true
             }
-            "secret" | "former_secret" | "secret_optional" => {
+            "secret" | "former_secret" | "secret_optional" | "role_secrets" => {
                 params = with_secrets(params, &name, &value)?;
                 true
             }
@@ -161,6 +161,15 @@ fn with_secrets(
 ) -> PyResult<ClusterParams> {
     Ok(match name {
         "secret_optional" => params.with_secret_optional(take(name, value)?),
+        "role_secrets" => {
+            let wrong = |why: String| error(value.py(), "ParameterError", format!("{name}: {why}"));
+            let roles = value.cast::<PyDict>().map_err(|_| wrong("give a dict by role".into()))?;
+            roles.iter().try_fold(params, |params, (role, secret)| {
+                let role =
+                    role.to_string().parse::<UserRole>().map_err(|why| wrong(why.to_string()));
+                PyResult::Ok(params.with_role_secret(role?, hidden(name, &secret)?))
+            })?
+        }
         "former_secret" => params.with_former_secret(hidden(name, value)?),
         _ if value.is(PyBool::new(value.py(), true)) => params.with_secret(quorate::user_secret()),
         _ => params.with_secret(hidden(name, value)?),

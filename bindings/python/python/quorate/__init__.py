@@ -20,7 +20,7 @@ cluster. Programs written for eXtremeDB use ``quorate.exdb``.
 from __future__ import annotations
 
 from . import dbapi, options, recipes, status, zookeeper
-from ._database import Cluster, Database, open, restore, visit
+from ._database import Cluster, Database, open, open_node, restore, visit
 from ._errors import (
     AnswerLostError,
     BackupError,
@@ -30,6 +30,7 @@ from ._errors import (
     CommitError,
     ConflictError,
     ConstraintError,
+    DeniedError,
     EncodingError,
     Error,
     ExpiredError,
@@ -94,6 +95,7 @@ __all__ = [
     "ConstraintError",
     "Cursor",
     "Database",
+    "DeniedError",
     "Dictionary",
     "EncodingError",
     "Error",
@@ -135,6 +137,7 @@ __all__ = [
     "dbapi",
     "fields",
     "open",
+    "open_node",
     "options",
     "reads",
     "recipes",

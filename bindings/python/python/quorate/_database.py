@@ -379,6 +379,12 @@ class Database:
         """
         return _native.recover(self._native)
 
+    def reload(self) -> list[str]:
+        """For a database of ``open_node``: reads the certificates and secrets of its settings file
+        again, and closes the connections that they refuse. Returns the other keys that have
+        changed, which count after a restart. After ``ParameterError`` all is as before."""
+        return self._native.reload()
+
     def stop(self) -> None:
         """Stops the whole cluster once every live node has called this. Data stays readable."""
         self._native.stop()
@@ -475,6 +481,39 @@ def restore(
     return _open(opens, cluster, durable, procedures, coordination, options)
 
 
+def open_node(
+    file: str | os.PathLike[str],
+    schema: str | Dictionary | os.PathLike[str] | None = None,
+    *,
+    procedures: Iterable[Callable[..., Any]] = (),
+    coordination: bool | TreeOptions = False,
+    canceller: Canceller | None = None,
+    **options: Unpack[MemoryOptions],
+) -> Database:
+    """Opens the node that a settings file of ``quorate serve`` describes, with all that its keys
+    ask for: the status port, joining, restoring and backups on a timer.
+
+    It waits for its cluster without a limit; Ctrl-C or the ``canceller`` ends the wait. Without a
+    ``schema`` the file's counts. The other arguments are as for ``open``. A wrong file raises
+    ``ParameterError`` with the line and the key.
+    """
+    dictionary = None if schema is None else _schema.read(schema)
+    named = _procedures.by_name(procedures)
+    options.setdefault("max_connections", _CONNECTIONS)
+    params = {**options, "coordination": _tree(coordination)}
+    _forks.notice()
+    canceller = canceller or Canceller()
+    native = _native.Database.open_node(file, dictionary, params, _logs.set_up_for_node, canceller)
+    runner = _register(native, named)
+    try:
+        native.start()
+    except BaseException:
+        native.close()  # the traceback would keep the folder and the ports
+        raise
+    link = _objects.Link(native, runner, is_alone=False)
+    return Database(native, Callbacks({}), _objects.Directory(link))
+
+
 def visit(
     address: str,
     *,
@@ -491,10 +530,10 @@ def visit(
 
     It returns when the data is here, and from then on follows the cluster's commits. Transactions,
     SQL, data frames, subscriptions and backups work as on a node; but a guest has no node id and no
-    vote, and cannot change the schema.
+    vote. What its role does not allow raises ``DeniedError``.
 
-    ``classes`` are the only ones to copy. ``secret`` and ``tls`` are as for ``Cluster``, with an
-    operator's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait
+    ``classes`` are the only ones to copy. ``secret`` and ``tls`` are as for ``Cluster``, with a
+    user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait
     for a node, for more of the data, and for a commit. ``addresses`` are the nodes to move to, in
     place of the cluster's own list. The rest are as for ``open``, such as ``segment_size_bytes``.
     """
@@ -536,16 +575,26 @@ def _open(
 ) -> Database:
     named = _procedures.by_name(procedures)
     options.setdefault("max_connections", _CONNECTIONS)
-    tree = ({} if coordination else None) if isinstance(coordination, bool) else coordination
+    tree = _tree(coordination)
     native, callbacks = open_native(opens, cluster, durable, {**options, "coordination": tree})
-    runner = _objects.Runner()
-    has_tree = tree is not None
-    _procedures.register(native, named, {_objects.PROCEDURE: runner.serve} if has_tree else {})
+    runner = _register(native, named)
     if cluster is not None:
         native.start()
     wait_ms = None if cluster is None else cluster._options.get("commit_limit_ms")
     link = _objects.Link(native, runner, is_alone=cluster is None, commit_limit_ms=wait_ms)
     return Database(native, callbacks, _objects.Directory(link))
+
+
+def _tree(coordination: bool | TreeOptions) -> TreeOptions | None:
+    return ({} if coordination else None) if isinstance(coordination, bool) else coordination
+
+
+def _register(native: _native.Database, named: dict[str, Callable[..., Any]]) -> _objects.Runner:
+    """Registers the program's procedures, and with a tree that of shared objects."""
+    runner = _objects.Runner()
+    built_in = {_objects.PROCEDURE: runner.serve} if native.has_tree else {}
+    _procedures.register(native, named, built_in)
+    return runner
 
 
 def open_native(

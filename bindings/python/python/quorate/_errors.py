@@ -137,6 +137,10 @@ class ConflictError(CommitError):
     code = 87
 
 
+class DeniedError(CommitError):
+    """The guest's role does not allow this. Nothing was changed."""
+
+
 class SegmentFullError(CommitError):
     """The database is full: delete records, or open it with a greater ``segment_size_bytes``."""
 

@@ -104,6 +104,17 @@ class SqlSession:
 @final
 class Database:
     @staticmethod
+    def open_node(
+        file: str | PathLike[str],
+        dictionary: Dictionary | None,
+        params: dict[str, Any],
+        set_up_log: Callable[[str | None], None],
+        canceller: Canceller,
+    ) -> Database: ...
+    @property
+    def has_tree(self) -> bool: ...
+    def reload(self) -> list[str]: ...
+    @staticmethod
     def visit(
         address: str, options: dict[str, Any], params: MemoryOptions, canceller: Canceller
     ) -> Database: ...

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from . import _native
@@ -31,7 +31,7 @@ def by_name(functions: Iterable[Callable[..., Any]]) -> dict[str, Callable[..., 
 def register(
     native: _native.Database,
     procedures: dict[str, Callable[..., Any]],
-    built_in: dict[str, Callable[[_native.Transaction, bytes], bytes]],
+    built_in: Mapping[str, Callable[[_native.Transaction, bytes], bytes]],
 ) -> None:
     """Lets every node call them while this one leads. The ``built_in`` ones take bytes."""
 

@@ -18,6 +18,7 @@ impl Raise for (Error, &str) {
             Some(SchemaChangeError::Unavailable { .. }) => {
                 return error(py, "NoQuorumError", message);
             }
+            Some(SchemaChangeError::Denied { .. }) => return error(py, "DeniedError", message),
             Some(SchemaChangeError::InDoubt { .. }) => {
                 // A change of the schema has no id: the schema itself tells how it ended.
                 return detailed(py, "InDoubtError", message, |it| {

@@ -1,0 +1,88 @@
+"""Programs that read the settings file of `quorate serve`, and the roles of guests."""
+
+import json
+import logging
+from contextlib import ExitStack
+from urllib.request import urlopen
+
+import pytest
+
+import quorate
+from kit import Child, free_port, in_parallel, run_python, until
+
+SCHEMA = "declare database shop; class Item { string name; list; };"
+SECRET = "the secret of all nodes"
+
+
+@pytest.fixture(autouse=True)
+def levels_as_before():
+    yield
+    logging.getLogger("quorate.audit").setLevel(logging.NOTSET)
+
+
+def settings(folder, **keys):
+    folder.mkdir(exist_ok=True)
+    (folder / "secret").write_text(SECRET)
+    keys = {"folder": "data", "secret_file": "secret", **keys}
+    lines = [f"{key} = {json.dumps(value)}\n" for key, value in keys.items()]
+    (folder / "node.toml").write_text("".join(lines))
+    return folder / "node.toml"
+
+
+def address():
+    return f"127.0.0.1:{free_port()}"
+
+
+def stock(tx, name):
+    tx.Item.insert(name=name)
+    return len(tx.Item)
+
+
+def test_the_command_is_the_third_voter_beside_two_programs(tmp_path):
+    nodes = [address() for _ in range(3)]
+    files = [settings(tmp_path / str(at), nodes=nodes, node_id=at) for at in range(3)]
+    with ExitStack() as stack:
+        stack.enter_context(Child.python("-m", "quorate", "serve", files[0]))
+
+        def start(at):
+            return stack.enter_context(quorate.open_node(files[at], SCHEMA, procedures=[stock]))
+
+        programs = dict(zip((1, 2), in_parallel(start, (1, 2)), strict=True))
+        for count, (leaves, stays) in enumerate([(1, 2), (2, 1)], 1):
+            until(lambda: all(db.status()["can_lose"] == 1 for db in programs.values()))
+            programs[leaves].close()
+            assert programs[stays].call("stock", "tea") == count
+            assert programs[stays].status()["leader"] == stays
+            programs[leaves] = start(leaves)
+
+
+def test_a_program_gets_the_ports_of_its_file_and_reads_it_again(tmp_path):
+    keys = {"listen": address(), "status": address(), "zookeeper": address()}
+    with quorate.open_node(settings(tmp_path, **keys), SCHEMA) as db:
+        with urlopen(f"http://{keys['status']}/health") as answer, db.session() as session:
+            assert (answer.status, session.create("/a")) == (200, "/a")
+        settings(tmp_path, **keys, memory="1GiB")
+        assert db.reload() == ["memory"]
+    with pytest.raises(quorate.ParameterError, match=r"3: lisen.*listen"):
+        quorate.open_node(settings(tmp_path, lisen=1), SCHEMA)
+    with pytest.raises(quorate.ParameterError, match="log_format"):
+        quorate.open_node(settings(tmp_path, log_format="json"), SCHEMA)
+
+
+def test_a_program_without_logging_shows_an_operators_changes(tmp_path):
+    code = f"import quorate, sys; quorate.open_node(sys.argv[1]).add_node({address()!r}, 0)"
+    ended = run_python("-c", code, settings(tmp_path, listen=address()))
+    assert ended.returncode == 0 and "caller=the program" in ended.stderr, ended
+
+
+def test_a_guest_may_do_what_its_secret_allows():
+    node, reader = address(), "the secret of the readers"
+    cluster = quorate.Cluster(0, [node], secret=SECRET, role_secrets={"reader": reader})
+    with quorate.open("shop", SCHEMA, cluster=cluster):
+        with quorate.visit(node, secret=SECRET) as guest:
+            guest.sql("CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, x TEXT)")
+        with quorate.visit(node, secret=reader) as guest:
+            for statement in "INSERT INTO t (x) VALUES ('a')", "DROP TABLE t":
+                with pytest.raises(quorate.DeniedError, match="has the role reader"):
+                    guest.sql(statement)
+            assert guest.sql("SELECT count(*) FROM t").scalar() == 0
