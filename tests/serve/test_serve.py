@@ -1,0 +1,149 @@
+"""`quorate serve` as a process: its settings, signals, log and timers, and SQL from outside."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+
+from kit import LIMIT, until, when
+from servers import quorate_command
+
+
+def single(site, *more):
+    node = site.node()
+    node.arguments += ["--listen", node.address, *more]
+    node.start()
+    node.wait_until_ready()
+    site.environment.setdefault("QUORATE_NODE", node.address)
+    return node
+
+
+def test_a_wrong_file_names_the_line_and_the_nearest_key_and_changes_nothing(site):
+    (site.folder / "node.toml").write_text('folder = "data"\n\nbackup_foldr = "b"\n')
+    ended = site.attempt("serve", "node.toml")
+    assert ended.returncode == 2
+    assert all(part in ended.stderr for part in ("3: ", "backup_foldr", "backup_folder"))
+    assert os.listdir(site.folder) == ["node.toml"]
+
+
+def test_one_node_grows_to_three_and_a_leader_hands_over_when_it_is_stopped(site):
+    first = single(site)
+    site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (1)")
+    nodes = [first, *(single(site, "--join", first.address) for _ in range(2))]
+    leader = nodes[when(site.status, lambda status: status["can_lose"] == 1)["leader"]]
+    for _ in range(2):  # a script may run twice
+        site.quorate("member", "rank", 2, 1)
+    assert "nothing was changed" in site.refusal("member", "add", "a" * 70_000)
+    leader.stop()
+    assert "has taken over the lead" in leader.logged()
+    site.quorate("query", "--node", nodes[leader.myid - 1].address, "INSERT INTO t VALUES (2)")
+    leader.start()
+    leader.wait_until_ready()
+    assert site.quorate("query", "--csv", "SELECT sum(x) s FROM t") == "s\n3\n"
+    site.quorate("member", "remove", 2)
+    assert nodes[2].ended() == 3
+
+
+def test_tables_are_made_and_altered_from_outside_and_the_log_names_the_caller(site):
+    nodes = site.cluster("--log-format", "json")
+    script = """
+        CREATE TABLE "old items" (id INTEGER PRIMARY KEY, name TEXT, junk TEXT);
+        INSERT INTO "old items" (name) VALUES ('tea'), ('tea');
+        ALTER TABLE "old items" ADD COLUMN price REAL DEFAULT 2.5;
+        ALTER TABLE "old items" DROP COLUMN junk;
+        ALTER TABLE "old items" RENAME TO items;
+        CREATE INDEX by_name ON items (name);
+        CREATE TABLE copy AS SELECT * FROM items;
+        BEGIN; CREATE TABLE undone (x TEXT); ROLLBACK;
+    """
+    site.quorate("shell", input=script)
+    assert "two records" in site.refusal("query", "CREATE UNIQUE INDEX one ON items (name)")
+    assert "no such table" in site.refusal("query", "SELECT * FROM undone")
+    copy = site.quorate("query", "--node", nodes[2].address, "--csv", "SELECT * FROM copy")
+    assert copy == "id,name,price\n1,tea,2.5\n2,tea,2.5\n"
+    nodes[0].stop()
+    lines = [json.loads(line) for line in nodes[0].logged().splitlines()]
+    named = [line for line in lines if line.get("caller") == "the cluster's secret"]
+    assert any("by_name" in line.get("change", "") for line in named)
+
+
+def test_sighup_takes_new_secrets_and_keeps_the_old_ones_after_a_mistake(site):
+    for name in "nodes", "old", "new":
+        (site.folder / name).write_text(f"the secret that is called {name}\n")
+    settings = site.folder / "node.toml"
+    settings.write_text('folder = "data"\nsecret_file = "nodes"\nreader_secret_file = "old"\n')
+    node = single(site, settings)
+    assert "role reader" in site.refusal("query", "CREATE TABLE t (x TEXT)", "--secret-file", "old")
+    settings.write_text(settings.read_text().replace('"old"', '"missing"'))
+    node.signal(signal.SIGHUP)
+    until(lambda: "goes on with its former settings" in node.logged())
+    site.quorate("query", "SELECT 1", "--secret-file", "old")
+    settings.write_text(settings.read_text().replace('"missing"', '"new"'))
+    node.signal(signal.SIGHUP)
+    until(lambda: site.attempt("query", "SELECT 1", "--secret-file", "new").returncode == 0)
+    site.refusal("status", "--secret-file", "old")
+
+
+def test_a_waiting_node_answers_probes_and_systemd_and_ends_on_request(site):
+    node, absent = site.node(), site.node()
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
+        systemd.bind(f"\0{node.address}")
+        systemd.settimeout(LIMIT)
+        node.environment["NOTIFY_SOCKET"] = f"@{node.address}"
+        node.start("--nodes", f"{node.address},{absent.address}", "--node-id", 0)
+        ready = when(lambda: systemd.recv(4096).decode(), lambda told: "READY=1" in told)
+        assert absent.address in ready
+        assert (node.get("/")[0], node.get("/health")[0]) == (200, 503)
+        node.stop()
+        until(lambda: b"STOPPING=1" in systemd.recv(4096))
+
+
+def test_a_log_that_nobody_reads_holds_nothing_up(site):
+    node = site.node()
+    file, node.log = node.log, site.folder / "pipe"
+    os.mkfifo(node.log)
+    with open(os.open(node.log, os.O_RDWR | os.O_NONBLOCK), "wb", buffering=0) as pipe:
+        while pipe.write(b"x" * 4096):
+            pass
+        node.start("--nodes", node.address, "--log-level", "debug")
+        node.log = file
+        node.wait_until_ready()
+        site.quorate("query", "--node", node.address, "CREATE TABLE t (x TEXT)")
+        node.stop()
+
+
+def test_backups_come_on_a_timer_and_through_a_pipe_and_restore_another_list(site):
+    node = single(site, "--backup-folder", "kept", "--backup-interval", "1s", "--backup-keep", 2)
+    site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (7)")
+    backup = [quorate_command(), "backup", "-"]
+    (site.folder / "piped").write_bytes(subprocess.check_output(backup, env=site.environment))
+    before = node.logged().count("a backup was written")
+    until(lambda: node.logged().count("a backup was written") >= before + 3)
+    assert "quorate_last_backup_timestamp_seconds 1" in node.get("/metrics")[1]
+    node.stop()
+    _, newest = sorted((site.folder / "kept").iterdir())
+    assert site.quorate("backup", "verify", newest) == site.quorate("backup", "verify", "piped")
+    nodes = site.cluster("--restore", "piped")
+    site.quorate("query", "INSERT INTO t VALUES (1)")
+    for each in nodes:
+        each.kill()
+    for each in nodes:  # as a supervisor does, with the same arguments
+        each.start()
+    nodes[0].wait_until_ready()
+    assert site.quorate("query", "--csv", "SELECT sum(x) s FROM t") == "s\n8\n"
+
+
+def test_a_renewed_certificate_keeps_its_rights(site):
+    site.quorate("cert", "ca", "certs")
+    user = ["cert", "user", "certs", "ann", "--classes", "t,Größe 1", "--role"]
+    assert "only a reader" in site.refusal(*user, "writer")
+    site.refusal("cert", "user", "certs", "../ann", "--role", "reader")
+    site.quorate(*user, "reader")
+    assert "nothing was renewed" in site.refusal("cert", "renew", "certs", "ann", "ca")
+    old = site.quorate("cert", "show", "certs/ann.pem").splitlines()
+    site.quorate("cert", "renew", "certs", "ann", "--days", 700)
+    new = site.quorate("cert", "show", "certs/ann.pem").splitlines()
+    assert old[:2] == new[:2] == ["name    ann", "role    reader of t, Größe 1"]
+    assert old[2] != new[2] and old[3] < new[3]
+    assert (site.folder / "certs/ann.key").stat().st_mode & 0o077 == 0
