@@ -2,13 +2,14 @@
 
 use std::process::Command;
 
-use crate::{engine, process, soak, tools, zookeeper};
+use crate::{engine, process, serve, soak, tools, zookeeper};
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let name = args.first().map_or("", String::as_str);
     let rest = args.get(1..).unwrap_or_default();
     let mut command = match name {
         "engine" => return engine::run(rest),
+        "serve" => return serve::bench(rest),
         "stalls" => return soak::bench(rest),
         "zookeeper" => return zookeeper::bench(rest),
         "failover" => {

@@ -13,6 +13,7 @@ mod process;
 mod python;
 mod quick;
 mod release;
+mod serve;
 mod skipped;
 mod soak;
 mod store;
@@ -71,6 +72,8 @@ enum Task {
     /// [kazoo] [pytest's ARGS]: `quorate zookeeper` under kazoo's own suite and tests/zookeeper;
     /// QUORATE_BIN names another build
     Zookeeper(Forwarded),
+    /// [pytest's ARGS]: `quorate serve`, its monitoring and the files of deploy/, under tests/serve
+    Serve(Forwarded),
     /// Real processes under real faults; needs root
     Faults(Forwarded),
     /// Databases on a real disk whose processes are killed and whose power goes. `kills prove`
@@ -119,6 +122,7 @@ fn main() -> ExitCode {
         Task::Mpi(_) => mpi(&rest),
         Task::Python(_) => python::run(&rest),
         Task::Zookeeper(_) => zookeeper::run(&rest),
+        Task::Serve(_) => serve::run(&rest),
         Task::Bench(_) => bench::run(&rest),
         Task::Model(_) => forward(&["run", "--release", "--package", "quorate-model", "--"], &rest),
         Task::Fuzz(_) => fuzz(&rest),

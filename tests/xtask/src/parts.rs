@@ -15,7 +15,7 @@ use crate::tools::Tool;
 use crate::{process, tools};
 
 /// CI's time for everything, in minutes, from a fresh clone on two cores.
-const TOTAL_BUDGET_MINUTES: u64 = 53;
+const TOTAL_BUDGET_MINUTES: u64 = 55;
 
 /// A shared machine can be three times as slow as on another day.
 const KILL_FACTOR: u64 = 5;
@@ -223,6 +223,14 @@ const PARTS: &[Part] = &[
             tools::FAKETIME,
         ],
         commands: &[&["xtask", "zookeeper"]],
+        ..USUAL
+    },
+    Part {
+        name: "serve",
+        what: "the manual's procedures on quorate serve, Prometheus's rules, the files of deploy/",
+        budget_minutes: 2,
+        system: &[tools::PYTHON_VENV, tools::IPROUTE2, tools::SYSTEMD, tools::FAKETIME],
+        commands: &[&["xtask", "serve"]],
         ..USUAL
     },
     Part {

@@ -29,6 +29,10 @@ pub(crate) const CHROMIUM: Tool = Tool { packages: &["chromium"], probe: "chromi
 /// `ip` and `tc`, which wire the networks of the fault tests.
 pub(crate) const IPROUTE2: Tool = Tool { packages: &["iproute2"], probe: "ip -V && tc -V" };
 
+/// `systemd-analyze`, which checks the unit of `deploy/`.
+pub(crate) const SYSTEMD: Tool =
+    Tool { packages: &["systemd"], probe: "systemd-analyze --version" };
+
 pub(crate) const VALGRIND: Tool = Tool { packages: &["valgrind"], probe: "valgrind --version" };
 
 /// With clang's library, which reads MPI's headers.
@@ -115,21 +119,33 @@ pub(crate) fn deny() -> Result<(), String> {
     installed("deny", "cargo-deny")
 }
 
-/// Gets etcd if possible, and returns a `PATH` that includes it. Debian's package would start a
-/// server when it is installed, so it is only unpacked.
+/// Gets etcd if possible, and returns a `PATH` that includes it.
 pub(crate) fn etcd() -> Result<OsString, String> {
+    unpacked("etcd", &["etcd-server"])
+}
+
+/// As [`etcd`]. Newer releases of Debian have `promtool` in a package of its own.
+pub(crate) fn prometheus() -> Result<OsString, String> {
+    unpacked("promtool", &["prometheus", "promtool"])
+}
+
+/// These packages would start a server when they are installed, so they are only unpacked, one
+/// after the other until the program is there.
+fn unpacked(name: &str, packages: &[&str]) -> Result<OsString, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    if process::succeeds(Command::new("etcd").arg("--version")) {
+    if process::succeeds(Command::new(name).arg("--version")) {
         return Ok(path);
     }
-    let folder = process::root().join("target/etcd");
+    let folder = process::root().join("target").join(name);
     let program = folder.join("usr/bin");
-    if !program.join("etcd").exists() {
-        println!("unpacking etcd-server into {}", folder.display());
+    for package in packages.iter().take_while(|_| !program.join(name).exists()) {
+        println!("unpacking {package} into {}", folder.display());
         fs::create_dir_all(&folder).map_err(|e| format!("{}: {e}", folder.display()))?;
-        let unpack = "apt-get download etcd-server && dpkg-deb -x etcd-server_*.deb .";
-        if !process::succeeds(Command::new("sh").args(["-c", unpack]).current_dir(&folder)) {
-            println!("etcd is missing, and apt-get could not download it");
+        let get = format!("apt-get download {package}");
+        let unpack =
+            format!("({get} || (apt-get update && {get})) && dpkg-deb -x {package}_*.deb .");
+        if !process::succeeds(Command::new("sh").args(["-c", &unpack]).current_dir(&folder)) {
+            println!("{package} is missing, and apt-get could not download it");
         }
     }
     let folders = std::env::split_paths(&path).chain([program]);

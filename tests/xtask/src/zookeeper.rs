@@ -143,7 +143,7 @@ impl Suites {
 }
 
 /// `QUORATE_BIN`, or the command as built with this profile.
-fn command(profile: &str) -> Result<PathBuf, String> {
+pub(crate) fn command(profile: &str) -> Result<PathBuf, String> {
     if let Some(given) = env::var_os("QUORATE_BIN") {
         return path::absolute(given).map_err(|e| format!("QUORATE_BIN: {e}"));
     }
