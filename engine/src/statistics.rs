@@ -36,7 +36,8 @@ pub struct Statistics {
     pub touched_bytes: u64,
     /// Transactions of this process that wrote and committed since it opened the database. A commit
     /// counts only if a caller waited for its outcome. Calls of procedures count here and in the
-    /// next two figures, except those whose procedure returned an error.
+    /// next two figures, except those whose procedure returned an error. In a database alone, calls
+    /// that share a transaction count as one.
     pub commits: u64,
     /// Commits of this process refused with a conflict or an old snapshot.
     pub conflicts: u64,

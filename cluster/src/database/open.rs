@@ -318,7 +318,8 @@ impl Opening<'_> {
         if let Some(seat) = seat {
             Membership::of_status(&runtime.status()).store(&seat);
         }
-        let route = Route::cluster(Arc::clone(&shared), Arc::clone(&procedures), checked.params());
+        let route =
+            Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Arc::new(Node::new(shared, runtime));
         Ok(Database { engine, node: Some(node), keeper: None, procedures, route })
     }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use quorate_engine::Connection;
+use quorate_engine::{Connection, Database};
 
 use crate::guest::Guest;
 use crate::params::ClusterParams;
 use crate::procedure::{
-    Alone, Budget, CallError, CallHandle, CallOptions, CallRequest, Called, Procedures,
+    Alone, Budget, CallError, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
 };
 use crate::runtime::Shared;
 
@@ -16,6 +16,8 @@ use crate::runtime::Shared;
 pub(super) enum Route {
     Alone(Arc<Alone>),
     Cluster {
+        /// Counts the calls that never reach the listener, which counts all others.
+        engine: Database,
         shared: Arc<Shared>,
         procedures: Arc<Procedures>,
         budget: Arc<Budget>,
@@ -28,12 +30,13 @@ impl Route {
     /// All calls under way may be sent again at once, and a link ends if its buffer overflows: so
     /// their arguments get half of that buffer.
     pub(super) fn cluster(
+        engine: Database,
         shared: Arc<Shared>,
         procedures: Arc<Procedures>,
         params: &ClusterParams,
     ) -> Self {
         let bytes = usize::try_from(params.send_burst_bytes() / 2).unwrap_or(usize::MAX);
-        Self::Cluster { shared, procedures, budget: Budget::new(bytes) }
+        Self::Cluster { engine, shared, procedures, budget: Budget::new(bytes) }
     }
 
     pub(super) fn guest(&self) -> Option<&Guest> {
@@ -50,7 +53,10 @@ impl Route {
         let request = CallRequest::new(name, args, options)?;
         match self {
             Self::Alone(alone) => alone.call(connection, request),
-            Self::Cluster { shared, .. } => shared.call(request, options.limit, None)?.wait(),
+            Self::Cluster { engine, shared, .. } => {
+                let started = shared.call(request, options.limit, None);
+                started.inspect_err(|error| count_call(engine, Some(error)))?.wait()
+            }
             Self::Guest(_) => Err(no_calls()),
         }
     }
@@ -58,9 +64,10 @@ impl Route {
     pub(super) fn call_async(&self, name: &str, args: &[u8], options: CallOptions) -> CallHandle {
         let started = CallRequest::new(name, args, options).and_then(|request| match self {
             Self::Alone(alone) => alone.call_async(request),
-            Self::Cluster { shared, procedures, budget } => {
+            Self::Cluster { engine, shared, procedures, budget } => {
                 let permit = budget.take(procedures.queue_of(&request), args.len())?;
-                shared.call(request, options.limit, Some(permit))
+                let started = shared.call(request, options.limit, Some(permit));
+                started.inspect_err(|error| count_call(engine, Some(error)))
             }
             Self::Guest(_) => Err(no_calls()),
         });

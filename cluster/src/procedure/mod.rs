@@ -271,6 +271,18 @@ pub enum CallError {
     },
 }
 
+/// Counts a call of a node as a commit is counted. A database alone counts the call's transaction.
+pub(crate) fn count_call(engine: &quorate_engine::Database, error: Option<&CallError>) {
+    use quorate_engine::Counted;
+    engine.count_call(match error {
+        None | Some(CallError::ResultLost { .. }) => Counted::Commit,
+        // The first is the program's own rollback, and the second only tells a caller to wait.
+        Some(CallError::Failed { .. } | CallError::Busy { .. }) => return,
+        Some(CallError::Conflict) => Counted::Conflict,
+        Some(_) => Counted::Failure,
+    });
+}
+
 impl From<CommitError> for CallError {
     fn from(error: CommitError) -> Self {
         match error {

@@ -14,7 +14,7 @@ use super::shared::WaitingCommit;
 use super::slot::{CommitResult, FreshSlot, OutcomeSlot};
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
-use crate::procedure::{CallError, Called, Reply};
+use crate::procedure::{CallError, Called, Reply, count_call};
 
 /// Identifies a waiting client. Sequences count up from 1 and the keys of reads count down from
 /// `u64::MAX`, so the two never meet.
@@ -121,6 +121,7 @@ impl Runtime {
                 }
                 (Client::Call(reply, since), Answer::Call(result)) => {
                     self.checkups.latency.note(now - since);
+                    count_call(self.applier.database(), result.as_ref().err());
                     calls.push((key.0, reply, result));
                 }
                 (Client::Outcome(slot), Answer::Outcome(result)) => slot.fill(result),
@@ -145,6 +146,7 @@ impl Runtime {
                 }
                 Client::Call(reply, _) => {
                     let in_doubt = Err(CallError::InDoubt(id()));
+                    count_call(self.applier.database(), in_doubt.as_ref().err());
                     self.shared.complete_calls(vec![(sequence, reply, in_doubt)]);
                 }
                 Client::Outcome(slot) => slot.fill(Err(OutcomeError::Stopped)),
