@@ -55,7 +55,7 @@ use crate::sampler::End;
 use crate::source::Source;
 
 /// A caller that finds the backlog full tries again only after a second.
-const BACKLOG: i32 = 1024;
+const BACKLOG: i32 = 4096;
 
 /// The settings of [`serve`] and [`open`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

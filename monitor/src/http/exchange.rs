@@ -49,6 +49,11 @@ impl<Q: Copy> Exchange<Q> {
         if let Stage::Asked(question) = self.stage { Some(question) } else { None }
     }
 
+    /// The memory of a reply that its reader has not taken yet.
+    pub(super) fn reply_bytes(&self) -> usize {
+        if let Stage::Writing(bytes) = &self.stage { bytes.capacity() } else { 0 }
+    }
+
     pub(super) fn reply(&mut self, reply: &Reply) {
         self.stage = Stage::Writing(reply.bytes(!self.head.starts_with(b"HEAD ")));
     }
@@ -62,7 +67,7 @@ impl<Q: Copy> Exchange<Q> {
             self.input_bytes += count;
             self.has_hung_up = count == 0 || self.input_bytes > INPUT_BYTES_MAX;
         }
-        if matches!(self.stage, Stage::Reading) {
+        if matches!(self.stage, Stage::Reading) && !self.head.is_empty() {
             match site.read(&self.head) {
                 Some(Route::Ask(question)) => self.stage = Stage::Asked(question),
                 Some(Route::Reply(reply)) => self.reply(&reply),

@@ -79,13 +79,16 @@ impl<Q> Site<Q> {
             let headers = request.headers.iter().filter(|it| it.name.eq_ignore_ascii_case(name));
             headers.map(|header| String::from_utf8_lossy(header.value)).collect()
         };
-        let is_for_us = match &values("host")[..] {
-            [host] => self.hosts.contains(host),
+        let hosts = values("host");
+        let host = match &hosts[..] {
+            [host] => Some(&**host),
             // Load balancers check with HTTP/1.0 and no `Host`; a browser always sends one.
-            [] => request.version == Some(0),
-            _ => false,
+            [] if request.version == Some(0) => None,
+            _ => return Err(("400 Bad Request", "a request needs exactly one Host")),
         };
-        if !is_for_us {
+        // RFC 9112, 3.2.2: the host of a whole URL counts in place of `Host`.
+        let (authority, path) = split_target(request.path.unwrap_or_default());
+        if authority.or(host).is_some_and(|host| !self.hosts.contains(host)) {
             let rule = "Host must be an IP address, localhost or a configured name";
             return Err(("421 Misdirected Request", rule));
         }
@@ -96,8 +99,19 @@ impl<Q> Site<Q> {
         if has_length || !values("transfer-encoding").is_empty() {
             return Err(("413 Content Too Large", "a request cannot have a body"));
         }
-        let path = request.path.and_then(|target| target.split('?').next()).unwrap_or_default();
         Ok(Request { path, accept: values("accept").join(",") })
+    }
+}
+
+/// The host, if the target is a whole URL, and the path without the query.
+fn split_target(target: &str) -> (Option<&str>, &str) {
+    let target = target.split_once('?').map_or(target, |(before, _)| before);
+    match target.split_once("://") {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => {
+            let (authority, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+            (Some(authority), path)
+        }
+        _ => (None, target),
     }
 }
 

@@ -1,13 +1,13 @@
 //! The guards of the port: its callers, its limits, and the text that may leave by it.
 
 use std::io::{Read as _, Write as _};
-use std::net::Shutdown;
+use std::net::{Shutdown, TcpStream};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::support::*;
-use crate::http::{Hosts, Server};
+use crate::http::{Hosts, OK, Reply, Route, Server, Site};
 use crate::source::Source;
 use crate::{Error, MonitorOptions, listen, serve, server};
 
@@ -52,12 +52,31 @@ fn a_foreign_host_name_is_misdirected_and_no_origin_is_allowed() {
         assert_eq!(ask("1.1", &format!("Host: {host}\r\n")), 200, "{host}");
     }
     let foreign = ["a.example", "localhost.a.example", "127.0.0.1.a.example:80", "localhost:x", ""];
-    for host in foreign.into_iter().chain(["localhost\r\nHost: a.example"]) {
+    for host in foreign {
         for version in ["1.0", "1.1"] {
             assert_eq!(ask(version, &format!("Host: {host}\r\n")), 421, "{host}");
         }
     }
-    assert_eq!((ask("1.1", ""), ask("1.0", "")), (421, 200));
+    assert_eq!((ask("1.1", ""), ask("1.0", "")), (400, 200));
+    assert_eq!(ask("1.1", "Host: localhost\r\nHost: a.example\r\n"), 400);
+}
+
+#[test]
+fn a_target_may_be_a_whole_url_whose_host_then_counts() {
+    let (_database, monitor) = alone("shop");
+    for (target, host, status) in [
+        ("http://localhost/metrics", "localhost", 200),
+        ("HTTP://[::1]:80/metrics?a=/b", "a.example", 200),
+        ("http://localhost?a", "localhost", 200),
+        ("/?http://a.example/", "localhost", 200),
+        ("http://localhost/other", "localhost", 404),
+        ("http://a.example/", "localhost", 421),
+        ("http://localhost:1@a.example/", "localhost", 421),
+        ("http:///", "localhost", 421),
+    ] {
+        let text = format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n");
+        assert_eq!(send(monitor.address(), &text).status, status, "{target}");
+    }
 }
 
 #[test]
@@ -82,16 +101,66 @@ fn long_heads_bodies_and_nonsense_are_refused() {
     }
 }
 
+/// A server whose turns the test takes, so that no result depends on time.
+fn by_hand(time_limit: Duration) -> Server<()> {
+    let port = listen("127.0.0.1:0", &MonitorOptions::default()).expect("a port");
+    let (hosts, refusal) = (Hosts::new("", Vec::new()), Reply::json);
+    let site = Site { hosts, time_limit, route: Box::new(|_| Route::Ask(())), refusal };
+    Server::new(port, site).expect("a server")
+}
+
+fn caller(server: &Server<()>, sent: &str) -> TcpStream {
+    let mut stream = connect(server.address().expect("it listens"));
+    stream.write_all(sent.as_bytes()).expect("it has a buffer");
+    stream
+}
+
+/// Enough turns for 300 connections at the least capacity; none of them waits.
+fn take_turns(server: &mut Server<()>) {
+    (0..50).for_each(|_| server.turn(Some(Duration::ZERO)).expect("it polls"));
+}
+
+fn received(mut stream: TcpStream) -> usize {
+    stream.read_to_end(&mut Vec::new()).expect("it ends")
+}
+
 #[test]
-fn idle_connections_give_way_to_a_seventeenth_and_end_by_themselves() {
-    let (_database, monitor) = alone("shop");
-    let mut idle: Vec<_> = (0..16).map(|_| connect(monitor.address())).collect();
-    assert_eq!(send(monitor.address(), &request("/")).status, 200);
-    idle[0].set_nonblocking(true).expect("it is open");
-    assert_eq!(idle[0].read(&mut [0]).ok(), Some(0), "the oldest was closed first");
-    for stream in &mut idle[1..] {
-        assert_eq!(stream.read(&mut [0]).ok(), Some(0));
+fn idle_connections_give_way_without_a_wait_and_questions_do_not() {
+    let mut server = by_hand(Duration::MAX);
+    let first = caller(&server, &request("/"));
+    let mut idle: Vec<_> = (0..300).map(|n| caller(&server, ["", "GET /hea"][n % 2])).collect();
+    let last = caller(&server, &request("/"));
+    take_turns(&mut server);
+    server.answer(|()| Reply::json(OK, "1"));
+    assert_eq!([first, idle.remove(0), last].map(|it| received(it) > 0), [true, false, true]);
+}
+
+#[test]
+fn more_questions_than_fit_are_all_answered() {
+    let mut server = by_hand(Duration::MAX);
+    let callers: Vec<_> = (0..300).map(|_| caller(&server, &request("/"))).collect();
+    for _ in 0..50 {
+        take_turns(&mut server);
+        server.answer(|()| Reply::json(OK, "1"));
     }
+    assert!(callers.into_iter().all(|caller| received(caller) > 0));
+}
+
+#[test]
+fn an_idle_connection_ends_at_the_time_limit() {
+    let mut server = by_hand(Duration::ZERO);
+    let idle = caller(&server, "");
+    take_turns(&mut server);
+    assert_eq!(received(idle), 0);
+}
+
+#[test]
+fn replies_that_nobody_takes_have_a_limit() {
+    let (mut server, bytes) = (by_hand(Duration::MAX), 20 << 20);
+    let [oldest, _newest] = [(); 2].map(|()| caller(&server, &request("/")));
+    take_turns(&mut server);
+    server.answer(|()| Reply { body: "a".repeat(bytes), ..Reply::json(OK, "") });
+    assert!(received(oldest) < bytes);
 }
 
 #[test]

@@ -99,8 +99,9 @@ fn guard_16_a_foreign_host_is_misdirected() {
     );
     let foreign = ["", "a.example", "localhost.example", "127.0.0.1.example", "localhost:1@a"];
     assert_eq!(foreign.map(status), [421; 5]);
-    assert_eq!(status("localhost\r\nHost: a.example"), 421);
-    assert_eq!(request(&server, "GET /commands HTTP/1.1").status, 421);
+    assert_eq!(status("localhost\r\nHost: a.example"), 400);
+    assert_eq!(request(&server, "GET /commands HTTP/1.1").status, 400);
+    assert_eq!(get(&server, "http://localhost/commands/ruok").status, 200);
 }
 
 #[test]
@@ -111,9 +112,9 @@ fn a_health_check_in_http_1_0_needs_no_host_but_may_name_no_foreign_one() {
 }
 
 #[test]
-fn guard_17_the_oldest_idle_connection_gives_way_to_a_seventeenth() {
+fn guard_17_the_oldest_idle_connection_gives_way_to_a_new_one() {
     let server = serve(options());
-    let [oldest, _others @ ..] = [(); 16].map(|()| dial(server.admin_address().unwrap()));
+    let [oldest, _others @ ..] = [(); 256].map(|()| dial(server.admin_address().unwrap()));
     assert_eq!(get(&server, "/commands/ruok").status, 200);
     assert_eq!(rest(oldest), "");
 }
