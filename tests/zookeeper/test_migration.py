@@ -263,10 +263,26 @@ def test_an_outdated_import_is_refused(stopped: Any, ensemble: Make, tmp_path: P
     assert "was written after the import" in quorate(server.config, status=1)
 
 
-def test_an_import_on_every_server_begins_nothing(stopped: Any, ensemble: Make) -> None:
+def test_equal_imports_on_every_server_begin_one_ensemble(stopped: Any, ensemble: Make) -> None:
     servers = ensemble("quorate", 3)
     for server in servers.servers:
         quorate("import", stopped[0], "--log-dir", stopped[1], "--into", server.data)
+    for server in servers.start().servers:
+        assert dump(server) == stopped[2]
+        assert not (server.data / "import.backup").exists()
+    with Client(servers.servers[1].address) as client:
+        client.ok("create", "/later", b"", OPEN, 0)
+    assert all("/later" in dump(server) for server in servers.servers)
+
+
+def test_different_imports_begin_nothing(stopped: Any, ensemble: Make, tmp_path: Path) -> None:
+    servers = ensemble("quorate", 3)
+    for server in servers.servers[:2]:
+        quorate("import", stopped[0], "--log-dir", stopped[1], "--into", server.data)
+    behind = tmp_path / "behind" / "version-2"
+    behind.mkdir(parents=True)
+    shutil.copy(next((stopped[0] / "version-2").glob("snapshot.0*")), behind)
+    quorate("import", behind.parent, "--without-logs", "--into", servers.servers[2].data)
     for server in servers.servers:
         server.start()
     ended = until(lambda: [it for it in servers.servers if not it.is_running], "a refusal")

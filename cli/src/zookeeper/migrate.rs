@@ -1,7 +1,8 @@
 //! `quorate zookeeper import` and `export`, and the first start after an import.
 //!
 //! An import leaves an ordinary backup in `dataDir`. The server that finds it begins the ensemble
-//! with it, once all other founders are there without data, and then deletes it.
+//! with it, once all other founders are there without data or with an equal import, and then
+//! deletes it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use quorate::{
     Backup, ClusterError, Database, DatabaseParams, DurableError, NewFile, OpenError, Options,
-    RestoreError, StoppedNode, WaitingFor,
+    RestoreError, StoppedNode,
 };
 use quorate_coordination::migration::{self, ImportOptions, Report};
 use tracing::info;
@@ -245,24 +246,15 @@ pub(super) fn open(settings: &Settings, options: Options) -> Result<Database, Fa
     folder::delete(&note).map(|()| database)
 }
 
-/// Waits for the other founders in rounds, since only a timeout reveals a second import.
-fn restore(file: &Path, options: Options, mut was_empty: bool) -> Result<Database, Failure> {
-    let mut round = options.clone();
-    if let Some(cluster) = &mut round.cluster {
-        // Each round loads the file again, so it lasts a second more for every 10 MB.
-        cluster.connect_timeout_ms = 4000 + fs::metadata(file).map_or(0, |it| it.len() / 10_000);
-    }
-    loop {
-        match Database::restore(DATABASE, read_backup(file)?, round.clone()) {
-            Err(OpenError::Timeout { waiting_for, .. }) if !waiting_for.iter().any(has_import) => {
-                was_empty = true;
-            }
-            // The last round, or the last process, ended just after the ensemble had begun.
-            Err(OpenError::Restore(RestoreError::NotEmpty)) if was_empty => {
-                return Ok(Database::open(DATABASE, ensemble::dictionary(), options)?);
-            }
-            restored => return Ok(restored?),
+/// Waits for the other founders in one go. A server whose import equals another's gets the tree
+/// from that one, and after an interruption it would take their ensemble for a foreign one.
+fn restore(file: &Path, options: Options, was_empty: bool) -> Result<Database, Failure> {
+    match Database::restore(DATABASE, read_backup(file)?, options.clone()) {
+        // The last process ended just after the ensemble had begun.
+        Err(OpenError::Restore(RestoreError::NotEmpty)) if was_empty => {
+            Ok(Database::open(DATABASE, ensemble::dictionary(), options)?)
         }
+        restored => Ok(restored?),
     }
 }
 
@@ -287,7 +279,6 @@ fn explain(file: &Path, failure: Failure) -> Failure {
     let Failure::Open(error) = &failure else { return failure };
     let reason = match error {
         // Choosing one of the imports could drop writes that only another one has.
-        OpenError::Timeout { waiting_for, .. } if waiting_for.iter().any(has_import) => TWO_IMPORTS,
         OpenError::Cluster(ClusterError::BackupsDiffer { .. }) => TWO_IMPORTS,
         OpenError::Cluster(ClusterError::Running { .. }) => {
             "the other servers have an ensemble already. Delete this file to join it, or stop \
@@ -301,8 +292,4 @@ fn explain(file: &Path, failure: Failure) -> Failure {
         _ => return failure,
     };
     Failure::Data(format!("{file:?} was not used, and no data was changed: {reason}"))
-}
-
-fn has_import(other: &WaitingFor) -> bool {
-    other.why.contains("holds a backup")
 }
