@@ -9,6 +9,9 @@ const DAY_S: u64 = 86_400;
 /// The end of a certificate is a problem from this long before, seconds.
 const WARNING_S: u64 = 30 * DAY_S;
 
+/// A certificate with a shorter life is taken to be renewed by a tool, seconds.
+const SHORT_LIFE_S: u64 = 2 * DAY_S;
+
 /// The time in which one of a node's certificates is valid.
 ///
 /// The methods compare it with the clock of the machine that calls them.
@@ -39,11 +42,12 @@ impl Expiry {
         self.seconds_left() < 0
     }
 
-    /// Whether it is time to renew it: in its last 30 days, or in the last quarter of its life if
-    /// that is shorter. Tools that renew short-lived certificates do so when a third is left.
+    /// Whether it is time to renew it: in its last 30 days. One that lives for less than two days
+    /// is due in its last quarter, since the tools that issue those renew when a third is left.
     pub fn is_due(&self) -> bool {
         let life_s = self.ends_unix_s.saturating_sub(self.begins_unix_s);
-        self.seconds_left() <= WARNING_S.min(life_s / 4) as i64
+        let warning_s = if life_s < SHORT_LIFE_S { life_s / 4 } else { WARNING_S };
+        self.seconds_left() <= warning_s as i64
     }
 
     fn seconds_left(&self) -> i64 {
@@ -58,8 +62,8 @@ impl Expiry {
         } else {
             ("certificate", "replace its files, as with `quorate cert renew`")
         };
-        let effect = if self.has_expired() { "so it gets" } else { "and then it gets" };
-        format!("the {what} of {owner} {self}, {effect} no new connection; {step}")
+        let effect = if self.has_expired() { "so" } else { "and then" };
+        format!("the {what} of {owner} {self}, {effect} the node gets no new connection; {step}")
     }
 }
 
@@ -98,7 +102,7 @@ mod tests {
     fn a_long_life_is_due_in_its_last_month_and_a_short_one_in_its_last_quarter() {
         let is_due = |life, left| Expiry::in_hours(life, left).is_due();
         assert!(!is_due(365 * 24, 30 * 24) && is_due(365 * 24, 30 * 24 - 1));
-        assert!(!is_due(90 * 24, 29 * 24) && is_due(90 * 24, 22 * 24));
+        assert!(is_due(90 * 24, 29 * 24) && is_due(10 * 24, 9 * 24));
         assert!(!is_due(24, 23) && !is_due(24, 7) && is_due(24, 5) && is_due(24, -1));
     }
 

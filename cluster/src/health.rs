@@ -64,7 +64,7 @@ pub struct NodeHealth {
     pub sync_latency: Latency,
     /// The room on the file system of its log, at most some seconds ago; none for a database alone.
     pub disk_free_bytes: Option<u64>,
-    /// Its own certificate and that of its CA; empty without TLS.
+    /// Its own certificate, and that of its CA if that has other dates; empty without TLS.
     pub certificates: Vec<Expiry>,
     /// How many guests it serves.
     pub guests: u32,

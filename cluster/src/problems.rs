@@ -56,6 +56,8 @@ pub enum ProblemKind {
     Memory,
     /// The leader's program keeps its procedures from running.
     Procedures,
+    /// A node's certificate or its CA [is due](crate::Expiry::is_due), or has expired.
+    Certificate,
 }
 
 impl ProblemKind {
@@ -72,6 +74,7 @@ impl ProblemKind {
             Self::Lagging => "lagging",
             Self::Memory => "memory",
             Self::Procedures => "procedures",
+            Self::Certificate => "certificate",
         }
     }
 }
@@ -83,7 +86,8 @@ impl fmt::Display for Problem {
 }
 
 impl NodeHealth {
-    /// The problems of its disk and memory. In a cluster use [`ClusterStatus::problems`].
+    /// The problems of its disk, memory and certificates. In a cluster use
+    /// [`ClusterStatus::problems`].
     pub fn problems(&self) -> Vec<Problem> {
         let found = self.own_problems("the database").into_iter();
         let found = found.map(|(kind, text)| Problem { kind, node: None, text });
@@ -107,6 +111,8 @@ impl NodeHealth {
             );
             found.push((ProblemKind::Memory, text));
         }
+        let due = self.certificates.iter().filter(|certificate| certificate.is_due());
+        found.extend(due.map(|it| (ProblemKind::Certificate, it.advice(subject))));
         found
     }
 }
@@ -182,15 +188,33 @@ impl ClusterStatus {
         }
         let is_ready = |member: &&ClusterMember| member.present_health().is_some_and(|it| it.ready);
         let is_stuck = |member: &ClusterMember| member.present_health().is_some_and(is_stuck);
-        let step = match self.members.iter().find(is_ready) {
-            Some(other) => format!("node {} has one, so mend this node only", other.info.node_id),
-            None if self.members.iter().any(is_stuck) => "mend the disks first".to_owned(),
-            None => "bring the other nodes back, or if they are lost for good use `quorate \
-                     recover`; ask each of them first, because nodes that run may have removed \
-                     this one, and `recover` would then make a second cluster"
+        let mut absent = self.members.iter().filter(|member| !member.connected);
+        let expired = absent.find_map(|member| self.expiry_that_bars(member));
+        let step = match (expired, self.members.iter().find(is_ready)) {
+            (Some(advice), _) => advice,
+            (_, Some(other)) => {
+                format!("node {} has one, so mend this node only", other.info.node_id)
+            }
+            _ if self.members.iter().any(is_stuck) => "mend the disks first".to_owned(),
+            _ => "bring the other nodes back, or if they are lost for good use `quorate \
+                  recover`; ask each of them first, because nodes that run may have removed \
+                  this one, and `recover` would then make a second cluster"
                 .to_owned(),
         };
         format!("node {} reaches no quorum, so it commits nothing; {step}", self.node_id)
+    }
+
+    /// The advice on an expired certificate that keeps the asked node and an absent one apart. The
+    /// absent node may have got a new one since its last report.
+    fn expiry_that_bars(&self, absent: &ClusterMember) -> Option<String> {
+        let advice = |node: NodeId, health: Option<&NodeHealth>| {
+            let expired = health?.certificates.iter().find(|it| it.has_expired())?;
+            Some(expired.advice(&format!("node {node}")))
+        };
+        advice(self.node_id, self.health()).or_else(|| {
+            let advice = advice(absent.info.node_id, absent.health.as_ref())?;
+            Some(format!("unless it was renewed meanwhile, {advice}"))
+        })
     }
 
     fn problems_of(&self, member: &ClusterMember) -> Vec<(ProblemKind, String)> {
@@ -262,7 +286,12 @@ impl ClusterStatus {
             let health = other.present_health().filter(|health| health.ready && is_settled);
             other.info.node_id != own && health.is_some_and(|it| !it.unreachable.contains(&node))
         };
-        match self.members.iter().find(reaches).filter(|_| member.joined) {
+        let witness = self.members.iter().find(reaches).filter(|_| member.joined);
+        if let Some(advice) = self.expiry_that_bars(member) {
+            let kind = witness.map_or(ProblemKind::Down, |_| ProblemKind::Unreachable);
+            return (kind, format!("node {node} at {addr} is not connected{why}; {advice}"));
+        }
+        match witness {
             Some(other) => {
                 let text = format!(
                     "node {own} has no connection to node {node} at {addr}{why}, although node {} \
@@ -318,11 +347,11 @@ mod tests {
     use quorate_schema::Dictionary;
 
     use super::*;
-    use crate::{Counters, Database, Epoch, NodeInfo, Options, Role};
+    use crate::{Counters, Database, Epoch, Expiry, NodeInfo, Options, Role};
 
-    /// Node 0's diagnosis of three nodes: the first `connected` are connected, and the first
+    /// Node 0's status of three nodes: the first `connected` are connected, and the first
     /// `stuck` have a stuck disk.
-    fn without_quorum(connected: u32, stuck: u32) -> String {
+    fn without_quorum(connected: u32, stuck: u32) -> ClusterStatus {
         let empty = Dictionary::parse("declare database d;").expect("a constant");
         let sound = Database::open("d", empty, Options::default()).expect("in memory").health();
         let member = |node: u32| {
@@ -335,7 +364,7 @@ mod tests {
             let (connected, health) = (node < connected, Some(health));
             ClusterMember { rank: 1, connected, health, ..ClusterMember::unknown(info) }
         };
-        let status = ClusterStatus {
+        ClusterStatus {
             version: String::new(),
             cluster_id: 1,
             epoch: Epoch::default(),
@@ -354,14 +383,34 @@ mod tests {
             callback_panics: 0,
             insecure: false,
             guests: 0,
-        };
-        status.problems().remove(0).text
+        }
     }
 
     #[test]
     fn recover_is_advised_only_where_nodes_are_missing() {
-        assert!(without_quorum(1, 0).contains("quorate recover"));
-        assert!(without_quorum(3, 1).ends_with("node 1 has one, so mend this node only"));
-        assert!(without_quorum(2, 1).ends_with("mend the disks first"));
+        let advice = |connected, stuck| without_quorum(connected, stuck).problems().remove(0).text;
+        assert!(advice(1, 0).contains("quorate recover"));
+        assert!(advice(3, 1).ends_with("node 1 has one, so mend this node only"));
+        assert!(advice(2, 1).ends_with("mend the disks first"));
+    }
+
+    #[test]
+    fn an_expired_certificate_is_named_as_the_cause_and_recover_is_not_advised() {
+        let problems = |node: usize, hours_left| {
+            let mut status = without_quorum(1, 0);
+            let health = status.members[node].health.as_mut().expect("it has reported");
+            health.certificates = vec![Expiry::in_hours(9_000, hours_left)];
+            status.problems()
+        };
+        for node in [0, 1] {
+            for Problem { text, .. } in &problems(node, -6)[..2] {
+                let cause = format!("the certificate of node {node} expired 5 hours ago");
+                assert!(text.contains(&cause) && !text.contains("recover"), "{text}");
+            }
+        }
+        let soon = problems(0, 29 * 24);
+        assert!(!soon[0].text.contains("certificate"), "{soon:?}");
+        assert_eq!((soon[3].kind, soon[3].node), (ProblemKind::Certificate, Some(NodeId(0))));
+        assert_eq!(problems(0, 31 * 24).len(), 3);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{ClusterMember, Latency, NodeHealth, Problem, Role, StorageState};
+use quorate::{ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role, StorageState};
 use serde_json::{Value, json};
 
 use crate::facts::{Absence, Facts, Verdict};
@@ -118,5 +118,17 @@ fn node(health: &NodeHealth) -> Value {
         "commits": health.commits,
         "conflicts": health.conflicts,
         "failures": health.failures,
+        "certificates": health.certificates.iter().map(certificate).collect::<Value>(),
+        "guests": health.guests,
+        "guest_list": health.guest_list.iter().map(guest).collect::<Value>(),
     })
+}
+
+fn certificate(it: &Expiry) -> Value {
+    json!({"kind": it.name(), "days_left": it.days_left(), "due": it.is_due()})
+}
+
+fn guest(it: &GuestInfo) -> Value {
+    let GuestInfo { name, role, address, since_unix_ms, .. } = it;
+    json!({"name": name, "role": role, "address": address, "since_unix_ms": since_unix_ms})
 }

@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use quorate::{
-    ClusterStatus, Database, NodeHealth, NodeId, Opening, Phase, Problem, ProblemKind, Statistics,
-    StorageState, printable,
+    ClusterStatus, Database, Expiry, NodeHealth, NodeId, Opening, Phase, Problem, ProblemKind,
+    Statistics, StorageState, printable,
 };
 
 pub(crate) struct Facts {
@@ -73,6 +73,9 @@ impl Facts {
             _ if matches!(health.storage, StorageState::Stuck { .. }) => {
                 ("storage", "its disk takes nothing")
             }
+            _ if lacks_quorum && health.certificates.iter().any(Expiry::has_expired) => {
+                ("no_quorum", "its certificate has expired, and it reaches too few nodes")
+            }
             _ if lacks_quorum => ("no_quorum", "too few nodes work to make a quorum"),
             _ if lacks_leader && !health.unreachable.is_empty() => {
                 ("no_leader", "an election is under way, or its link to the leader is down")
@@ -109,7 +112,7 @@ impl Absence {
         opening.status.iter_mut().for_each(clean_status);
         let mut problems = opening.status.as_ref().map_or(Vec::new(), ClusterStatus::problems);
         // The other problems are those of any start, and their advice would be too early.
-        problems.retain(|it| matches!(it.kind, ProblemKind::Storage));
+        problems.retain(|it| matches!(it.kind, ProblemKind::Storage | ProblemKind::Certificate));
         Self {
             reason: opening.to_string(),
             identity: Some((printable(&opening.name).into_owned(), opening.node)),
@@ -137,7 +140,10 @@ fn clean_reason(reason: &mut String) {
 }
 
 fn clean_health(health: &mut NodeHealth) {
-    health.guest_list.iter_mut().for_each(|guest| clean_address(&mut guest.address));
+    for guest in &mut health.guest_list {
+        clean_address(&mut guest.address);
+        guest.name = printable(&guest.name).to_string();
+    }
     health.name = printable(&health.name).to_string();
     health.version = printable(&health.version).to_string();
     health.misplaced_at.iter_mut().for_each(clean_address);

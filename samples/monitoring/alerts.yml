@@ -1,14 +1,18 @@
-# Alert rules for Prometheus. docs/operations.md describes the response to each of them.
+# Alert rules for Prometheus. docs/operations.md and docs/monitoring.md have the remedies.
 # They expect one job for each cluster, with a name that begins with `quorate`.
 groups:
   - name: quorate
     rules:
+      # Also when no node answers, and for a day after service discovery has lost them all.
       - alert: QuorateNoQuorum
-        expr: max by (job) (quorate_has_quorum) == 0
+        expr: >-
+          max by (job) (quorate_has_quorum) == 0
+          or (max by (job) (last_over_time(up{job=~"quorate.*"}[1d]))
+          unless max by (job) (up{job=~"quorate.*"}) == 1)
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "No node of {{ $labels.job }} has a quorum, so nothing commits."
+          summary: "No node of {{ $labels.job }} reports a quorum, so nothing commits."
 
       - alert: QuorateNotWritable
         expr: min without (reason) (quorate_writable) == 0
@@ -116,3 +120,60 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has left its cluster, as a node does whose state differs."
+
+      - alert: QuorateCertificateDue
+        expr: quorate_certificate_due == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Renew the {{ $labels.certificate }} certificate of {{ $labels.instance }}."
+
+      - alert: QuorateCertificateExpiring
+        expr: >-
+          quorate_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+          and quorate_certificate_due == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} ends within 3 days, or has ended."
+
+      # A checkpoint takes about as much as the records, and the log grows meanwhile.
+      - alert: QuorateDiskNearlyFull
+        expr: >-
+          quorate_disk_free_bytes
+          < 2 * sum without (pool) (quorate_memory_bytes) + 256 * 1024 * 1024
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} may be too full for the next checkpoint."
+
+      - alert: QuorateSyncsSlow
+        expr: histogram_quantile(0.99, rate(quorate_sync_latency_seconds_bucket[5m])) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "One sync in 100 on {{ $labels.instance }} takes more than 250 ms."
+
+      - alert: QuorateProcessNearMemoryLimit
+        expr: quorate_process_resident_bytes / quorate_process_limit_bytes > 0.9
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} takes over 90 % of its container's or machine's memory."
+
+      # These two are for daily backups.
+      - alert: QuorateBackupOld
+        expr: time() - max by (job) (quorate_last_backup_timestamp_seconds) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is more than 26 hours old."
+
+      - alert: QuorateNoBackup
+        expr: >-
+          max by (job) (quorate_disk_free_bytes)
+          unless max by (job) (quorate_last_backup_timestamp_seconds)
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "No node of {{ $labels.job }} knows of any backup."

@@ -8,7 +8,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use quorate::{ClusterMember, ClusterStatus, Latency, NodeHealth, Problem, Role, StorageState};
+use quorate::{
+    ClusterMember, ClusterStatus, Expiry, GuestInfo, Latency, NodeHealth, NodeId, Problem, Role,
+    StorageState,
+};
 use quorate_monitor::{Monitor, MonitorOptions};
 
 use crate::database::{Database, closed};
@@ -106,6 +109,19 @@ pub(crate) fn status<'py>(py: Python<'py>, status: &ClusterStatus) -> PyResult<B
     told.set_item("problems", problems(py, &status.problems())?)?;
     let members = status.members.iter().map(|one| member(py, one));
     told.set_item("members", members.collect::<PyResult<Vec<_>>>()?)?;
+    let guests = status.guest_list().into_iter().map(|(node, one)| guest(py, node, one));
+    told.set_item("guests", guests.collect::<PyResult<Vec<_>>>()?)?;
+    Ok(told)
+}
+
+fn guest<'py>(py: Python<'py>, node: NodeId, guest: &GuestInfo) -> PyResult<Bound<'py, PyDict>> {
+    let told = PyDict::new(py);
+    told.set_item("node_id", node.0)?;
+    told.set_item("name", &guest.name)?;
+    told.set_item("role", &guest.role)?;
+    told.set_item("addr", &guest.address)?;
+    told.set_item("serial", &guest.serial)?;
+    told.set_item("since", datetime_of_ms(py, guest.since_unix_ms).ok())?;
     Ok(told)
 }
 
@@ -160,6 +176,20 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     let ends = Latency::BOUNDS_US.iter().map(|us| Some(*us as f64 / 1e6)).chain([None]);
     told.set_item("latency", ends.zip(health.latency.counts).collect::<Vec<_>>())?;
     told.set_item("problems", problems(py, &health.problems())?)?;
+    told.set_item("disk_free_bytes", health.disk_free_bytes)?;
+    let last_backup = health.last_backup_unix_ms.and_then(|ms| datetime_of_ms(py, ms).ok());
+    told.set_item("last_backup", last_backup)?;
+    told.set_item("guests", health.guests)?;
+    let certificates = health.certificates.iter().map(|one| certificate(py, one));
+    told.set_item("certificates", certificates.collect::<PyResult<Vec<_>>>()?)?;
+    Ok(told)
+}
+
+fn certificate<'py>(py: Python<'py>, expiry: &Expiry) -> PyResult<Bound<'py, PyDict>> {
+    let told = PyDict::new(py);
+    told.set_item("kind", expiry.name())?;
+    told.set_item("ends", datetime_of_ms(py, expiry.ends_unix_s.saturating_mul(1_000)).ok())?;
+    told.set_item("days_left", expiry.days_left())?;
     Ok(told)
 }
 

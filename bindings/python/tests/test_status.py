@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import quorate
-from kit import when
+from kit import LIMIT, free_port, self_signed, when
 from quorate import aio
 from quorate.status import Status
 from quorate.testing import LocalCluster
@@ -61,6 +61,21 @@ def test_one_node_tells_the_health_of_all_and_names_a_lost_one() -> None:
             ),
         )
         assert any("node 2" in problem["text"] for problem in status["problems"])
+
+
+def test_the_status_has_guests_and_the_days_left_on_certificates(tmp_path: Path) -> None:
+    pem, key, address = tmp_path / "own.pem", tmp_path / "own.key", f"127.0.0.1:{free_port()}"
+    self_signed(pem, key, "-days", "12")
+    tls = {"cert_file_pem": pem, "pkey_file_pem": key, "ca_file_pem": pem, "verify_mode": "pinned"}
+    with (
+        quorate.open("notes", SCHEMA, cluster=quorate.Cluster(0, [address], tls=tls)) as db,
+        quorate.visit(address, tls=tls, timeout=LIMIT),
+    ):
+        status = when(db.status, lambda now: now["guests"])
+        assert [(it["node_id"], it["role"]) for it in status["guests"]] == [(0, "operator")]
+        assert [it["kind"] for it in status["problems"]] == ["certificate"]
+        (own,) = db.health()["certificates"]
+        assert own["kind"] == "node" and own["days_left"] in (11, 12)
 
 
 def test_a_database_alone_has_a_health_and_no_status(tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ use quorate_engine::Index;
 use tracing::{info, warn};
 
 use super::Runtime;
+use crate::expiry::Expiry;
 use crate::health::{Latency, NodeHealth, StorageState};
 use crate::params::ClusterParams;
 use crate::progress::Progress;
@@ -59,6 +60,8 @@ pub(super) struct Checkups {
     overdue_since: Option<u64>,
     /// When the applied transactions and calls were counted last, their number, and their rate.
     counted: (Ticks, u64, u64),
+    /// The certificates that the log has warned of, with the days that were left then.
+    warned_of: Vec<(Expiry, i64)>,
     /// The greatest log index of the last round.
     newest: Index,
     /// Includes this node, with its log index at the moment at which it asked.
@@ -99,6 +102,16 @@ impl Checkups {
             }
             _ => {}
         }
+    }
+
+    /// Warns once a day of each certificate that is due, and at the moment of its end.
+    fn note_certificates(&mut self, own: NodeId, certificates: Vec<Expiry>) {
+        let due = certificates.into_iter().filter(Expiry::is_due);
+        let due: Vec<_> = due.map(|it| (it, it.days_left())).collect();
+        for (certificate, _) in due.iter().filter(|it| !self.warned_of.contains(it)) {
+            warn!("{}", certificate.advice(&format!("node {own}")));
+        }
+        self.warned_of = due;
     }
 
     /// Begins a round, and returns for how long this process has stood still before it, if it has.
@@ -159,6 +172,7 @@ impl Runtime {
         }
         self.shared.excused_ms.store(self.replica.excused_ms(), Ordering::Relaxed);
         self.report_progress();
+        self.checkups.note_certificates(self.own, self.certificates());
         let question = Checkup { asked_us: self.now_us(), answer: None };
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);
@@ -225,6 +239,7 @@ impl Runtime {
             self.keeper.as_ref().map(|keeper| keeper.watch.figures()).unwrap_or_default();
         NodeHealth {
             opened_unix_ms: Some(self.checkups.opened_unix_ms),
+            certificates: self.certificates(),
             sync_latency,
             disk_free_bytes,
             guests: self.guests.present(),
@@ -248,6 +263,19 @@ impl Runtime {
         }
     }
 
+    /// The certificates that new connections use. A CA with the dates of the node's own is left
+    /// out: a pinned certificate is its own CA.
+    fn certificates(&self) -> Vec<Expiry> {
+        let Some(valid) = self.transport.as_ref().and_then(|it| it.validity()) else {
+            return Vec::new();
+        };
+        let own = (valid.certificate_begins_unix_s, valid.certificate_ends_unix_s);
+        let ca = Some((valid.ca_begins_unix_s, valid.ca_ends_unix_s)).filter(|ca| *ca != own);
+        let expiry =
+            |is_ca, (begins_unix_s, ends_unix_s)| Expiry { is_ca, begins_unix_s, ends_unix_s };
+        [expiry(false, own)].into_iter().chain(ca.map(|ca| expiry(true, ca))).collect()
+    }
+
     fn now_us(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
@@ -269,6 +297,21 @@ mod tests {
             (patient.lag.unwrap(), patient.behind_since.is_some())
         };
         (0..).zip(rounds).map(judge).collect()
+    }
+
+    #[test]
+    fn the_log_warns_of_a_certificate_once_for_each_day_that_is_left() {
+        let (mut checkups, log) = (Checkups::default(), quorate_kit::Log::default());
+        let [far, near] = [40 * 24, 3 * 24].map(|left| Expiry::in_hours(9_000, left));
+        log.of(|| {
+            for certificate in [far, near, near] {
+                checkups.note_certificates(NodeId(1), vec![certificate]);
+            }
+            assert_eq!(log.count(&["WARN"]), 1);
+            checkups.warned_of[0].1 += 1; // that warning was yesterday's
+            checkups.note_certificates(NodeId(1), vec![near]);
+        });
+        assert_eq!(log.count(&["WARN", "the certificate of node 1 expires in 3 days"]), 2);
     }
 
     #[test]

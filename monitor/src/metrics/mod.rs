@@ -11,7 +11,7 @@ use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 10] = [
+const KINDS: [ProblemKind; 11] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -22,6 +22,7 @@ const KINDS: [ProblemKind; 10] = [
     ProblemKind::Lagging,
     ProblemKind::Memory,
     ProblemKind::Procedures,
+    ProblemKind::Certificate,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.
@@ -110,7 +111,7 @@ fn commits(text: &mut Text, facts: &Facts) {
         text.labelled("result", "quorum_lost", cluster.counters.no_quorum);
         text.labelled("result", "timeout", cluster.counters.in_doubt);
     }
-    text.counter("commit_failures_total", "Commits that failed for any reason but a conflict.");
+    text.counter("commit_failures_total", "Commits and calls that failed, except by a conflict.");
     text.value(health.failures);
     text.gauge("oldest_snapshot_lag_seq", "Transactions since the oldest snapshot that is read.");
     text.value(statistics.visible_index.0.saturating_sub(statistics.oldest_snapshot.0));

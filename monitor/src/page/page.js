@@ -220,6 +220,35 @@ function plots(facts) {
   ];
 }
 
+const entry = (term, tone, ...content) =>
+  element("div", {}, element("dt", {}, term), element("dd", { class: tone }, ...content));
+
+function guests({ node, health }) {
+  const listed = health.guest_list.map((it) => {
+    const since = new Date(it.since_unix_ms).toLocaleString([], { hourCycle: "h23" });
+    const details = [`from ${it.address}`, `since ${since}`];
+    return entry(`${it.role} at node ${node}`, "", it.name,
+      ...details.map((text) => element("small", {}, text)));
+  });
+  const more = health.guests - listed.length;
+  return more > 0 ? [...listed, entry(`at node ${node}`, "", `${more} not listed`)] : listed;
+}
+
+function certificates({ node, health }) {
+  return health.certificates.map(({ kind, days_left: days, due }) => {
+    const owner = kind === "ca" ? `CA of node ${node}` : `node ${node}`;
+    if (days < 0) return entry(owner, "bad", "expired");
+    return entry(owner, due ? "warn" : "", `${days ? plural(days, "day") : "under a day"} left`);
+  });
+}
+
+/** Lists the entries of all nodes that answer. A list without any is hidden with its heading. */
+function showList(id, members, entriesOf) {
+  const entries = members.filter((it) => it.state === "up" && it.health).flatMap(entriesOf);
+  fill(byId(id), ...entries);
+  byId(id).parentElement.hidden = entries.length === 0;
+}
+
 function show(facts) {
   remember(point(facts));
   [previous, answeredAt] = [facts, Date.now()];
@@ -232,9 +261,21 @@ function show(facts) {
   fill(byId("rows"), ...members.map((member) => row(member, facts)));
   fill(byId("span"), `Last ${Math.ceil(spanMs() / 1000)} seconds`);
   fill(byId("plots"), ...plots(facts));
-  fill(byId("classes"), ...facts.classes.map((it) =>
-    element("div", {}, element("dt", {}, it.name), element("dd", {}, count(it.records)))));
+  fill(byId("classes"), ...facts.classes.map((it) => entry(it.name, "", count(it.records))));
+  showList("guests", facts.members, guests);
+  showList("certificates", facts.members, certificates);
   byId("figures").hidden = false;
+}
+
+/** The process answers, and its database is not open. */
+function showAbsence(facts) {
+  remember({});
+  [previous, answeredAt] = [null, null];
+  fill(byId("database"), facts.database ?? "Quorate");
+  fill(byId("identity"), facts.node == null ? "" : `node ${facts.node}`);
+  fill(byId("pulse"), "live");
+  showVerdict(facts.status, ...verdict(facts), facts.problems);
+  byId("figures").hidden = true;
 }
 
 function showSilence(reason) {
@@ -251,6 +292,7 @@ async function refresh() {
   const facts = await fetch("status.json", { signal }).then((it) => it.json()).catch(() => null);
   setTimeout(refresh, Math.max(INTERVAL_MS / 2, started + INTERVAL_MS - performance.now()));
   if (facts?.own) show(facts);
+  else if (facts?.status === "down") showAbsence(facts);
   else if (facts?.status === "unresponsive") showSilence("It runs, and its database hangs.");
   else showSilence("It has ended, is paused, or cannot be reached from here.");
 }

@@ -11,6 +11,7 @@ use std::{env, fs, thread};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate::{Credentials, Database, GuestOptions};
 use serde_json::{Value, json};
 
 use super::support::*;
@@ -165,4 +166,18 @@ fn the_page_follows_a_cluster_in_a_browser() {
     browser.call("Page.navigate", json!({"url": format!("http://{}/", monitor.address())}));
     browser.wait_for("verdict", "runs alone");
     browser.wait_for("plots", "Conflicts per second");
+
+    monitor.detach("it waits for its address");
+    browser.wait_for("headline", "Cannot commit");
+    browser.wait_for("detail", "it waits for its address");
+
+    let (ca, addresses) = (Ca::new(), free_addresses(2));
+    let nodes = certified(&ca, &addresses, 12 * DAY + DAY / 2);
+    monitor.attach(&nodes[0].db).expect("it is open");
+    let credentials = Credentials::default().with_tls(ca.named("operator"));
+    let options = GuestOptions::default().with_credentials(credentials);
+    let _guest = Database::visit(&addresses[1], options).expect("it is admitted");
+    browser.wait_for("certificates", "12 days left");
+    browser.wait_for("guests", "operator at node 1");
+    browser.look("certificates");
 }

@@ -1,9 +1,13 @@
 //! Databases to watch, and a plain HTTP client.
 
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::time::{Duration, SystemTime};
 
 use quorate::{Database, Dictionary, Isolation, Options};
+pub(super) use quorate_kit::certificates::Ca;
+use quorate_kit::certificates::Certificate;
 use quorate_kit::cluster::{Node, params};
 use quorate_kit::side_by_side;
 pub(super) use quorate_kit::{PATIENCE, eventually, free_addresses};
@@ -38,6 +42,28 @@ pub(super) fn cluster(name: &str, addresses: &[String]) -> Vec<Node> {
         let params = params(addresses, &vec![1; addresses.len()], id).with_connect(60_000, 50);
         Node::listen(Database::open(name, dictionary(), params).expect("it opens"))
     })
+}
+
+pub(super) const DAY: Duration = Duration::from_secs(86_400);
+
+/// A cluster with TLS, in which so much time is left on the certificate of node 0.
+pub(super) fn certified(ca: &Ca, addresses: &[String], left: Duration) -> Vec<Node> {
+    let nodes = side_by_side(0..addresses.len() as u32, |id| {
+        let params = params(addresses, &vec![1; addresses.len()], id).with_tls(ca.node(id));
+        Node::listen(Database::open("shop", dictionary(), params).expect("it opens"))
+    });
+    shorten(ca, left);
+    nodes
+}
+
+/// Replaces the files of node 0.
+pub(super) fn shorten(ca: &Ca, left: Duration) {
+    let issued = Certificate::new("node-0.quorate", Some(&ca.root), |params| {
+        params.not_after = (SystemTime::now() + left).into();
+    });
+    for (file, text) in [("node-0.key", issued.key), ("node-0.pem", issued.pem)] {
+        fs::write(ca.path(file), text).expect("the folder is writable");
+    }
 }
 
 #[derive(Debug)]

@@ -15,6 +15,29 @@ class Problem(TypedDict):
     text: str
 
 
+class Certificate(TypedDict):
+    """The end of a certificate that a node needs for new connections."""
+
+    kind: str
+    """One of "node" and "ca"."""
+    ends: datetime | None
+    days_left: int
+    """Negative once it has expired."""
+
+
+class Guest(TypedDict):
+    """A guest, as the node that serves it knows it."""
+
+    node_id: int
+    name: str
+    """The name in its certificate, or a description of its secret."""
+    role: str
+    addr: str
+    serial: str | None
+    """The serial number of its certificate, by which it can be revoked."""
+    since: datetime | None
+
+
 class Health(TypedDict):
     """The state of one node, or of a database alone, from ``Database.health``."""
 
@@ -44,6 +67,12 @@ class Health(TypedDict):
     latency: list[tuple[float | None, int]]
     """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
     problems: list[Problem]
+    disk_free_bytes: int | None
+    last_backup: datetime | None
+    """When the last backup that it knows of was completed, on any node."""
+    guests: int
+    certificates: list[Certificate]
+    """Empty without TLS."""
 
 
 class Member(TypedDict):
@@ -78,6 +107,8 @@ class Status(TypedDict):
     problems: list[Problem]
     """All that is wrong, the gravest first."""
     members: list[Member]
+    guests: list[Guest]
+    """The guests of all connected nodes."""
 
 
 class GuestStatus(TypedDict):

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate::{ClusterMember, ClusterStatus, NodeHealth, NodeId, Problem, StorageState};
+use quorate::{
+    ClusterMember, ClusterStatus, Expiry, GuestInfo, NodeHealth, NodeId, Problem, StorageState,
+};
 use serde::Serialize;
 
 use super::{cluster_id, log_entries, role};
@@ -30,6 +32,7 @@ pub(super) struct Shown<'a> {
     database: Option<&'a str>,
     can_lose: Option<u32>,
     problems: Vec<ShownProblem>,
+    guests: Vec<ShownGuest<'a>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -88,6 +91,27 @@ struct ShownHealth<'a> {
     leader_changes: u64,
     misplaced_at: Option<&'a str>,
     unreachable: Vec<u32>,
+    disk_free_bytes: Option<u64>,
+    last_backup_unix_ms: Option<u64>,
+    guests: u32,
+    certificates: Vec<ShownCertificate>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownCertificate {
+    kind: &'static str,
+    ends_unix_s: u64,
+    days_left: i64,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownGuest<'a> {
+    node: u32,
+    name: &'a str,
+    role: &'a str,
+    address: &'a str,
+    serial: Option<&'a str>,
+    since_unix_ms: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -129,6 +153,7 @@ impl<'a> From<&'a ClusterStatus> for Shown<'a> {
             database: status.health().map(|health| health.name.as_str()),
             can_lose: status.can_lose(),
             problems: status.problems().into_iter().map(problem).collect(),
+            guests: status.guest_list().into_iter().map(guest).collect(),
         }
     }
 }
@@ -190,5 +215,24 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         leader_changes: health.leader_changes,
         misplaced_at: health.misplaced_at.as_deref(),
         unreachable: health.unreachable.iter().map(|node| node.0).collect(),
+        disk_free_bytes: health.disk_free_bytes,
+        last_backup_unix_ms: health.last_backup_unix_ms,
+        guests: health.guests,
+        certificates: health.certificates.iter().map(certificate).collect(),
+    }
+}
+
+fn certificate(it: &Expiry) -> ShownCertificate {
+    ShownCertificate { kind: it.name(), ends_unix_s: it.ends_unix_s, days_left: it.days_left() }
+}
+
+fn guest((node, guest): (NodeId, &GuestInfo)) -> ShownGuest<'_> {
+    ShownGuest {
+        node: node.0,
+        name: &guest.name,
+        role: &guest.role,
+        address: &guest.address,
+        serial: guest.serial.as_deref(),
+        since_unix_ms: guest.since_unix_ms,
     }
 }

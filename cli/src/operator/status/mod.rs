@@ -29,11 +29,14 @@ Print one JSON object. Besides the keys at the end of this help it has:
   database  the database's name
   can_lose  how many more nodes may fail; null without a quorum
   problems  for each: kind, node, text
+  guests    for each: node, name, role, address, serial, since_unix_ms
 Each of its members also has lag (in transactions), behind_seconds, round_trip_seconds, \
 silent_seconds and health, which is that node's last report or null: version, phase, role, ready, \
 index, storage (ok, memory, full or failing), storage_since_unix_ms, storage_error, used_bytes, \
 allowed_bytes, memory_bytes, commits_per_second, commits, conflicts, failures, leader_changes, \
-misplaced_at (its own address, if the list has another) and unreachable (the nodes that it lacks).";
+misplaced_at (its own address, if the list has another), unreachable (the nodes that it lacks), \
+disk_free_bytes, last_backup_unix_ms, guests (their number) and certificates (for each: kind, \
+which is node or ca, ends_unix_s and days_left).";
 
 /// Options of `quorate status`.
 #[derive(clap::Args, Clone, Debug)]

@@ -1,6 +1,6 @@
 //! The status for people: the verdict and the problems first, then the table of the nodes.
 
-use quorate::{ClusterStatus, Role};
+use quorate::{ClusterStatus, NodeHealth, NodeId, Role};
 
 use super::words::wrap;
 use super::{cluster_id, log_entries, table};
@@ -14,6 +14,9 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
         wrapped(heading(status)),
         wrapped(problems.collect()),
         table::figures(status, width),
+        wrapped(reports(status).filter_map(certificates).collect()),
+        table::guests(status, width),
+        wrapped(reports(status).filter_map(unlisted_guests).collect()),
         wrap(&counts(status), width),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
@@ -53,6 +56,24 @@ fn heading(status: &ClusterStatus) -> Vec<String> {
         lines.push("INSECURE: only the network keeps strangers out of this node".to_owned());
     }
     lines
+}
+
+/// The reports of the connected nodes.
+fn reports(status: &ClusterStatus) -> impl Iterator<Item = (NodeId, &NodeHealth)> {
+    let connected = status.members.iter().filter(|member| member.connected);
+    connected.filter_map(|member| Some((member.info.node_id, member.health.as_ref()?)))
+}
+
+/// A line and not a column, since scripts may read the table of the nodes.
+fn certificates((node, health): (NodeId, &NodeHealth)) -> Option<String> {
+    let find = |is_ca| health.certificates.iter().find(|it| it.is_ca == is_ca);
+    let ca = find(true).map(|ca| format!("; its CA {ca}")).unwrap_or_default();
+    Some(format!("certificate of node {node} {}{ca}", find(false)?))
+}
+
+fn unlisted_guests((node, health): (NodeId, &NodeHealth)) -> Option<String> {
+    let more = (health.guests as usize).saturating_sub(health.guest_list.len());
+    (more > 0).then(|| format!("guests of node {node} that are not listed: {more}"))
 }
 
 fn counts(status: &ClusterStatus) -> String {

@@ -1,6 +1,8 @@
-//! The table of the nodes. No column is ever left out: a table that is too wide goes on below.
+//! The tables of nodes and guests. No column is left out: a table that is too wide goes on below.
 
-use quorate::{ClusterMember, ClusterStatus, NodeHealth, Phase, StorageState, printable};
+use quorate::{
+    ClusterMember, ClusterStatus, GuestInfo, NodeHealth, Phase, StorageState, printable,
+};
 use unicode_width::UnicodeWidthStr as _;
 
 use super::{role, words};
@@ -80,6 +82,26 @@ pub(super) fn figures(status: &ClusterStatus, width: usize) -> String {
         }),
         reported("version", |health| Some(health.version.clone())),
     ]);
+    lay_out(&columns, width)
+}
+
+/// The guests of all nodes; empty if there are none.
+pub(super) fn guests(status: &ClusterStatus, width: usize) -> String {
+    let guests = status.guest_list();
+    if guests.is_empty() {
+        return String::new();
+    }
+    let column = |title, cell: fn(&GuestInfo) -> String| {
+        Column::new(title, guests.iter().map(|(_, guest)| cell(guest)))
+    };
+    let columns = [
+        column("guest", |guest| guest.name.clone()),
+        column("role", |guest| guest.role.clone()),
+        Column::new("node", guests.iter().map(|(node, _)| node.to_string())),
+        column("from", |guest| guest.address.clone()),
+        column("connected", |guest| words::since(guest.since_unix_ms, words::now_unix_ms())),
+        column("serial", |guest| guest.serial.clone().unwrap_or("-".to_owned())),
+    ];
     lay_out(&columns, width)
 }
 
