@@ -20,11 +20,19 @@ const OUTPUT_FOLDERS: &[&str] = &["target", ".git"];
 /// Endings of files that belong here.
 const ENDINGS: &[&str] = &[
     ".rs", ".toml", ".lock", ".md", ".csv", ".ddl", ".txt", ".stderr", ".json", ".sh", ".yml",
-    ".py", ".pyi", ".typed", ".LICENSE", ".svg", ".slt", ".css", ".html", ".js",
+    ".py", ".pyi", ".typed", ".LICENSE", ".svg", ".slt", ".css", ".html", ".js", ".service",
 ];
 
 /// Files that belong here by name.
-const NAMES: &[&str] = &[".gitignore", ".gitattributes", "LICENSE-MIT", "LICENSE-APACHE", "java"];
+const NAMES: &[&str] = &[
+    ".gitignore",
+    ".gitattributes",
+    "LICENSE-MIT",
+    "LICENSE-APACHE",
+    "java",
+    "Dockerfile",
+    ".dockerignore",
+];
 
 pub(crate) struct Tree {
     pub(crate) files: Vec<File>,
