@@ -2,6 +2,7 @@
 
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
@@ -20,6 +21,9 @@ pub struct Folder {
     /// Forked children do not keep the lock: it ends with this process.
     _unshared: Unshared,
     _lock: Flock<fs::File>,
+    /// Held while a file is [`UNFINISHED`]. A second thread would take that file for a leftover,
+    /// and the first would then write to a file without a name.
+    creating: Mutex<()>,
     #[cfg(feature = "planted-bugs")]
     bug: Option<crate::Bug>,
 }
@@ -51,6 +55,7 @@ impl Folder {
             handle,
             _unshared: unshared,
             _lock: lock.map_err(|(_, error)| error)?,
+            creating: Mutex::new(()),
             #[cfg(feature = "planted-bugs")]
             bug: None,
         })
@@ -149,10 +154,12 @@ impl Disk for Folder {
     }
 
     fn create(&self, name: &str, start: &[u8], bytes: u64) -> io::Result<Box<dyn File>> {
+        let _turn = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
         self.sync_name(create(&self.handle, name, start, bytes)?)
     }
 
     fn reserve(&self, name: &str, bytes: u64) -> io::Result<Box<dyn File>> {
+        let _turn = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
         self.sync_name(create_with(&self.handle, name, |file| reserve(file, bytes))?)
     }
 
@@ -304,6 +311,22 @@ mod tests {
         fs::set_permissions(log.join(LOCK), Permissions::from_mode(0o666)).unwrap();
         as_user(65_533, &|folder| drop(folder.create("file", b"text", 4096).unwrap()));
         as_user(65_534, &|folder| drop(folder.open("file").unwrap()));
+    }
+
+    #[test]
+    fn threads_that_create_files_at_once_each_get_their_own() {
+        let place = tempfile::tempdir().unwrap();
+        let folder = Folder::open(place.path()).unwrap();
+        let repeat = |name: &str, make: &dyn Fn() -> io::Result<Box<dyn File>>| {
+            for _ in 0..50 {
+                make().unwrap().write(0, name.as_bytes()).unwrap();
+                assert_eq!(fs::read(place.path().join(name)).unwrap(), name.as_bytes());
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| repeat("a", &|| folder.create("a", b"", 1)));
+            repeat("b", &|| folder.reserve("b", 1));
+        });
     }
 
     #[test]
