@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 import quorate
-from kit import LIMIT, free_port, self_signed, when
+from kit import LIMIT, free_port, run_python, when
 from quorate import aio
+from quorate.options import TlsOptions
 from quorate.status import Status
 from quorate.testing import LocalCluster
 
@@ -64,18 +65,23 @@ def test_one_node_tells_the_health_of_all_and_names_a_lost_one() -> None:
 
 
 def test_the_status_has_guests_and_the_days_left_on_certificates(tmp_path: Path) -> None:
-    pem, key, address = tmp_path / "own.pem", tmp_path / "own.key", f"127.0.0.1:{free_port()}"
-    self_signed(pem, key, "-days", "12")
-    tls = {"cert_file_pem": pem, "pkey_file_pem": key, "ca_file_pem": pem, "verify_mode": "pinned"}
+    def tls(owner: str) -> TlsOptions:
+        pem, key = tmp_path / f"{owner}.pem", tmp_path / f"{owner}.key"
+        return {"cert_file_pem": pem, "pkey_file_pem": key, "ca_file_pem": tmp_path / "ca.pem"}
+
+    for words in "ca .", "node . 0 --days 12", "operator .":
+        run_python("-m", "quorate", "cert", *words.split(), cwd=tmp_path, check=True)
+    address = f"127.0.0.1:{free_port()}"
+    cluster = quorate.Cluster(0, [address], tls=tls("node-0"))
     with (
-        quorate.open("notes", SCHEMA, cluster=quorate.Cluster(0, [address], tls=tls)) as db,
-        quorate.visit(address, tls=tls, timeout=LIMIT),
+        quorate.open("notes", SCHEMA, cluster=cluster) as db,
+        quorate.visit(address, tls=tls("operator"), timeout=LIMIT),
     ):
         status = when(db.status, lambda now: now["guests"])
         assert [(it["node_id"], it["role"]) for it in status["guests"]] == [(0, "operator")]
         assert [it["kind"] for it in status["problems"]] == ["certificate"]
-        (own,) = db.health()["certificates"]
-        assert own["kind"] == "node" and own["days_left"] in (11, 12)
+        own, ca = db.health()["certificates"]
+        assert (own["kind"], ca["kind"]) == ("node", "ca") and own["days_left"] in (11, 12)
 
 
 def test_a_database_alone_has_a_health_and_no_status(tmp_path: Path) -> None:
