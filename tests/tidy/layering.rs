@@ -145,6 +145,12 @@ const LAYERS: &[Layer] = &[
             ("getrandom", NO_CHANCE),
         ],
     },
+    Layer {
+        folder: "cluster/crypto/",
+        ours: &[],
+        foreign: Some(&["der", "ring", "rustls", "rustls-webpki"]),
+        words: &[],
+    },
     // The time that procedures are told: logged, never compared with anything here.
     Layer {
         folder: "cluster/src/wall_clock.rs",
@@ -160,6 +166,7 @@ const LAYERS: &[Layer] = &[
             "quorate-log",
             "quorate-durable",
             "quorate-consensus",
+            "quorate-crypto",
             "quorate-planted",
             "quorate-schema",
         ],
@@ -180,7 +187,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "coordination/",
-        ours: &["quorate", "quorate-monitor"],
+        ours: &["quorate", "quorate-crypto", "quorate-monitor"],
         foreign: None,
         words: &[],
     },

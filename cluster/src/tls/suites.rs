@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use quorate_crypto::suites as cipher_suite;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{self, cipher_suite};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
 
@@ -43,9 +43,7 @@ impl Suites {
             cipher_suites.iter().any(|suite| suite.version().version == version)
         };
         let versions = [&TLS13, &TLS12].into_iter().filter(|known| has(known.version)).collect();
-        // Deprecated because ring lacks post-quantum key exchange; see docs/tls.md.
-        #[expect(deprecated)]
-        let provider = CryptoProvider { cipher_suites, ..ring::default_provider() };
+        let provider = CryptoProvider { cipher_suites, ..quorate_crypto::provider() };
         Ok(Self { provider: Arc::new(provider), versions })
     }
 }

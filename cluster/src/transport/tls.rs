@@ -247,9 +247,9 @@ mod tests {
     use std::os::unix::net::UnixStream;
     use std::sync::Arc;
 
+    use quorate_crypto::suites::TLS13_AES_256_GCM_SHA384;
     use rcgen::{CertificateParams, KeyPair};
     use rustls::crypto::cipher::{OutboundChunks, OutboundPlainMessage};
-    use rustls::crypto::ring::{self, cipher_suite::TLS13_AES_256_GCM_SHA384};
     use rustls::pki_types::PrivateKeyDer;
     use rustls::{
         ClientConfig, ClientConnection, ConnectionTrafficSecrets, ContentType, ProtocolVersion,
@@ -262,8 +262,7 @@ mod tests {
 
     /// A node's connection and the client at its other end, after the TLS handshake.
     fn greeted() -> (Connection, ClientConnection, UnixStream) {
-        #[allow(deprecated)] // it lacks post-quantum key exchange, which these tests do not need
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(quorate_crypto::provider());
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(["node".to_owned()]).unwrap().self_signed(&key);
         let certificate = certificate.unwrap().der().clone();

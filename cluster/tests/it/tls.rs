@@ -25,7 +25,7 @@ use quorate_kit::certificates::{AnyServer, Ca, Certificate, as_ca};
 use quorate_kit::{Log, PATIENCE, side_by_side};
 use quorate_schema::Value;
 use quorate_schema::bytes::Reader;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, StreamOwned};
@@ -54,9 +54,8 @@ fn until_traced(what: &str) {
     eventually(what, || log().contains(what));
 }
 
-#[allow(deprecated)] // it lacks post-quantum key exchange, which these tests do not need
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(quorate_crypto::provider())
 }
 
 fn certificates(tls: &TlsParams) -> Vec<CertificateDer<'static>> {

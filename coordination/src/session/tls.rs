@@ -18,8 +18,7 @@ impl SessionTls {
     ///
     /// A server's certificate must have its host as a subject alternative name.
     pub fn load(trust: &KeyStore, keys: Option<&KeyStore>) -> Result<Self, Error> {
-        #[expect(deprecated)] // it lacks post-quantum key exchange, as between the nodes
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(quorate_crypto::provider());
         let identity = keys.map(|keys| keys.identity(&provider)).transpose()?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trust.trusted()?);

@@ -166,10 +166,7 @@ impl ServerCertVerifier for AnyServer {
         Ok(HandshakeSignatureValid::assertion())
     }
 
-    #[allow(deprecated, reason = "tests do not need post-quantum key exchange, which ring lacks")]
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::ring::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        quorate_crypto::provider().signature_verification_algorithms.supported_schemes()
     }
 }

@@ -1,7 +1,5 @@
 //! The secure port: the certificates that count, the names they give, and the bytes that pass.
 
-#![expect(deprecated)] // ring lacks post-quantum key exchange, which these tests do not need
-
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -14,7 +12,6 @@ use rcgen::{
     CertificateParams, CustomExtension, GeneralSubtree, KeyUsagePurpose, NameConstraints,
     date_time_ymd,
 };
-use rustls::crypto::ring::{default_provider, sign::any_supported_type};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -45,7 +42,10 @@ fn trusting(trust: impl AsRef<[u8]>) -> Server {
 }
 
 fn identity(pem: &[u8]) -> Option<CertifiedKey> {
-    let key = any_supported_type(&PrivateKeyDer::from_pem_slice(pem).ok()?).unwrap();
+    let key = quorate_crypto::provider()
+        .key_provider
+        .load_private_key(PrivateKeyDer::from_pem_slice(pem).ok()?)
+        .unwrap();
     Some(CertifiedKey::new(CertificateDer::pem_slice_iter(pem).flatten().collect(), key))
 }
 
@@ -53,7 +53,7 @@ fn connection(
     identity: Option<CertifiedKey>,
     version: &'static SupportedProtocolVersion,
 ) -> ClientConnection {
-    let builder = ClientConfig::builder_with_provider(default_provider().into());
+    let builder = ClientConfig::builder_with_provider(quorate_crypto::provider().into());
     let builder = builder.with_protocol_versions(&[version]).unwrap().dangerous();
     // The tests judge the server's view of clients, and rustls refuses a server of version 1.
     let builder = builder.with_custom_certificate_verifier(Arc::new(AnyServer));

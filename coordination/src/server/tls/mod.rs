@@ -89,8 +89,7 @@ impl TlsOptions {
     }
 
     fn provider(&self) -> CryptoProvider {
-        #[expect(deprecated)] // it lacks post-quantum key exchange, as between the nodes
-        let mut provider = rustls::crypto::ring::default_provider();
+        let mut provider = quorate_crypto::provider();
         provider.cipher_suites.retain(|suite| {
             let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
             allows(&self.cipher_suites, &name)

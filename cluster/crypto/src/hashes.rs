@@ -1,0 +1,73 @@
+//! The hashes of the handshake, and their HMACs, from which rustls derives all keys.
+
+use ring::{digest, hmac};
+use rustls::crypto::hash::{Context, Hash, HashAlgorithm, Output};
+use rustls::crypto::hmac::{Hmac, Key, Tag};
+
+pub(crate) static SHA256: Sha = Sha(HashAlgorithm::SHA256, &hmac::HMAC_SHA256);
+pub(crate) static SHA384: Sha = Sha(HashAlgorithm::SHA384, &hmac::HMAC_SHA384);
+
+/// One hash function, plain and keyed.
+pub(crate) struct Sha(HashAlgorithm, &'static hmac::Algorithm);
+
+struct Running(digest::Context);
+
+struct Keyed(hmac::Key);
+
+impl Hash for Sha {
+    fn start(&self) -> Box<dyn Context> {
+        Box::new(Running(digest::Context::new(self.1.digest_algorithm())))
+    }
+
+    fn hash(&self, data: &[u8]) -> Output {
+        Output::new(digest::digest(self.1.digest_algorithm(), data).as_ref())
+    }
+
+    fn output_len(&self) -> usize {
+        self.1.digest_algorithm().output_len()
+    }
+
+    fn algorithm(&self) -> HashAlgorithm {
+        self.0
+    }
+}
+
+impl Context for Running {
+    fn fork_finish(&self) -> Output {
+        Output::new(self.0.clone().finish().as_ref())
+    }
+
+    fn fork(&self) -> Box<dyn Context> {
+        Box::new(Self(self.0.clone()))
+    }
+
+    fn finish(self: Box<Self>) -> Output {
+        self.fork_finish()
+    }
+
+    fn update(&mut self, data: &[u8]) {
+        self.0.update(data);
+    }
+}
+
+impl Hmac for Sha {
+    fn with_key(&self, key: &[u8]) -> Box<dyn Key> {
+        Box::new(Keyed(hmac::Key::new(*self.1, key)))
+    }
+
+    fn hash_output_len(&self) -> usize {
+        self.output_len()
+    }
+}
+
+impl Key for Keyed {
+    fn sign_concat(&self, first: &[u8], middle: &[&[u8]], last: &[u8]) -> Tag {
+        let mut running = hmac::Context::with_key(&self.0);
+        [first].iter().chain(middle).chain([&last]).for_each(|part| running.update(part));
+        Tag::new(running.sign().as_ref())
+    }
+
+    fn tag_len(&self) -> usize {
+        self.0.algorithm().digest_algorithm().output_len()
+    }
+}
