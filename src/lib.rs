@@ -156,7 +156,7 @@ pub use quorate_schema::{
 pub use quorate_engine::{
     Access, Accessor, Acknowledge, BeginError, ClassStatistics, CloseError, CommitError,
     CommitHandle, CommitOptions, Committed, ConnectError, Cursor, Damage, DatabaseParams,
-    DeliveryError, Error, Event, EventKind, EvolveError, Handle, ImageError, Index,
+    DeliveryError, Error, Event, EventKind, EventStream, EvolveError, Handle, ImageError, Index,
     IndexStatistics, Interest, Isolation, Lagged, Lookup, Observer, ObserverPanicked,
     OpenError as EngineOpenError, Outcome, Position, Record, Rows, Savepoint, Scan,
     SchemaChangeError, Statistics, Subscription, Transaction, TransactionId, Viewer,

@@ -5,6 +5,7 @@
 //! implements them.
 
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::Duration;
 
 use crate::{Access, BeginError, CommitError, DecodedWriteSet, Index, Submission, TransactionId};
@@ -88,6 +89,12 @@ pub trait CommitTicket: Send + Sync {
 
     /// As [`CommitTicket::wait`], but None if it would block for longer than `limit`.
     fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>>;
+
+    /// Has `task` woken if the outcome comes after this call, in place of any earlier task. The
+    /// caller then looks with [`CommitTicket::try_wait`]. The default has the task poll again at once.
+    fn wake_later(&self, task: Waker) {
+        task.wake();
+    }
 }
 
 /// The ticket of a submission with an immediate outcome.

@@ -19,16 +19,27 @@ pub struct Connection {
     database: Database,
     /// The slot in which it pins the version that it reads.
     reading: Reading<Root>,
-    /// False for an internal connection, which does not count against the limit.
-    is_counted: bool,
+    user: User,
     /// Not shared between threads: it reads one version at a time.
     not_sync: PhantomData<Cell<()>>,
 }
 
+/// Whom a connection serves. The value is its share in the database's count of connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u64)]
+pub(crate) enum User {
+    /// The threads of a library: it has no limit, and does not hinder `close`.
+    Library = 0,
+    /// The program: the low half of the count, which `max_connections` limits.
+    Program = 1,
+    /// One call of `Database::transact`: the high half, which the number of threads limits.
+    Transact = 1 << 32,
+}
+
 impl Connection {
-    pub(crate) fn new(database: Database, is_counted: bool) -> Connection {
+    pub(crate) fn new(database: Database, user: User) -> Connection {
         let reading = database.shared.versions.session();
-        Connection { database, reading, is_counted, not_sync: PhantomData }
+        Connection { database, reading, user, not_sync: PhantomData }
     }
 
     /// The database it belongs to.
@@ -44,10 +55,10 @@ impl Connection {
         access: Access,
         isolation: Isolation,
     ) -> Result<Transaction<'_>, BeginError> {
-        if !self.is_counted && self.database.shared.is_closed() {
+        if self.user == User::Library && self.database.shared.is_closed() {
             return Err(BeginError::Closed);
         }
-        if self.is_counted {
+        if self.user != User::Library {
             self.database.admit_snapshot()?;
         }
         if let Some(path) = &self.database.shared.commit_path {
@@ -97,8 +108,8 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if self.is_counted {
-            self.database.disconnect();
+        if self.user != User::Library {
+            self.database.disconnect(self.user);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The database: the state that all connections share, opening and closing.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use quorate_schema::Dictionary;
 use quorate_store::Versions;
 
 use crate::blocks::Blocks;
+use crate::connection::User;
 use crate::dictionaries::Dictionaries;
 use crate::digest::KeyPoints;
 use crate::events::Delivery;
@@ -19,6 +20,7 @@ use crate::pending::Pending;
 use crate::room::Room;
 use crate::statistics::Counters;
 use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
+use crate::tasks::Pool;
 use crate::transact;
 use crate::write_set::changed_records;
 use crate::writer::Writer;
@@ -70,8 +72,9 @@ pub(crate) struct Shared {
     pub(crate) serials: AtomicU64,
     /// Counts runs of `transact` that lost, from 1.
     pub(crate) series: AtomicU64,
-    /// How many connections are open, or [`CLOSED`].
-    connections: AtomicU32,
+    /// How many connections are open, as the sum of their [`User`]s, or [`CLOSED`].
+    connections: AtomicU64,
+    pool: Arc<Pool>,
 }
 
 /// True while no transaction may begin: see `writer::readers`. It has its own cache lines, since
@@ -81,7 +84,7 @@ pub(crate) struct Shared {
 struct Crowded(AtomicBool);
 
 /// In place of the number of connections: the database was closed.
-const CLOSED: u32 = u32::MAX;
+const CLOSED: u64 = u64::MAX;
 
 impl Database {
     /// Opens an empty standalone database in memory, which orders its own commits.
@@ -131,6 +134,7 @@ impl Database {
             unhashed: Mutex::default(),
             dictionaries: Dictionaries::new(dictionary),
             chosen: Chosen::default(),
+            pool: Pool::new(params.max_connections),
             params,
             reserved_bytes,
             segment_bytes,
@@ -143,7 +147,7 @@ impl Database {
             installed: AtomicU64::new(0),
             serials: AtomicU64::new(1),
             series: AtomicU64::new(1),
-            connections: AtomicU32::new(0),
+            connections: AtomicU64::new(0),
         };
         Ok(Database { shared: Arc::new(shared) })
     }
@@ -166,10 +170,10 @@ impl Database {
     /// A new connection, which counts against `max_connections` until it is dropped. Never blocks.
     pub fn connect(&self) -> Result<Connection, ConnectError> {
         let limit = self.shared.params.max_connections;
-        let one_more = |open: u32| (open < limit).then(|| open + 1);
+        let one_more = |open: u64| ((open as u32) < limit).then(|| open + 1);
         let connections = &self.shared.connections;
         match connections.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more) {
-            Ok(_) => Ok(Connection::new(self.clone(), true)),
+            Ok(_) => Ok(Connection::new(self.clone(), User::Program)),
             Err(CLOSED) => Err(ConnectError::Closed),
             Err(_) => Err(ConnectError::ConnectionLimit { limit }),
         }
@@ -182,7 +186,7 @@ impl Database {
         if self.shared.is_closed() {
             return Err(ConnectError::Closed);
         }
-        Ok(Connection::new(self.clone(), false))
+        Ok(Connection::new(self.clone(), User::Library))
     }
 
     /// Refuses a new snapshot while transactions that were asked to end keep too much memory; waits
@@ -197,9 +201,9 @@ impl Database {
         Ok(())
     }
 
-    pub(crate) fn disconnect(&self) {
-        let before = self.shared.connections.fetch_sub(1, Ordering::AcqRel);
-        assert!(before != 0 && before != CLOSED, "a connection was counted wrongly");
+    pub(crate) fn disconnect(&self, user: User) {
+        let before = self.shared.connections.fetch_sub(user as u64, Ordering::AcqRel);
+        assert!(before >= user as u64 && before != CLOSED, "a connection was counted wrongly");
     }
 
     /// Runs a read-write transaction on a connection of its own; see [`Connection::transact`].
@@ -208,8 +212,23 @@ impl Database {
         isolation: Isolation,
         body: impl FnMut(&Transaction<'_>) -> Result<R, Error>,
     ) -> Result<R, Error> {
-        let mut connection = self.connect()?;
+        let one_more = |open: u64| open.checked_add(User::Transact as u64);
+        let connections = &self.shared.connections;
+        let counted = connections.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more);
+        counted.map_err(|_| ConnectError::Closed)?;
+        let mut connection = Connection::new(self.clone(), User::Transact);
         transact::transact(&mut connection, isolation, body).map(|(result, _)| result)
+    }
+
+    /// Documented as `quorate::Database::transact_async`.
+    pub async fn transact_async<R: Send + 'static>(
+        &self,
+        isolation: Isolation,
+        body: impl FnMut(&Transaction<'_>) -> Result<R, Error> + Send + 'static,
+    ) -> Result<R, Error> {
+        let database = self.clone();
+        let started = self.shared.pool.start(move || database.transact(isolation, body));
+        started.map_err(|error| Error::NotStarted { problem: error.to_string() })?.await
     }
 
     /// The log index that a transaction sees if it begins now.
@@ -269,7 +288,10 @@ impl Database {
                 Ok(())
             }
             Err(CLOSED) => Ok(()),
-            Err(open) => Err(CloseError::ConnectionsOpen { open }),
+            Err(both) => {
+                let open = (both as u32).saturating_add((both >> 32) as u32);
+                Err(CloseError::ConnectionsOpen { open })
+            }
         }
     }
 

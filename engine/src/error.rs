@@ -382,6 +382,12 @@ pub enum Error {
         /// The system's error message.
         problem: String,
     },
+    /// The system refused to start a thread for `transact_async`.
+    #[error("no thread for the transaction: {problem}; nothing was begun, end other threads first")]
+    NotStarted {
+        /// The system's error message.
+        problem: String,
+    },
     /// The operation needs an ordered index, and was given a hash index.
     #[error("index {index} of class {class} is a hash index: it finds equal keys only, use a tree")]
     NotOrdered {

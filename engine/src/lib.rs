@@ -50,6 +50,7 @@ mod room;
 mod stages;
 mod statistics;
 mod store;
+mod tasks;
 mod transact;
 mod transaction;
 mod write_set;
@@ -68,7 +69,8 @@ pub use error::{
     OpenError, SchemaChangeError,
 };
 pub use events::{
-    DeliveryError, Event, EventKind, Interest, Lagged, Observer, ObserverPanicked, Subscription,
+    DeliveryError, Event, EventKind, EventStream, Interest, Lagged, Observer, ObserverPanicked,
+    Subscription,
 };
 pub use guest::{Tap, TapEnd, Tapped};
 pub use hashing::MultiplyHasher;
@@ -82,6 +84,7 @@ pub use planted::Bug;
 pub use quorate_schema::bytes::Malformed;
 pub use ring::Ring;
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
+pub use tasks::wake_task;
 pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Position, Record, Rows, Savepoint, Scan,
     Transaction, panic_message,

@@ -1,9 +1,11 @@
 //! Runs every sample as its reader would, and checks its output.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::process::{Child, Output};
 
 use quorate_kit::command::isolated;
-use quorate_kit::{eventually, free_ports};
+use quorate_kit::{PATIENCE, eventually, free_ports, poll, side_by_side};
 
 /// A sample that runs; killed if the test fails.
 struct Running {
@@ -117,4 +119,31 @@ fn conflict_and_retry() {
             "Serializable: the second was refused",
         ],
     );
+}
+
+/// The body of the answer to a POST, which must succeed.
+fn post(port: u16, path: &str) -> String {
+    let connect = || TcpStream::connect(("127.0.0.1", port)).ok();
+    let mut stream = poll(PATIENCE, connect).expect("the sample listens");
+    stream.set_read_timeout(Some(PATIENCE)).expect("the time is not zero");
+    let request = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("the sample reads");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("the sample answers");
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    answer.split_once("\r\n\r\n").expect("a head").1.trim().to_owned()
+}
+
+#[test]
+fn web_service() {
+    let (port, folder) = (free_ports(1)[0], tempfile::tempdir().expect("a folder"));
+    let arguments = [&port.to_string(), folder.path().to_str().expect("text")];
+    let service = Running::start(env!("CARGO_BIN_EXE_06_web_service"), &arguments);
+    let visit = |_| post(port, "/visits/LOWW").parse::<u64>().expect("a count");
+    let mut counts = side_by_side(0..64, visit);
+    counts.sort_unstable();
+    assert_eq!(counts, Vec::from_iter(1..=64));
+    assert_eq!(post(port, "/visits/LSZH"), "1");
+    post(port, "/stop");
+    expect(&service.finish(), &["listening", "first visit to \"LOWW\"", "first visit to \"LSZH\""]);
 }

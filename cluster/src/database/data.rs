@@ -18,6 +18,9 @@ use super::Database;
 impl Database {
     /// Runs `body` in a read-write transaction on a connection of its own, commits it, and runs it
     /// again after a conflict: see [`Connection::transact`](crate::Connection::transact).
+    ///
+    /// That connection does not count against `max_connections`, so any number of threads may call
+    /// this at once.
     #[inline]
     pub fn transact<R>(
         &self,
@@ -25,6 +28,27 @@ impl Database {
         body: impl FnMut(&Transaction<'_>) -> Result<R, Error>,
     ) -> Result<R, Error> {
         self.engine.transact(isolation, body)
+    }
+
+    /// [`Database::transact`] for asynchronous tasks, with any runtime. The future is `Send`, and
+    /// never blocks its executor.
+    ///
+    /// `body` runs on a thread of the database. There are up to `max_connections` of them, and 256
+    /// at most; further transactions wait in the order of their first polls. A panic of `body`
+    /// rolls back, and continues in the task.
+    ///
+    /// Dropping the future withdraws a transaction that still waits. One that has begun goes on,
+    /// and may commit.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::transact`], and [`Error::NotStarted`].
+    pub async fn transact_async<R: Send + 'static>(
+        &self,
+        isolation: Isolation,
+        body: impl FnMut(&Transaction<'_>) -> Result<R, Error> + Send + 'static,
+    ) -> Result<R, Error> {
+        self.engine.transact_async(isolation, body).await
     }
 
     /// Delivers every later change that `interest` selects, in commit order, through a new queue.

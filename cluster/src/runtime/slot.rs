@@ -2,10 +2,11 @@
 //! listener's.
 
 use std::sync::Arc;
+use std::task;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome};
+use quorate_engine::{Acknowledged, CommitError, CommitTicket, Index, Outcome, wake_task};
 
 use super::wakeups::cohort::Cohort;
 use crate::error::OutcomeError;
@@ -15,10 +16,23 @@ use crate::transport::Waker;
 /// A place where one thread waits for one answer of another.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
-    answer: Mutex<Option<T>>,
+    state: Mutex<State<T>>,
     cohort: Arc<Cohort>,
     /// Wakes a thread that waits for a socket instead of sleeping here.
     waker: Option<Arc<Waker>>,
+}
+
+#[derive(Debug)]
+struct State<T> {
+    answer: Option<T>,
+    /// The asynchronous task that waits in place of a thread.
+    task: Option<task::Waker>,
+}
+
+impl<T> State<T> {
+    fn empty() -> Mutex<Self> {
+        Mutex::new(Self { answer: None, task: None })
+    }
 }
 
 impl<T> Slot<T> {
@@ -28,17 +42,17 @@ impl<T> Slot<T> {
 
     /// A slot whose thread sleeps with the others of a cohort.
     pub(super) fn among(cohort: Arc<Cohort>) -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::new(None), cohort, waker: None })
+        Arc::new(Self { state: State::empty(), cohort, waker: None })
     }
 
     /// A slot that uses `waker` when it is filled.
     pub(super) fn waking(waker: Arc<Waker>) -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::new(None), cohort: Arc::default(), waker: Some(waker) })
+        Arc::new(Self { state: State::empty(), cohort: Arc::default(), waker: Some(waker) })
     }
 
     /// Answers; the first answer stands.
     pub(crate) fn fill(&self, answer: T) {
-        self.answer.lock().get_or_insert(answer);
+        self.put(answer);
         self.wake();
     }
 
@@ -46,11 +60,19 @@ impl<T> Slot<T> {
     pub(super) fn fill_all(answers: impl IntoIterator<Item = (Arc<Self>, T)>) {
         let mut answers = answers.into_iter().peekable();
         while let Some((slot, answer)) = answers.next() {
-            slot.answer.lock().get_or_insert(answer);
+            slot.put(answer);
             if answers.peek().is_none_or(|(next, _)| !Arc::ptr_eq(&next.cohort, &slot.cohort)) {
                 slot.wake();
             }
         }
+    }
+
+    fn put(&self, answer: T) {
+        let mut state = self.state.lock();
+        state.answer.get_or_insert(answer);
+        let task = state.task.take();
+        drop(state);
+        wake_task(task);
     }
 
     fn wake(&self) {
@@ -61,7 +83,7 @@ impl<T> Slot<T> {
     }
 
     pub(super) fn is_filled(&self) -> bool {
-        self.answer.lock().is_some()
+        self.state.lock().answer.is_some()
     }
 
     /// Waits for the answer.
@@ -76,7 +98,7 @@ impl<T> Slot<T> {
 
     /// The answer, if it is there.
     pub(super) fn try_wait(&self) -> Option<T> {
-        self.answer.lock().take()
+        self.state.lock().answer.take()
     }
 
     /// The answer, if it comes in time.
@@ -109,6 +131,10 @@ impl CommitTicket for CommitSlot {
 
     fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>> {
         Slot::wait_for(self, limit)
+    }
+
+    fn wake_later(&self, task: task::Waker) {
+        let _dropped_unlocked = self.state.lock().task.replace(task);
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod admin;
 mod autoids;
+mod awaiting;
 mod backups;
 mod bulk;
 mod callbacks;

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use quorate_engine::{
     Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath,
-    CommitTicket, Index, Submission, TransactionId,
+    CommitTicket, Index, Submission, TransactionId, wake_task,
 };
 
 use crate::renewal::Renewal;
@@ -35,8 +36,14 @@ pub(crate) struct Waiting {
 /// The slot for a commit's outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Ticket {
-    outcome: Mutex<Option<Outcome>>,
+    state: Mutex<TicketState>,
     is_there: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct TicketState {
+    outcome: Option<Outcome>,
+    task: Option<Waker>,
 }
 
 #[derive(Debug, Default)]
@@ -165,8 +172,10 @@ impl Path {
         drop(ids);
         self.has_answered.notify_all();
         if let Some(ticket) = ticket {
-            *ticket.outcome.lock() = Some(outcome);
+            let answered = TicketState { outcome: Some(outcome), task: None };
+            let before = std::mem::replace(&mut *ticket.state.lock(), answered);
             ticket.is_there.notify_all();
+            wake_task(before.task);
         }
     }
 
@@ -302,25 +311,29 @@ impl CommitPath for Path {
 
 impl CommitTicket for Ticket {
     fn wait(&self) -> Outcome {
-        let mut outcome = self.outcome.lock();
+        let mut state = self.state.lock();
         loop {
-            match &*outcome {
+            match &state.outcome {
                 Some(outcome) => return outcome.clone(),
-                None => self.is_there.wait(&mut outcome),
+                None => self.is_there.wait(&mut state),
             }
         }
     }
 
     fn try_wait(&self) -> Option<Outcome> {
-        self.outcome.lock().clone()
+        self.state.lock().outcome.clone()
     }
 
     fn wait_for(&self, limit: Duration) -> Option<Outcome> {
-        let mut outcome = self.outcome.lock();
-        if outcome.is_none() {
-            self.is_there.wait_while_for(&mut outcome, |outcome| outcome.is_none(), limit);
+        let mut state = self.state.lock();
+        if state.outcome.is_none() {
+            self.is_there.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);
         }
-        outcome.clone()
+        state.outcome.clone()
+    }
+
+    fn wake_later(&self, task: Waker) {
+        let _dropped_unlocked = self.state.lock().task.replace(task);
     }
 }
 

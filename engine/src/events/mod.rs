@@ -34,7 +34,7 @@ pub use delivery::{DeliveryError, Observer, ObserverPanicked};
 pub use event::{Event, EventKind};
 pub(crate) use feed::{At, Feed};
 pub use interest::Interest;
-pub use subscription::{Lagged, Subscription};
+pub use subscription::{EventStream, Lagged, Subscription};
 
 use crate::{ConnectError, Database, Error, Index};
 use queue::Queue;

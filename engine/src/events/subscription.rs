@@ -1,9 +1,12 @@
 //! Subscriptions: the reader's end of a queue, and the way to catch up after a gap.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_core::Stream;
 use thiserror::Error;
 
 use super::Event;
@@ -87,6 +90,11 @@ impl Subscription {
         polled.map(|taken| self.source.tell(taken))
     }
 
+    /// The same subscription for an asynchronous task.
+    pub fn into_stream(self) -> EventStream {
+        EventStream(self)
+    }
+
     /// True if the database is closed or gone, and everything was taken.
     pub fn is_ended(&self) -> bool {
         self.source.queue.is_ended()
@@ -104,6 +112,28 @@ impl Iterator for Subscription {
 impl std::fmt::Debug for Subscription {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Subscription").field("is_ended", &self.is_ended()).finish()
+    }
+}
+
+/// A [`Subscription`] as a [`Stream`], for any runtime.
+///
+/// It is a type of its own because a subscription is a blocking iterator. On one type with both
+/// traits, calls such as `next` and `map` would be ambiguous.
+#[derive(Debug)]
+pub struct EventStream(Subscription);
+
+impl EventStream {
+    /// The next event; None once the subscription has ended. Dropping the future loses no event.
+    pub async fn next(&mut self) -> Option<Result<Event, Lagged>> {
+        poll_fn(|context| self.0.poll_next(context)).await
+    }
+}
+
+impl Stream for EventStream {
+    type Item = Result<Event, Lagged>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next(context)
     }
 }
 

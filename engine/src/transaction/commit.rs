@@ -96,7 +96,8 @@ impl Transaction<'_> {
     ///
     /// It blocks only while this node has as many pending commits as the cluster's parameters allow
     /// (`conn_pool_factor` percent of `max_connections`). In a standalone database in memory, and
-    /// for local classes, the commit is done when this returns.
+    /// for local classes, the commit is done when this returns. A guest first waits for an id from
+    /// its node.
     ///
     /// A transaction begun before the outcome is known reads without these writes, and conflicts
     /// with them if it writes the same data.

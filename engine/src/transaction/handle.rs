@@ -1,7 +1,9 @@
 //! A pending commit, independent of its transaction and connection.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::Committed;
@@ -14,6 +16,9 @@ use crate::{Acknowledged, CommitError, CommitTicket, TransactionId};
 /// It may outlive its transaction and connection and move to another thread. Dropping it does not
 /// affect the commit, but the outcome is not reported, and [`Statistics`](crate::Statistics) may
 /// not count it. The program may ask for the outcome by the id later.
+///
+/// It is a [`Future`] that needs no runtime: the thread that completes the commit wakes the waker
+/// itself, so a waker must return quickly and must not wait for the database.
 #[must_use = "only this handle reports the outcome of the commit"]
 pub struct CommitHandle {
     progress: Progress,
@@ -106,6 +111,18 @@ impl CommitHandle {
             Progress::Done(result) => result.as_ref().ok()?.id,
             Progress::Underway(underway) => Some(underway.id),
         }
+    }
+}
+
+impl Future for CommitHandle {
+    type Output = Result<Committed, CommitError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let outcome = self.look(|ticket| {
+            ticket.wake_later(context.waker().clone());
+            ticket.try_wait()
+        });
+        outcome.map_or(Poll::Pending, Poll::Ready)
     }
 }
 

@@ -292,13 +292,13 @@ impl Shared {
         }
         inbox.stage = Stage::Ended(result.clone());
         inbox.last_status = status.clone();
-        let mut calls = Vec::new();
+        let (mut commits, mut calls) = (Vec::new(), Vec::new());
         for command in std::mem::take(&mut inbox.commands) {
             match command {
                 Command::Submit(submission, _, slot) => {
                     inbox.in_flight -= 1;
                     self.settled(submission.id.sequence);
-                    slot.fill(Err(CommitError::Stopped));
+                    commits.push(slot);
                 }
                 Command::Outcome { slot, .. } => slot.fill(Err(OutcomeError::Stopped)),
                 Command::Fresh { slot, .. } => slot.fill(Err(FreshError::Stopped)),
@@ -333,6 +333,8 @@ impl Shared {
         self.changed.notify_all();
         self.room.notify_all();
         drop(inbox);
+        // Outside of the lock, since these answers may call the program's wakers.
+        commits.iter().for_each(|slot| slot.fill(Err(CommitError::Stopped)));
         self.complete_calls(calls);
     }
 

@@ -222,6 +222,11 @@ impl CommitTicket for LoneTicket {
         }
         CommitTicket::wait_for(&*self.slot, limit.saturating_sub(start.elapsed()))
     }
+
+    /// A task watches no sockets: its `try_wait` gives them back to the listener.
+    fn wake_later(&self, task: std::task::Waker) {
+        self.slot.wake_later(task);
+    }
 }
 
 #[cfg(test)]
