@@ -25,6 +25,7 @@ use rustls::{
 /// rustls chooses a default only if exactly one provider's feature is on. So a program's choice
 /// holds if Quorate turns on none. The lock file has the features of all our crates together.
 #[test]
+#[allow(deprecated, reason = "programs and their libraries still call `builder`")]
 fn the_default_provider_is_left_to_the_program() {
     let lock = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");
     let lock = std::fs::read_to_string(lock).unwrap();
