@@ -28,7 +28,8 @@ const REMOVED: &str = "removed";
 pub struct ClusterNodeParams {
     /// Where the node listens: `host:port`, `[ipv6]:port` or `unix:/path`. Over MPI `mpi:/rank`,
     /// or with several nodes in one process `mpi:/rank/port`; left empty it is the process whose
-    /// rank is the node's id. `removed` stands for a node that was removed from the cluster.
+    /// rank is the node's id. `removed` stands for a node that was removed from the cluster; a list
+    /// with such nodes lets a node join or restore, and founds no empty cluster.
     pub addr: String,
     /// Its weight in quorums, default 1. 0 makes a node that holds the data and may run
     /// transactions but has no vote.

@@ -171,7 +171,7 @@ impl Blank {
         }
         // The proposer may be of a release that takes this node for a plain program.
         let is_alike = node.claim().is_none() || node.founding() == Founding::Together;
-        if !is_alike || node.lists_removed() {
+        if !is_alike {
             return Next::Stay;
         }
         let digest = node.applier.dictionary_digest();

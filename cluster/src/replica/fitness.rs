@@ -63,6 +63,16 @@ impl Node {
         untold.into_iter().for_each(|peer| self.send(peer, PeerMessage::Fitness(own)));
     }
 
+    /// Notes a peer's fitness. Its first report over a link is answered: the peer may have taken
+    /// the link into use later than this node, and ignored what came before.
+    pub(super) fn hear_fitness(&mut self, from: NodeId, fitness: Fitness) {
+        if self.fitness.insert(from, fitness).is_none()
+            && let Some(link) = self.links.get_mut(&from)
+        {
+            link.told_fitness = None;
+        }
+    }
+
     fn own_fitness(&self) -> Fitness {
         Fitness { has_program: self.settings.has_program, procedures: self.procedures.count() }
     }

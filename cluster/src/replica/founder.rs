@@ -6,18 +6,22 @@
 //! | the nodes | the founder is the lowest id among |
 //! | --- | --- |
 //! | some hold a backup | those; the backups must be equal |
-//! | some have no program, or the list has removed nodes | the programs, else the other nodes |
+//! | some have no program | the programs, else the other nodes |
 //!
 //! Each node decides once it is linked to all listed nodes and knows their [`Claim`]s. A claim
 //! lasts as long as its process is blank, so all nodes come to the same founder. The founder stores
-//! the beginning before it announces it, and is a member from then on, also after a restart.
+//! the beginning before it announces it, and is a member from then on, also after a restart. Without
+//! a backup it is not ready until the others vote, as its program expects commits on a majority.
+//!
+//! A list with removed nodes begins a cluster only from a backup. It shows that a cluster existed,
+//! which may live on in nodes that were added later.
 //!
 //! Nodes of earlier releases know no claims. They are told that a node with a backup is not blank,
 //! and all others are. Such a node may propose a cluster then, but gets no promise from a node that
 //! has a founder in view, and later joins that founder. It is a founder only with a backup, and
 //! then it waits until no other node holds one.
 
-use quorate_consensus::NodeId;
+use quorate_consensus::{Config, NodeId};
 use quorate_engine::Index;
 
 use super::message::{Claim, Standing};
@@ -68,14 +72,14 @@ impl Node {
     pub(super) fn claim(&self) -> Option<Claim> {
         match self.backup {
             Some(HeldBackup { index, hash, .. }) => Some(Claim::Backup { index, hash }),
-            None if !self.settings.may_form => Some(Claim::Lost),
+            None if !self.settings.may_form || self.lists_removed() => Some(Claim::Lost),
             None if self.settings.has_program => None,
             None => Some(Claim::NoProgram { dictionary: self.applier.dictionary_digest() }),
         }
     }
 
     /// True if the list that this node was started with has removed nodes.
-    pub(super) fn lists_removed(&self) -> bool {
+    fn lists_removed(&self) -> bool {
         self.roster.iter().count() < self.roster.next_id().0 as usize
     }
 
@@ -93,13 +97,29 @@ impl Node {
         if first(&|_, claim| claim == Some(Claim::Lost)).is_some() {
             return Founding::NotYet;
         }
-        if !self.lists_removed() && first(&|_, claim| claim != self.claim()).is_none() {
+        if first(&|_, claim| claim != self.claim()).is_none() {
             return Founding::Together;
         }
         let program = first(&|id, claim| claim.is_none() && !self.released.contains(&id));
         program
             .or_else(|| first(&|_, claim| claim.is_some()))
             .map_or(Founding::NotYet, Founding::By)
+    }
+
+    /// Stops waiting for the nodes that have a rank in the `committed` configuration. Once those
+    /// are a majority, a node that went away is not waited for either.
+    pub(super) fn note_voters(&mut self, committed: &Config) {
+        if self.awaited_voters.is_empty() || committed.is_joint() {
+            return;
+        }
+        let votes = |id| committed.current.iter().any(|it| it.identity.node == id && it.rank > 0);
+        let wanted = |id| u64::from(self.roster.rank(id).unwrap_or(0));
+        let ids = || self.roster.iter().map(|(id, _)| id);
+        let held: u64 = ids().filter(|id| votes(*id)).map(wanted).sum();
+        let is_majority = 2 * held > ids().map(wanted).sum();
+        self.awaited_voters.retain(|id| {
+            wanted(*id) > 0 && !votes(*id) && (!is_majority || self.links.contains_key(id))
+        });
     }
 
     /// The claims of all listed nodes in the order of their ids, if all are linked and blank.

@@ -268,6 +268,7 @@ impl Replica {
                 member.settle_commit(&mut self.node);
             } else {
                 member.settle(&mut self.node, is_turn_over);
+                self.node.note_voters(member.core().committed_config().1);
             }
             if let Some(end) = member.take_end() {
                 self.end(end);
@@ -476,8 +477,7 @@ impl Replica {
             return;
         }
         if let PeerMessage::Fitness(fitness) = message {
-            self.node.fitness.insert(from.node, fitness);
-            return;
+            return self.node.hear_fitness(from.node, fitness);
         }
         if let PeerMessage::Standing(standing) = &message {
             let link = self.node.links.get_mut(&from.node).expect("linked, as just checked");
@@ -541,6 +541,9 @@ impl Replica {
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
         self.begin_alone(genesis, EntryIndex(1), Term(1)); // the state counts as one entry
+        if self.node.backup.is_none() {
+            self.node.awaited_voters = self.node.links.keys().copied().collect();
+        }
     }
 
     fn begin_end(&mut self, orderly: bool) {

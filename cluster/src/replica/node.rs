@@ -84,6 +84,8 @@ pub(super) struct Node {
     /// The fitness that each node reported over its last link.
     pub(super) fitness: BTreeMap<NodeId, Fitness>,
     pub(super) backup: Option<HeldBackup>,
+    /// The nodes that have to get their ranks before this founder is ready.
+    pub(super) awaited_voters: Vec<NodeId>,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
@@ -137,6 +139,7 @@ impl Node {
             released: BTreeSet::new(),
             fitness: BTreeMap::new(),
             backup: None,
+            awaited_voters: Vec::new(),
             witness,
             pending: Pending::default(),
             logged_time_ms: 0,

@@ -211,9 +211,10 @@ impl Replica {
         let own = self.node_id();
         let mut reasons = Vec::new();
         match &self.stage {
-            Stage::Blank(_) if !self.node.settings.may_form => {
+            Stage::Blank(_) if self.node.claim() == Some(Claim::Lost) => {
                 let reason = "a node that has the state: this one may not found a cluster, since \
-                              its disk lost what it had or it has met a running one";
+                              its disk lost what it had, its list has removed nodes, or it has met \
+                              a running one";
                 reasons.push((own, reason.to_string()));
             }
             Stage::Blank(_) => {
@@ -265,6 +266,8 @@ impl Replica {
                 reasons.push((own, "its quorum callback, which forbids commits".to_string()));
             }
         }
+        let joins = "to take the state of the new cluster, and its rank";
+        reasons.extend(self.node.awaited_voters.iter().map(|node| (*node, joins.to_owned())));
         reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason.to_string())));
         reasons
     }

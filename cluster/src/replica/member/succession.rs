@@ -36,7 +36,7 @@ pub(super) struct Succession {
     /// The entry that becomes the mark next, and when.
     next_mark: (EntryIndex, Ticks),
     tries: u32,
-    next_try_at: Ticks,
+    tried_at: Option<Ticks>,
 }
 
 impl Succession {
@@ -128,13 +128,14 @@ impl Member {
     }
 
     fn try_heir(&mut self, node: &mut Node, heirs: &[Identity]) {
-        let Succession { tries, next_try_at, .. } = self.succession;
+        let Succession { tries, tried_at, .. } = self.succession;
+        let pause = self.core.election_time() << tries.clamp(1, DOUBLINGS_MAX);
+        let is_early = tried_at.is_some_and(|at| node.now < at + pause);
         // A change of members has to be finished first, and a transfer would hold it up.
-        if heirs.is_empty() || node.now < next_try_at || self.core.pending_config() {
+        if heirs.is_empty() || is_early || self.core.pending_config() {
             return;
         }
-        let pause = self.core.election_time() << (tries + 1).min(DOUBLINGS_MAX);
-        (self.succession.tries, self.succession.next_try_at) = (tries + 1, node.now + pause);
+        (self.succession.tries, self.succession.tried_at) = (tries + 1, Some(node.now));
         let to = heirs[tries as usize % heirs.len()];
         self.drive(node, CoreInput::TransferLeadership { to });
     }

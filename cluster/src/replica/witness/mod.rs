@@ -46,6 +46,9 @@
 //! none of the witnesses that saw a newer state is connected. Each start without them also counts
 //! as a run. Once the node has made up for the runs that it lost, only the entries that it reported
 //! holding can reveal the rollback.
+//!
+//! A copy from a time when its node was the only voter names no witnesses, so it is cleared at
+//! once, even if other nodes got a rank later.
 
 mod protocol;
 
