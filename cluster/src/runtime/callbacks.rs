@@ -79,6 +79,7 @@ pub(super) fn start_delivery(
 impl Runtime {
     /// Logs an event and passes it on to the notify callback.
     pub(super) fn event(&mut self, event: ClusterEvent) {
+        self.audit(&event);
         match &event {
             ClusterEvent::StateTransfer { done_bytes, total_bytes, .. } => {
                 let is_under_way = done_bytes < total_bytes && self.replica.headway().is_some();

@@ -30,6 +30,7 @@ impl Runtime {
                     let is_earlier = self.transport().reads(peer.node) & READS_CLAIMS == 0;
                     self.replica.note_release(peer.node, is_earlier);
                     let provenance = self.transport().provenance(peer.node);
+                    self.status_log.peers.link_up(self.own, peer, provenance);
                     Input::PeerUp { peer, provenance }
                 }
                 LinkEvent::Down(peer) => {

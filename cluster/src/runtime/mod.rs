@@ -18,6 +18,7 @@
 //! carries out its outputs, and [`waiting`] answers the clients.
 
 mod admin;
+mod audit;
 mod callbacks;
 mod calls;
 mod checkups;
