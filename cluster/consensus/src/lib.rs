@@ -36,6 +36,9 @@
 //! - **Nodes work ahead of a slow disk**, but only stored entries count (`core/durability.rs`).
 //! - **Election timeouts** are ordered by rank, are short after a broken connection
 //!   (`core/election.rs`), and grow with slow disks (`core/patience.rs`).
+//! - **Reserves** vote like any member, but campaign one election later than the others
+//!   ([`Core::set_reserves`]). One that has the longest log still wins, as it must; the driver then
+//!   transfers the lead (`core/election.rs`).
 //! - **A veto** of the user keeps a node from leading ([`Input::Veto`]).
 //!
 //! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014), for the log, elections,

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin;
+mod audit;
 mod autoids;
 mod awaiting;
 mod backups;
@@ -55,3 +56,4 @@ mod tls;
 mod transfer;
 mod turns;
 mod wire;
+mod without_program;

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::thread;
 
 use crate::support::{
-    Node, add, add_times, all_have, amount, dictionary, free_addresses, params, side_by_side, stop,
+    Node, add, add_times, all_have, amount, dictionary, eventually, free_addresses, params,
+    side_by_side, stop,
 };
 use quorate_cluster::{
     Backup, Canceller, ClusterError, Database, Durability, OpenError, Options, RestoreError,
@@ -95,4 +96,67 @@ fn a_restore_can_be_repeated_until_something_is_committed() {
     add_times(&nodes[1], 1);
     stop(nodes);
     assert!(matches!(restore(&backup), Err(OpenError::Restore(RestoreError::NotEmpty))));
+}
+
+#[test]
+fn any_nodes_restore_with_a_list_that_has_gaps_and_a_learner() {
+    let (backup, mut addresses) = (backup(), free_addresses(5));
+    (addresses[0], addresses[2]) = ("removed".into(), "removed".into());
+    for holders in [&[4][..], &[3, 4], &[1, 3, 4]] {
+        let folder = tempfile::tempdir().unwrap();
+        let open = |holders: &[u32]| {
+            side_by_side([1, 3, 4], |id| {
+                let params = params(&addresses, &[0, 0, 0, 1, 1], id);
+                let options = options(&addresses, id, Some(folder.path())).cluster(params);
+                let db = if holders.contains(&id) {
+                    Database::restore("test", Backup::read(&backup[..]).unwrap(), options)
+                } else {
+                    Database::open("test", dictionary(), options)
+                };
+                Node::listen(db.unwrap())
+            })
+        };
+        let nodes = open(holders);
+        eventually("the ranks are the list's", || {
+            let members = nodes[0].db.cluster_status().unwrap().members;
+            members.iter().map(|it| (it.info.node_id.0, it.rank)).eq([(1, 0), (3, 1), (4, 1)])
+        });
+        nodes.iter().for_each(|node| add_times(node, 1));
+        stop(nodes);
+        let nodes = open(&[]);
+        all_have(&nodes, 45);
+        stop(nodes);
+    }
+}
+
+#[test]
+fn open_or_restore_uses_the_backup_only_while_no_node_has_data() {
+    let (backup, addresses, folder) = (backup(), free_addresses(3), tempfile::tempdir().unwrap());
+    let open = |id| {
+        let options = options(&addresses, id, Some(folder.path()));
+        let read = || Backup::read(&backup[..]);
+        Node::listen(Database::open_or_restore("test", dictionary(), options, read).unwrap())
+    };
+    let nodes = side_by_side(0..3, open);
+    nodes.iter().for_each(|node| add_times(node, 1));
+    stop(nodes);
+    // The node that founded the cluster gets a new disk, and still has the backup.
+    std::fs::remove_dir_all(folder.path().join("0")).unwrap();
+    let nodes = side_by_side(0..3, open);
+    all_have(&nodes, 45);
+    stop(nodes);
+}
+
+#[test]
+fn no_cluster_begins_with_two_different_backups() {
+    let (addresses, canceller, mut other) = (free_addresses(2), Canceller::default(), Vec::new());
+    Database::open("test", dictionary(), Options::default()).unwrap().backup(&mut other).unwrap();
+    let errors = side_by_side([(0, backup()), (1, other)], |(id, backup)| {
+        let params = params(&addresses, &[1, 1], id).with_canceller(&canceller);
+        let restored = Database::restore("test", Backup::read(&backup[..]).unwrap(), params);
+        canceller.cancel();
+        restored.unwrap_err()
+    });
+    let differ = |it: &_| matches!(it, OpenError::Cluster(ClusterError::BackupsDiffer { .. }));
+    assert!(errors.iter().any(differ), "{errors:?}");
 }

@@ -24,7 +24,7 @@ const RUN_MS: u64 = 30;
 /// Queues, and the name that the procedure has in each.
 const QUEUES: [(&str, &str); 3] = [("", "count"), ("second", "count 2"), ("small", "count 3")];
 
-/// The procedures of every simulated node.
+/// The procedures of every simulated program.
 pub(crate) fn procedures() -> Procedures {
     let procedures = Procedures::default();
     for (queue, name) in QUEUES {
@@ -106,6 +106,10 @@ impl World {
             Err(CallError::NotDone(id)) => Err(CommitError::Fenced(id)),
             Err(CallError::Conflict) => Err(CommitError::Conflict),
             Err(CallError::Stopped) => Err(CommitError::Stopped),
+            // All voters may lack the procedure. The call must have had no effect then.
+            Err(error @ CallError::UnknownProcedure { .. }) if self.mix.bare != 0 => {
+                Err(CommitError::NoQuorum { reason: error.to_string() })
+            }
             Err(error) => return Err(format!("call {id:?} ended as {error:?}")),
         };
         self.completed(slot, id, &result)

@@ -100,6 +100,8 @@ impl Process {
         let mut settings = settings(identity, mix, list, bug);
         (settings.run, settings.is_durable) = (run, keeping.is_some());
         settings.may_form = past != Some(Past::Lost);
+        let procedures =
+            Arc::new(settings.has_program.then(crate::calls::procedures).unwrap_or_default());
         let dictionary = Arc::new(dictionary.clone());
         let (applier, local) = (database.applier(), clock.local(now));
         let stored = match &mut keeping {
@@ -113,7 +115,6 @@ impl Process {
         if let Some(Past::Promised { run, .. }) = past {
             replica = replica.with_promise(run);
         }
-        let procedures = Arc::new(crate::calls::procedures());
         let replica = replica.with_procedures(Arc::clone(&procedures));
         Ok(Self {
             identity,
@@ -167,7 +168,7 @@ fn settings(
         run: 0,
         is_durable: false,
         may_form: true,
-        has_program: true,
+        has_program: mix.bare >> (identity.node.0 % 64) & 1 == 0,
         ranks: list.iter().map(|listed| listed.rank).collect(),
         addresses: list.iter().map(|listed| listed.addr.clone()).collect(),
         core,

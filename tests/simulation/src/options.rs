@@ -113,6 +113,8 @@ pub struct Mix {
     pub damaged_end_every_ms: u64,
     /// Nodes without a disk, by bit.
     pub diskless: u64,
+    /// Nodes without a program, and so without procedures, by bit.
+    pub bare: u64,
     /// How many of a million writes meet a disk that fails or is full.
     pub disk_trouble: u64,
 }
@@ -200,6 +202,7 @@ impl Mix {
             put_back_every_ms: 0,
             damaged_end_every_ms: 0,
             diskless: 0,
+            bare: 0,
             disk_trouble: 0,
         };
         if rng.below(4) == 0 {
@@ -228,6 +231,15 @@ impl Mix {
     pub fn break_lone_links_sometimes(&mut self, rng: &mut Random) {
         if rng.below(8) == 0 {
             (self.lone_link_every_ms, self.partition_every_ms) = (rng.between(500, 2_000), 0);
+        }
+    }
+
+    /// Leaves some nodes without a program. `rng` is a separate generator, so that all other
+    /// seeds keep their meaning.
+    pub fn take_programs(&mut self, rng: &mut Random) {
+        // Liveness mode demands that a sound leader stays, and that every call succeeds.
+        if self.core.is_empty() {
+            self.bare = rng.below(1 << 7);
         }
     }
 

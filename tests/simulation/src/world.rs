@@ -119,6 +119,10 @@ impl World {
         let mut mix = Mix::choose(&mut rng);
         mix.lose_majority_sometimes(&mut seeded(!seed));
         mix.break_lone_links_sometimes(&mut seeded(seed.rotate_left(8)));
+        // The budgets of the planted bugs count seeds in which all nodes have programs.
+        if seed.is_multiple_of(9) && options.bug.is_none() {
+            mix.take_programs(&mut seeded(seed.rotate_left(20)));
+        }
         if options.disks {
             mix.give_disks(&mut seeded(seed.rotate_left(32)));
         }

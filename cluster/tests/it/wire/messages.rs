@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use quorate_cluster::replica::{
-    DeclineReason, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage, Provenance, RefusalReason,
-    Request, Roster, RosterChange, RosterError, Standing, Testimony, Trust,
+    Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, PeerMessage,
+    Provenance, RefusalReason, Request, Roster, RosterChange, RosterError, Standing, Testimony,
+    Trust,
 };
 use quorate_cluster::wire::Card;
 use quorate_cluster::{CallRequest, Epoch, RejectReason};
@@ -192,6 +193,7 @@ fn piece() -> impl Strategy<Value = ImagePiece> {
 pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
     let standing = prop_oneof![
         Just(Standing::Blank),
+        claim().prop_map(Standing::Claiming),
         (genesis(), epoch()).prop_map(|(genesis, epoch)| Standing::Member(genesis, epoch)),
         any::<u128>().prop_map(|cluster_id| Standing::Joining { cluster_id }),
     ];
@@ -249,6 +251,7 @@ pub(crate) fn message() -> impl Strategy<Value = PeerMessage> {
             .prop_map(|(token, index, term)| PeerMessage::ReadIndex { token, index, term }),
         1 => (entry_index(), term(), config())
             .prop_map(|(last, term, config)| PeerMessage::Ranks { last, term, config }),
+        1 => fitness().prop_map(PeerMessage::Fitness),
         1 => Just(PeerMessage::AskDisk),
         1 => testimony().prop_map(PeerMessage::Disk),
         1 => entry_index().prop_map(|entry| PeerMessage::Holds { entry }),
@@ -306,4 +309,17 @@ pub(crate) fn reject() -> impl Strategy<Value = RejectReason> {
         Just(RejectReason::NoOperator),
         Just(RejectReason::NoTls),
     ]
+}
+
+fn claim() -> impl Strategy<Value = Claim> {
+    let backup = |(index, hash)| Claim::Backup { index: Index(index), hash };
+    prop_oneof![
+        Just(Claim::Lost),
+        any::<u128>().prop_map(|dictionary| Claim::NoProgram { dictionary }),
+        (0..1u64 << 40, any::<u128>()).prop_map(backup),
+    ]
+}
+
+fn fitness() -> impl Strategy<Value = Fitness> {
+    any::<(bool, u32)>().prop_map(|(has_program, procedures)| Fitness { has_program, procedures })
 }

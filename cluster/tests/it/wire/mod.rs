@@ -242,3 +242,21 @@ fn a_call_with_a_raised_limit_reaches_the_first_release_within_the_old_limit() {
     }
     assert!(decode(&payload_bytes(&submit(raised, 2_000_001))).is_err());
 }
+
+#[test]
+fn a_node_that_reads_no_claims_is_sent_a_standing_that_it_knows() {
+    use quorate_cluster::replica::{Claim, Standing};
+    let backup = Claim::Backup { index: quorate_engine::Index(1), hash: 2 };
+    for (reads, claim, expected) in [
+        (READS, backup, Standing::Claiming(backup)),
+        (0, backup, Standing::Joining { cluster_id: 0 }),
+        (0, Claim::NoProgram { dictionary: 3 }, Standing::Blank),
+        (0, Claim::Lost, Standing::Blank),
+    ] {
+        let mut frame = FrameWriter::new();
+        encode_for(reads, &PeerMessage::Standing(Standing::Claiming(claim)), &mut frame);
+        let parts = frame.finish(Kind::Message, Stamp::default()).unwrap();
+        let sent: Vec<&[u8]> = parts.iter().map(|part| part.as_slice()).collect();
+        assert_eq!(sent.concat(), frame_bytes(&PeerMessage::Standing(expected)));
+    }
+}

@@ -7,7 +7,7 @@ mod node;
 use std::collections::VecDeque;
 
 use quorate_cluster::AdminRequest;
-use quorate_cluster::replica::{Input, Output, PeerMessage, ReplicaSettings};
+use quorate_cluster::replica::{Input, Output, PeerMessage, ReplicaSettings, Standing};
 use quorate_cluster::storage::Storage;
 use quorate_consensus::{Identity, Message, MessageBody, NodeId, Role, Settings};
 
@@ -209,6 +209,8 @@ impl Mini {
     pub fn link(&mut self, a: usize, b: usize) {
         for (this, that) in [(a, b), (b, a)] {
             let peer = self.nodes[that].identity;
+            let is_earlier = !self.nodes[that].reads_claims;
+            self.nodes[this].replica.note_release(peer.node, is_earlier);
             self.step(this, Input::PeerUp { peer, provenance: None });
         }
     }
@@ -337,6 +339,14 @@ impl Mini {
             self.hold = hold;
             let Some(next) = next else { return };
             let Flying { from, to, message } = self.flying.remove(next).unwrap();
+            let message = match message {
+                _ if self.nodes[to].reads_claims => message,
+                PeerMessage::Fitness(_) => continue,
+                PeerMessage::Standing(Standing::Claiming(claim)) => {
+                    PeerMessage::Standing(claim.for_earlier_releases())
+                }
+                _ => message,
+            };
             let from = self.nodes[from].identity;
             self.step(to, Input::Receive { from, message });
             self.step(to, Input::Flush);

@@ -99,6 +99,8 @@ pub struct MiniNode {
     pub preparations: (u32, bool),
     /// The results of calls.
     pub called: BTreeMap<TransactionId, Result<CallResult, CallError>>,
+    /// False to be spoken to as a node of a release that knows neither claims nor fitness.
+    pub reads_claims: bool,
     /// How it ended.
     pub finished: Option<Result<(), ClusterError>>,
     pub(super) next_token: u64,
@@ -174,6 +176,7 @@ impl MiniNode {
             holds_preparations: false,
             preparations: (0, false),
             called: BTreeMap::new(),
+            reads_claims: true,
             finished: None,
             next_token: 0,
         }
