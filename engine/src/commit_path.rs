@@ -91,7 +91,7 @@ pub trait CommitTicket: Send + Sync {
     fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>>;
 
     /// Has `task` woken if the outcome comes after this call, in place of any earlier task. The
-    /// caller then looks with [`CommitTicket::try_wait`]. The default has the task poll again at once.
+    /// caller then looks with [`CommitTicket::try_wait`]. The default wakes it at once.
     fn wake_later(&self, task: Waker) {
         task.wake();
     }

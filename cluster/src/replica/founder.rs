@@ -10,8 +10,9 @@
 //!
 //! Each node decides once it is linked to all listed nodes and knows their [`Claim`]s. A claim
 //! lasts as long as its process is blank, so all nodes come to the same founder. The founder stores
-//! the beginning before it announces it, and is a member from then on, also after a restart. Without
-//! a backup it is not ready until the others vote, as its program expects commits on a majority.
+//! the beginning before it announces it, and is a member from then on, also after a restart.
+//! Without a backup it is not ready until the others vote, as its program expects commits on a
+//! majority.
 //!
 //! A list with removed nodes begins a cluster only from a backup. It shows that a cluster existed,
 //! which may live on in nodes that were added later.
