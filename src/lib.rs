@@ -169,12 +169,12 @@ pub use quorate_cluster::{
     ClusterBackup, ClusterError, ClusterEvent, ClusterMember, ClusterNodeParams, ClusterParams,
     ClusterStatus, Connection, Counters, Credentials, Database, Denied, Durability, DurabilityMode,
     DurableError, Epoch, Expiry, FreshError, Freshness, GuestError, GuestInfo, GuestOptions,
-    GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, LogError, Membership, MpiError,
-    NetworkType, NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback, OpenError, Opening,
-    OpeningStep, Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, Progress,
-    QueueOptions, QuorumCallback, QuorumReason, REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason,
-    ReloadError, RestoreError, Revoked, Role, StoppedNode, StorageState, TlsParams, UnknownRole,
-    UserRole, VerifyMode, WaitingFor, user_secret,
+    GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, LogError, MpiError, NetworkType,
+    NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep,
+    Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, Progress, QueueOptions,
+    QuorumCallback, QuorumReason, REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError,
+    RestoreError, Revoked, Role, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole,
+    VerifyMode, WaitingFor, user_secret,
 };
 
 // For the crates that are built on this one.

@@ -61,7 +61,7 @@ pub use client::{AdminClient, AdminClientError};
 pub use counters::Counters;
 pub use credentials::Credentials;
 pub use database::{
-    Cluster, Connection, Database, ListenerHandle, Membership, OpenError, Options, StoppedNode,
+    Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
 pub use epoch::Epoch;
 pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason, ReloadError};

@@ -33,7 +33,8 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
     let evidence = Evidence::gather(settings, Machine::this())?;
     let (folder, has_data) = (settings.own_folder(), evidence.saved.is_some());
     expect_writable(settings, FOLDER, &folder)?;
-    let state = if has_data { "has this node's data" } else { "has not served yet" };
+    let state =
+        if has_data { "has this node's data" } else { "has not served with a settings file yet" };
     let mut found = vec![("folder", format!("{}, which {state}", folder.display()))];
     let id = place(settings, &evidence, &mut found)?;
     admission(settings, id.or(evidence.any_certificate()), &mut found);

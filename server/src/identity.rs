@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 
-use quorate::{ClusterNodeParams, Membership, NewFile, NodeInfo};
+use quorate::{ClusterNodeParams, NewFile, NodeInfo};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::REMOVED;
@@ -55,24 +55,12 @@ impl From<NodeInfo> for Member {
 impl Identity {
     pub(crate) fn load(folder: &Path) -> io::Result<Option<Self>> {
         let bytes = match read_bytes(&folder.join(FILE)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Ok(Self::of_library(folder));
-            }
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
         let identity = serde_json::from_slice(&bytes).ok().filter(Self::is_whole);
         let why = "it is damaged; delete this file, and start the node while the others run";
         identity.map(Some).ok_or_else(|| io::Error::other(why))
-    }
-
-    /// The library's own note, in a folder that a program has opened without a settings file. If
-    /// the folder cannot be read, opening it will say so.
-    fn of_library(folder: &Path) -> Option<Self> {
-        let Membership { node_id, nodes, .. } = Membership::of_folder(folder).ok()??;
-        let listed = (0..).zip(nodes).filter(|(_, node)| node.addr != REMOVED);
-        let nodes = listed.map(|(id, node)| Member { id, address: node.addr, rank: node.qrank });
-        Some(Self { node_id, nodes: nodes.collect(), given: Vec::new(), listed: 0 })
-            .filter(Self::is_whole)
     }
 
     pub(crate) fn save(&self, folder: &Path) -> io::Result<()> {

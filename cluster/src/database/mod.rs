@@ -12,7 +12,6 @@ mod data;
 mod backup;
 mod cluster;
 mod connection;
-mod membership;
 mod node;
 mod route;
 mod schema_change;
@@ -40,7 +39,6 @@ use route::Route;
 
 pub use cluster::Cluster;
 pub use connection::Connection;
-pub use membership::Membership;
 pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;

@@ -10,7 +10,6 @@ use quorate_schema::Dictionary;
 use tracing::info;
 
 use super::Database;
-use super::membership::Membership;
 use super::node::Node;
 use super::route::Route;
 use crate::address::Address;
@@ -262,7 +261,6 @@ impl Opening<'_> {
         let _under_way = checked.params().progress.as_ref().map(|it| it.begin(name, own));
         let watch = DiskWatch::default();
         let storage = durability.map(|durability| disk::open(durability, &watch)).transpose()?;
-        let seat = storage.as_ref().map(Storage::seat);
         let past = storage.as_ref().map_or(Past::None, Storage::past);
         let (backup, repeated) = match (past, start) {
             (Past::Same { .. }, Start::Backup(backup)) => {
@@ -315,9 +313,6 @@ impl Opening<'_> {
         }
         wait_until_ready(checked, &mut runtime)
             .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
-        if let Some(seat) = seat {
-            Membership::of_status(&runtime.status()).store(&seat);
-        }
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Arc::new(Node::new(shared, runtime));

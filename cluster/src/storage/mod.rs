@@ -27,7 +27,6 @@ mod opening;
 mod placed;
 mod promise;
 mod replay;
-mod seat;
 mod slot;
 mod watch;
 
@@ -49,7 +48,6 @@ pub use crate::planted::StorageBug;
 pub(crate) use checkpoints::CheckpointSigns;
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
-pub(crate) use seat::Seat;
 pub(crate) use watch::DiskWatch;
 
 /// The most bytes of entries in one write, unless a single [`Persist`] is larger.
