@@ -198,7 +198,7 @@ fn listen(address: &str, options: &MonitorOptions) -> Result<Vec<Listener>, Erro
         if !options.insecure {
             return Err(Error::NotLoopback { address: address.to_owned() });
         }
-        tracing::warn!(?address, "insecure: the network can read the status page and metrics");
+        tracing::warn!(address, "insecure: the network can read the status page and metrics");
     }
     Listener::bind_all(&found, BACKLOG).map_err(failed)
 }

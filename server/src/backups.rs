@@ -59,7 +59,7 @@ impl Backups {
                     Ok(()) => newest_s = Some(time_s),
                     Err(_) if is_stopped(stop) => return,
                     Err(why) => {
-                        error!(folder = ?self.folder, "no backup was written: {why}");
+                        error!(folder = %self.folder.display(), "no backup was written: {why}");
                         pause = self.interval;
                     }
                 }
@@ -90,13 +90,13 @@ impl Backups {
         let named = written.and_then(|info| fs::rename(&draft, &path).map(|()| info));
         let info = named.inspect_err(|_| drop(fs::remove_file(&draft)))?;
         File::open(&self.folder)?.sync_all()?;
-        info!(file = ?path, index = info.index.0, "a backup was written");
+        info!(file = %path.display(), index = info.index.0, "a backup was written");
         if !database.health().ready {
             warn!(
                 "the node has no quorum or lags, so the backup may lack commits; none is deleted"
             );
         } else if let Err(error) = self.prune(time_s) {
-            warn!(folder = ?self.folder, %error, "an old backup could not be deleted");
+            warn!(folder = %self.folder.display(), %error, "an old backup could not be deleted");
         }
         Ok(())
     }

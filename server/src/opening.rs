@@ -63,7 +63,8 @@ impl<'p> Plan<'p> {
                 Ok((identity, source)) => {
                     if told.replace(identity.clone()).as_ref() != Some(&identity) {
                         let (folder, address) = (self.settings.own_folder(), identity.address());
-                        info!(?folder, address, "this is node {} {source}", identity.node_id);
+                        let folder = folder.display();
+                        info!(%folder, address, "this is node {} {source}", identity.node_id);
                     }
                     match self.open_at(&identity, notices)? {
                         Ok(database) => return Ok((database, identity)),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate::Database;
 use tracing::warn;
 
-use crate::identity::{FILE, Identity, Member};
+use crate::identity::{Identity, Member};
 
 /// The pause before a file that could not be written is tried again.
 const RETRY: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ impl Steward {
         loop {
             let notice = notices.recv_timeout(pause);
             let saved = self.save().inspect_err(|error| {
-                warn!(file = ?self.folder.join(FILE), %error, "the list of nodes was not stored");
+                warn!(folder = %self.folder.display(), %error, "the list of nodes was not stored");
             });
             pause = if saved.is_ok() { Duration::MAX } else { RETRY };
             if matches!(notice, Ok(Notice::Stop) | Err(RecvTimeoutError::Disconnected)) {

@@ -79,7 +79,7 @@ class Node:
 
 
 class Site:
-    """A folder in which commands run, with a home and so a user's secret of its own."""
+    """A folder in which commands run, without the variables of the user who runs the tests."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
