@@ -148,7 +148,7 @@ impl Replica {
     pub(super) fn begin_alone(&mut self, genesis: Genesis, last: EntryIndex, last_term: Term) {
         debug_assert!(self.node.pending.is_empty(), "requests outlived their epoch");
         let identity = self.node.identity();
-        self.node.awaited_voters.clear(); // `recover` gives up on them
+        self.node.await_voters(Vec::new()); // `recover` gives up on them
         // Alone, this node needs a rank to decide. It gets the roster's rank when others join.
         let rank = self.node.roster.rank(identity.node).unwrap_or(0).max(1);
         let beginning = Beginning {

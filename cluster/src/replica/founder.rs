@@ -11,8 +11,8 @@
 //! Each node decides once it is linked to all listed nodes and knows their [`Claim`]s. A claim
 //! lasts as long as its process is blank, so all nodes come to the same founder. The founder stores
 //! the beginning before it announces it, and is a member from then on, also after a restart.
-//! Without a backup it is not ready until the others vote, as its program expects commits on a
-//! majority.
+//! It commits nothing as the only voter, and is not ready until the others vote, as callers expect
+//! commits on a majority. Only a program that restores a backup goes on alone.
 //!
 //! A list with removed nodes begins a cluster only from a backup. It shows that a cluster existed,
 //! which may live on in nodes that were added later.
@@ -107,6 +107,10 @@ impl Node {
             .map_or(Founding::NotYet, Founding::By)
     }
 
+    pub(super) fn await_voters(&mut self, nodes: Vec<NodeId>) {
+        (self.founds_alone, self.awaited_voters) = (!nodes.is_empty(), nodes);
+    }
+
     /// Stops waiting for the nodes that have a rank in the `committed` configuration. Once those
     /// are a majority, a node that went away is not waited for either.
     pub(super) fn note_voters(&mut self, committed: &Config) {
@@ -121,6 +125,11 @@ impl Node {
         self.awaited_voters.retain(|id| {
             wanted(*id) > 0 && !votes(*id) && (!is_majority || self.links.contains_key(id))
         });
+        self.founds_alone &= !is_majority && self.is_only_voter(committed);
+    }
+
+    pub(super) fn is_only_voter(&self, config: &Config) -> bool {
+        config.identities().into_iter().filter(|who| config.rank_of(*who) > 0).eq([self.identity()])
     }
 
     /// The claims of all listed nodes in the order of their ids, if all are linked and blank.

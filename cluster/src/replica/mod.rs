@@ -236,6 +236,7 @@ impl Replica {
         let beginning =
             Beginning { genesis, last, last_term, config, stopped, roster, is_origin, stored };
         replica.stage = Stage::Member(Box::new(Member::new(&mut replica.node, beginning)));
+        replica.resume_founding();
         replica.come_back();
         replica
     }
@@ -541,8 +542,22 @@ impl Replica {
         self.node.output(Output::Stamp { cluster_id: genesis.cluster_id, epoch: Epoch::default() });
         self.node.event(ClusterEvent::Formed);
         self.begin_alone(genesis, EntryIndex(1), Term(1)); // the state counts as one entry
-        if self.node.backup.is_none() {
-            self.node.awaited_voters = self.node.links.keys().copied().collect();
+        // A program that restores goes on alone. A service's clients expect a majority.
+        if self.node.backup.is_none() || !self.node.settings.has_program {
+            self.node.await_voters(self.node.links.keys().copied().collect());
+        }
+    }
+
+    /// A founder that restarts as the only voter, and before the first commit, waits for the other
+    /// nodes again.
+    fn resume_founding(&mut self) {
+        let Stage::Member(member) = &self.stage else { return };
+        let members = member.genesis().members.iter();
+        let others = members.filter(|member| member.identity.incarnation == Incarnation(0));
+        let is_new = self.node.epoch == Epoch::default() && self.applied() == Index(0);
+        if is_new && self.node.is_only_voter(member.core().config()) {
+            self.node.await_voters(others.map(|member| member.identity.node).collect());
+            self.node.note_voters(member.core().config());
         }
     }
 

@@ -86,6 +86,8 @@ pub(super) struct Node {
     pub(super) backup: Option<HeldBackup>,
     /// The nodes that have to get their ranks before this founder is ready.
     pub(super) awaited_voters: Vec<NodeId>,
+    /// None of them has had a rank so far, so a commit would be on this node alone.
+    pub(super) founds_alone: bool,
     pub(super) witness: Witness,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
@@ -140,6 +142,7 @@ impl Node {
             fitness: BTreeMap::new(),
             backup: None,
             awaited_voters: Vec::new(),
+            founds_alone: false,
             witness,
             pending: Pending::default(),
             logged_time_ms: 0,

@@ -193,6 +193,8 @@ impl Replica {
     fn waits_for_witnesses(&self) -> Vec<(NodeId, String)> {
         let why = if self.node.witness.is_only_cut() {
             "the log of this node ends in a broken write, which may have held acknowledged commits"
+        } else if !self.node.awaited_voters.is_empty() {
+            "this node was still forming its cluster"
         } else {
             "the disk of this node was put back to an earlier state, or its files were copied"
         };

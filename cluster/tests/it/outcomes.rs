@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::support::mini::{Mini, has_entries, others, settings};
 use quorate_cluster::replica::{Input, PeerMessage, ReplicaSettings, Request, RosterChange};
 use quorate_cluster::{AdminRequest, OutcomeError};
-use quorate_consensus::{Identity, NodeId};
+use quorate_consensus::{Identity, MessageBody, NodeId};
 use quorate_engine::{
     Acknowledge, Acknowledged, CommitError, CommitOptions, Index, Outcome, TransactionId,
 };
@@ -312,6 +312,35 @@ fn a_second_copy_of_a_refused_commit_is_refused_though_it_could_be_logged_by_now
     assert_eq!(listed(&mini), 4, "its caller was told that nothing changes");
     assert_eq!(*told.lock().unwrap(), [1, 2], "each refusal says how many copies it speaks of");
     assert_eq!(mini.outcome(leader, id), Outcome::NotCommitted);
+}
+
+#[test]
+fn a_copy_that_was_refused_during_a_handover_is_not_logged_when_the_handover_fails() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let leader = mini.leader().unwrap();
+    let [origin, heir] = others(leader);
+    let term = mini.nodes[leader].replica.core().unwrap().term();
+    let from = mini.nodes[origin].identity;
+    let submission = mini.prepare(origin, "twice");
+    let id = submission.id;
+    let submit = |copy| {
+        let request = Request::Transaction(submission.encoded());
+        Input::Receive { from, message: PeerMessage::Submit { term, id, copy, request } }
+    };
+    mini.hold(|_, _, message| {
+        matches!(message, PeerMessage::Core(core) if matches!(core.body, MessageBody::TimeoutNow))
+    });
+    let to = NodeId(heir as u32);
+    mini.operate(leader, AdminRequest::TransferLeadership { to });
+    mini.step(leader, submit(1));
+    mini.run(30_000);
+    assert_eq!(mini.nodes[leader].replica.core().unwrap().term(), term);
+    mini.step(leader, submit(1));
+    mini.run(100);
+    assert!(!mini.nodes[leader].knows("twice"), "its caller may have heard that it never commits");
+    mini.step(leader, submit(2));
+    mini.run(100);
+    assert!(mini.nodes[leader].knows("twice"), "a later copy has a caller who waits");
 }
 
 #[test]

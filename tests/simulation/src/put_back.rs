@@ -9,8 +9,7 @@
 //! all.
 //!
 //! Only one node is put back at a time, and only one that the others can do without: entries held
-//! only by nodes that are put back together are lost. A founder is not copied before the others
-//! vote: a copy of the only voter knows no witnesses, so its return is not safe.
+//! only by nodes that are put back together are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,9 +68,6 @@ impl Copies {
 impl World {
     /// Copies the disk of some node, or puts back an earlier copy.
     pub(crate) fn copy_or_put_back(&mut self) {
-        if self.mix.bare != 0 && !self.formed {
-            return;
-        }
         let with_copy = self.copies.by_slot.keys().copied().collect::<Vec<_>>();
         let copied = with_copy.into_iter().find(|slot| self.may_put_back(*slot));
         let Some(slot) = copied.filter(|_| self.rng.below(3) > 0) else {

@@ -289,9 +289,15 @@ impl Member {
         if let Some(reason) = leading.refusal(id, term) {
             return self.refuse(node, from, id, term, reason);
         }
-        if !matches!(request, Request::Stop | Request::Return | Request::Renew(_))
-            && self.may_not_log(node, id)
-        {
+        let has_caller = !matches!(request, Request::Stop | Request::Return | Request::Renew(_));
+        if has_caller && self.handed_back.contains_key(&(term, id)) {
+            return; // the refusal is on its way, or a new link brings a new copy
+        }
+        if has_caller && node.founds_alone {
+            // No copy is in the log yet. Its node asks again, until the caller's time is over.
+            return self.refuse(node, from, id, term, RefusalReason::WrongTerm);
+        }
+        if has_caller && self.may_not_log(node, id) {
             return self.refuse(node, from, id, term, RefusalReason::Disputed);
         }
         self.take_of_term(node, (from, id), term, request, large);
@@ -545,6 +551,9 @@ impl Member {
             node.counters.conflicts += 1;
         }
         let copy = self.repeated.remove(&id).unwrap_or(1);
+        if reason == RefusalReason::WrongTerm {
+            self.note_handed_back(term, id, copy);
+        }
         if to == node.identity() {
             self.refused(node, id, copy, term, reason);
         } else {

@@ -127,6 +127,9 @@ pub(super) struct Member {
     decoded: Option<Box<(Submission, DecodedWriteSet)>>,
     /// Requests that came more than once, with the number of the newest copy.
     repeated: BTreeMap<TransactionId, u32>,
+    /// The requests that were refused for now, with the copy that the refusal named. Their callers
+    /// may have heard since that they will never commit, so only a later copy is taken.
+    handed_back: BTreeMap<(Term, TransactionId), u32>,
     /// Waiting requests may find a leader now.
     retry_waiting: bool,
     /// The configuration changed, so joiners may take their next step.
@@ -207,6 +210,7 @@ impl Member {
             work: Work::default(),
             decoded: None,
             repeated: BTreeMap::new(),
+            handed_back: BTreeMap::new(),
             retry_waiting: false,
             config_changed: false,
             end: None,
@@ -349,7 +353,7 @@ impl Member {
                 self.take_notice(node, from, term, &text);
             }
             PeerMessage::Submit { term, id, copy, request } => {
-                self.note_copy(from, id, copy);
+                self.note_copy(from, term, id, copy);
                 self.request_from(node, from, term, id, request);
             }
             PeerMessage::Refused { id, copy, term, reason } => {

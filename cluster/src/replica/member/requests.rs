@@ -96,7 +96,7 @@ impl Member {
     ) {
         let id = node.transaction_id(sequence);
         if leader == node.identity() {
-            self.note_copy(leader, id, copy);
+            self.note_copy(leader, term, id, copy);
             self.request_from(node, leader, term, id, request);
         } else {
             node.send(leader, PeerMessage::Submit { term, id, copy, request });
@@ -104,13 +104,25 @@ impl Member {
     }
 
     /// Notes the number of a request's newest copy, which a later refusal must name.
-    pub(super) fn note_copy(&mut self, from: Identity, id: TransactionId, copy: u32) {
+    pub(super) fn note_copy(&mut self, from: Identity, term: Term, id: TransactionId, copy: u32) {
         if copy > 1 && is_of(id.origin, from) {
-            self.repeated.insert(id, copy);
+            let newest = self.repeated.entry(id).or_default();
+            *newest = copy.max(*newest);
+            if self.handed_back.get(&(term, id)).is_some_and(|refused| copy > *refused) {
+                self.handed_back.remove(&(term, id)); // its origin waits for an answer again
+            }
         }
         if self.repeated.len() > REPEATED_MAX {
             // A refusal of that request then names only the first copy, which frees nothing.
             self.repeated.pop_first();
+        }
+    }
+
+    pub(super) fn note_handed_back(&mut self, term: Term, id: TransactionId, copy: u32) {
+        let refused = self.handed_back.entry((term, id)).or_default();
+        *refused = copy.max(*refused);
+        if self.handed_back.len() > REPEATED_MAX {
+            self.handed_back.pop_first();
         }
     }
 

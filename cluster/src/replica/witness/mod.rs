@@ -48,7 +48,9 @@
 //! holding can reveal the rollback.
 //!
 //! A copy from a time when its node was the only voter names no witnesses, so it is cleared at
-//! once, even if other nodes got a rank later.
+//! once, even if other nodes got a rank later. The founder of an empty cluster passes through such
+//! a time unasked. So it is in question whenever it starts from there, and the nodes that were to
+//! join are its witnesses.
 
 mod protocol;
 

@@ -1,7 +1,9 @@
 //! The exchange between a node and its witnesses: which connections become links, the questions and
 //! testimonies about a disk, and the changes of trust that follow. The parent module has the rules.
 
-use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, NodeId, Role, Term, Ticks};
+use quorate_consensus::{
+    Config, EntryIndex, Identity, Input as CoreInput, NodeId, Role, Term, Ticks,
+};
 use quorate_planted::plant;
 use tracing::{info, warn};
 
@@ -108,16 +110,33 @@ impl Replica {
             is_voter && !witness.has_word_of(*who)
         };
         let silent = config.identities().into_iter().filter(is_silent);
-        silent.map(|who| who.node).filter(|_| witness.is_in_question()).collect()
+        let silent = silent.map(|who| who.node).chain(self.silent_joiners(config));
+        silent.filter(|_| witness.is_in_question()).collect()
+    }
+
+    /// The nodes that a founder still has to hear, if this configuration is the newest. Any of them
+    /// may have got its rank since.
+    fn silent_joiners(&self, config: &Config) -> impl Iterator<Item = NodeId> {
+        let (is_alone, answers) = (self.node.is_only_voter(config), &self.node.witness.answers);
+        let is_silent = move |id: &NodeId| is_alone && answers.keys().all(|who| who.node != *id);
+        self.node.awaited_voters.iter().copied().filter(is_silent)
     }
 
     /// Starts a node that restored its state from its disk.
     pub(in super::super) fn come_back(&mut self) {
+        let is_founding = !self.node.awaited_voters.is_empty();
+        if is_founding {
+            (self.node.witness.says.trust, self.node.witness.is_only_cut) =
+                (Trust::InQuestion, false);
+        }
         let says = self.node.witness.says;
         self.node.output(Output::Provenance(says));
         if self.node.witness.is_in_question() {
-            let why =
-                if self.node.witness.is_only_cut { "log was cut" } else { "files were copied" };
+            let why = match self.node.witness.is_only_cut {
+                _ if is_founding => "cluster was still forming",
+                true => "log was cut",
+                false => "files were copied",
+            };
             warn!("this node's {why}: it takes no part until others know if it had more");
             self.hold_back(true);
             self.look_at_testimonies(); // a single node has no witnesses to ask
@@ -162,7 +181,10 @@ impl Replica {
             _ if is_linked => return false,
             PeerMessage::Standing(
                 Standing::Blank | Standing::Claiming(_) | Standing::Joining { .. },
-            ) if self.node.witness.is_only_cut && self.node.witness.is_in_question() => {
+            ) if (self.node.witness.is_only_cut
+                || self.node.awaited_voters.contains(&from.node))
+                && self.node.witness.is_in_question() =>
+            {
                 self.node.witness.answers.entry(from).or_default();
                 self.look_at_testimonies();
             }
@@ -277,6 +299,7 @@ impl Replica {
 
     /// Resets the provenance for a new incarnation, which has no past to doubt.
     pub(in super::super) fn begin_plainly(&mut self) {
+        self.node.await_voters(Vec::new());
         let witness = &mut self.node.witness;
         witness.says = Provenance { tag: witness.says.tag, ..Provenance::default() };
         witness.is_unstored = true;
@@ -394,7 +417,8 @@ impl Replica {
             return;
         }
         let ((newest, config), mut newest_term) = (witness.newest_log(core), Term(0));
-        let mut are_enough = witness.has_answers_for(config, core.identity());
+        let mut are_enough = witness.has_answers_for(config, core.identity())
+            && self.silent_joiners(config).next().is_none();
         for answer in witness.answers.values().flatten() {
             let Testimony::Log { term, is_led, .. } = answer else { continue };
             newest_term = newest_term.max(*term);
