@@ -197,6 +197,9 @@ impl Revoked {
                 if !(1..=NAME_BYTES_MAX).contains(&name.len()) {
                     return Err(format!("the name of a user has 1 to {NAME_BYTES_MAX} bytes"));
                 }
+                if name.strip_prefix("node-").is_some_and(|id| id.parse::<u32>().is_ok()) {
+                    return Err(format!("{name} is no user; give its certificate's serial number"));
+                }
                 Ok(Self::User(name.into_owned()))
             }
         }

@@ -343,7 +343,10 @@ pub enum Error {
         hint: Option<String>,
     },
     /// The database is a guest that holds other classes only.
-    #[error("this guest does not hold class {class}; visit the cluster with it among the classes")]
+    #[error(
+        "this guest does not hold class {class}; visit the cluster with it among the classes, \
+         and with a certificate that lists it in this spelling, if it lists classes"
+    )]
     NotChosen {
         /// The class.
         class: String,

@@ -220,11 +220,13 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
         let owner = Owner { name, nodes, role, classes: classes.unwrap_or_default() };
         let issued = authority.issue(file, &owner, days, true);
         issued.map_err(|why| format!("{why}; those before {file} are renewed, run it again"))?;
-        text += &format!("  {}/{file}.pem and {file}.key, for serial {serial}\n", folder.display());
+        let shown = folder.display();
+        text += &format!("  {shown}/{file}.pem and {file}.key, in place of serial {serial}\n");
     }
     Ok(text
         + "\nNext: copy each pair over the old one. A node takes it within a second, without a \
-               restart.\nAn old certificate counts until it expires or is revoked.")
+               restart.\nAn old certificate counts until it expires; quorate cert revoke SERIAL \
+               ends it sooner.")
 }
 
 fn show(files: &[PathBuf]) -> Done {

@@ -11,13 +11,13 @@ use crate::{SUCCESS, output};
 /// Options of both commands.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct RevokeOptions {
-    /// The certificate's serial number, as quorate status and the log show it, or its file
+    /// The certificate's serial number, as quorate status and the log show it, or a user's file
     #[arg(value_name = "SERIAL|FILE", required_unless_present = "user", conflicts_with = "user")]
     #[arg(value_parser = serial)]
     serial: Option<String>,
 
     /// All certificates of this user instead, also those that are made later
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = user)]
     user: Option<String>,
 
     /// Where a node of the cluster listens: host:port, [ipv6]:port or unix:/path
@@ -66,10 +66,31 @@ fn run(options: &RevokeOptions, is_revoked: bool) -> Result<String, Failure> {
 /// A name such as `ada` is a hexadecimal number too, and revoking that would leave Ada her rights.
 fn serial(given: &str) -> Result<String, String> {
     if Path::new(given).is_file() || given.contains(['/', '.']) {
-        return CertificateInfo::read(given).map(|it| it.serial).map_err(|it| it.to_string());
+        let info = CertificateInfo::read(given).map_err(|error| error.to_string())?;
+        return match info.nodes.first() {
+            // After a renewal the file has the new certificate, on which the quorum rests.
+            Some(node) => Err(format!(
+                "node {node} may need this certificate; give the serial number of the one to end, \
+                 as quorate cert renew or quorate cert show prints it"
+            )),
+            None if info.role.is_none() => {
+                Err("this is no user's certificate; a CA ends when it is taken out of ca.pem"
+                    .into())
+            }
+            None => Ok(info.serial),
+        };
     }
     if !given.contains(|sign: char| sign.is_ascii_digit()) {
         return Err("this is no file; give a name after --user, or write 0x before a serial".into());
     }
     Ok(given.to_owned())
+}
+
+fn user(given: &str) -> Result<String, &'static str> {
+    let is_file = [".pem", ".key"].iter().any(|ending| given.ends_with(ending));
+    if is_file {
+        Err("this is a file; give the certificate without --user")
+    } else {
+        Ok(given.into())
+    }
 }

@@ -19,7 +19,7 @@ use super::options::LIMIT_MAX;
 use super::questions::{Question, Reply};
 use super::{GuestError, GuestOptions, GuestStatus};
 use crate::cancel::Canceller;
-use crate::error::OutcomeError;
+use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::{FreshError, Freshness};
 use crate::limits::WRITE_SET_BYTES_MAX;
 use crate::runtime::Slot;
@@ -56,6 +56,8 @@ pub(super) struct State {
     pub(super) address: String,
     /// Why the guest has no node, or the trouble that its node reports.
     pub(super) trouble: Option<String>,
+    /// The guest has no node because its certificate is revoked.
+    pub(super) is_revoked: bool,
     /// See [`GuestStatus::age`].
     pub(super) confirmed_at: Option<Instant>,
     pub(super) images: u64,
@@ -223,6 +225,9 @@ impl CommitPath for Desk {
             return Err(CommitError::TooLarge { bytes, limit_bytes });
         }
         if submission.id.origin == NOWHERE {
+            if self.state.lock().is_revoked {
+                return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() });
+            }
             let silent = || "the guest's node did not answer in time".to_owned();
             let reason = self.state.lock().trouble.clone().unwrap_or_else(silent);
             return Err(CommitError::NoQuorum { reason });

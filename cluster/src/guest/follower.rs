@@ -20,7 +20,7 @@ use super::copy::Copy;
 use super::desk::{Desk, millis};
 use super::error::{MORE_ROOM, TooSmall};
 use super::questions::Questions;
-use super::search::{self, Found};
+use super::search::{self, Found, NotFound};
 use crate::limits::NODES_MAX;
 use crate::transport::{Line, Watch};
 use crate::wire::guest::{FromGuest, FromNode, Standing, Visit};
@@ -65,7 +65,7 @@ pub(super) struct Follower {
     /// For each ping, the log index that the node answered with, and when the ping was sent.
     unconfirmed: VecDeque<(Index, Instant)>,
     troubled_since: Option<Instant>,
-    search: Option<Receiver<Result<Found, String>>>,
+    search: Option<Receiver<Result<Found, NotFound>>>,
     search_at: Instant,
     /// The pause after the next round that fails.
     pause: Duration,
@@ -251,7 +251,9 @@ impl Follower {
             return self.lose(&error.to_string());
         }
         info!(node = node.0, address, "the guest follows a node");
-        self.desk.announce(|state| (state.node, state.address) = (Some(node), address));
+        self.desk.announce(|state| {
+            (state.node, state.address, state.is_revoked) = (Some(node), address, false);
+        });
         self.note(admitted.standing, asked_at);
         self.line = Some(line);
     }
@@ -291,7 +293,9 @@ impl Follower {
                 return false;
             }
             None | Some(Err(TryRecvError::Empty)) => return false,
-            Some(Err(TryRecvError::Disconnected)) => Err("no thread can be started".to_owned()),
+            Some(Err(TryRecvError::Disconnected)) => {
+                Err(NotFound { why: "no thread can be started".to_owned(), is_revoked: false })
+            }
             Some(Ok(result)) => result,
         };
         self.search = None;
@@ -300,8 +304,10 @@ impl Follower {
                 self.adopt(found);
                 return true;
             }
-            Err(why) if self.line.is_none() => {
-                self.desk.state().trouble = Some(format!("the guest finds no node ({why})"));
+            Err(NotFound { why, is_revoked }) if self.line.is_none() => {
+                let mut state = self.desk.state();
+                state.is_revoked = is_revoked;
+                state.trouble = Some(format!("the guest finds no node ({why})"));
             }
             Ok(_) | Err(_) => {}
         }
@@ -309,7 +315,7 @@ impl Follower {
         false
     }
 
-    fn start_search(&self) -> Receiver<Result<Found, String>> {
+    fn start_search(&self) -> Receiver<Result<Found, NotFound>> {
         let last = self.desk.state().address.clone();
         let mut addresses = self.options.addresses.as_ref().unwrap_or(&self.listed).clone();
         if !addresses.contains(&self.given) {

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use quorate_consensus::NodeId;
 
 use super::{GuestError, GuestOptions};
-use crate::client::AdminClient;
+use crate::client::{AdminClient, AdminClientError};
 use crate::credentials::Credentials;
+use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
 use crate::wire::{READS_GUEST_CHANGES, READS_GUESTS};
@@ -36,25 +37,40 @@ pub(super) fn first(
     })
 }
 
-/// Tries each address once. The error says for people why none serves the guest.
+/// Why no node serves the guest.
+pub(super) struct NotFound {
+    /// For people.
+    pub(super) why: String,
+    /// A node said that the guest's certificate is revoked, so waiting is of no use.
+    pub(super) is_revoked: bool,
+}
+
+/// Tries each address once.
 pub(super) fn round(
     addresses: &[String],
     timeout: Duration,
     credentials: &Credentials,
     visit: &Visit,
-) -> Result<Found, String> {
-    let mut failures = Vec::new();
+) -> Result<Found, NotFound> {
+    let (mut failures, mut is_revoked) = (Vec::new(), false);
     for address in addresses {
         failures.push(match ask(address, timeout, credentials, visit) {
             Ok(found) => return Ok(found),
             Err(GuestError::Unable { addr, why } | GuestError::Broken { addr, why }) => {
                 format!("{addr}: {why}")
             }
+            Err(GuestError::Connect(AdminClientError::Rejected {
+                addr,
+                reason: RejectReason::Revoked,
+            })) => {
+                is_revoked = true;
+                format!("{addr}: the certificate was revoked")
+            }
             // The advice after the cause is meant for the caller of `visit`.
             Err(error) => error.to_string().split("; ").next().unwrap_or_default().to_owned(),
         });
     }
-    Err(failures.join("; "))
+    Err(NotFound { why: failures.join("; "), is_revoked })
 }
 
 fn ask(

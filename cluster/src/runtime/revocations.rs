@@ -22,7 +22,7 @@ use super::command::Command;
 use super::{Runtime, Shared};
 use crate::admin::{AdminAnswer, AdminError};
 use crate::epoch::Epoch;
-use crate::fresh::Freshness;
+use crate::fresh::{FreshError, Freshness};
 use crate::rights::{AUDIT, Caller, REVOKED_CLASS, Revoked};
 use crate::wall_clock::unix_ms;
 use crate::wire::READS_ROLES;
@@ -145,7 +145,12 @@ impl Entry {
         let mut connection = database.connect_internal().map_err(|_| AdminError::Stopped)?;
         for _ in 0..ATTEMPTS {
             let fresh = shared.fresh(Freshness::Linearizable, None);
-            fresh.map_err(|error| AdminError::NoQuorum { reason: error.to_string() })?;
+            fresh.map_err(|error| match error {
+                FreshError::NoQuorum { reason } => {
+                    AdminError::NoQuorum { reason: reason.to_string() }
+                }
+                other => AdminError::NoQuorum { reason: other.to_string() },
+            })?;
             if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {
                 self.expect_sense(&BTreeSet::new())?;
                 create_class(shared, database)?;

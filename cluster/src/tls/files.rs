@@ -87,6 +87,11 @@ impl Tls {
         self.generation
     }
 
+    /// The serial number in the file of this side's own certificate.
+    pub(crate) fn serial(&self) -> Option<String> {
+        Some(super::CertificateInfo::read(&self.params.cert_file_pem).ok()?.serial)
+    }
+
     /// Until when this side's own certificate is accepted.
     pub(crate) fn validity(&self) -> Option<Validity> {
         self.configs.validity

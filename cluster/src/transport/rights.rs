@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use mio::Token;
 use quorate_consensus::Ticks;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use tracing::info;
+use tracing::{error, info};
 
 use super::connection::{Connection, Ended};
 use super::state::State;
@@ -177,6 +177,11 @@ impl Transport {
     /// Judges all open connections by the present files, secrets and revocations.
     fn review(&mut self) {
         self.rights.generation = self.settings.tls.as_ref().map_or(0, Tls::generation);
+        let own = self.settings.tls.as_ref().filter(|_| !self.rights.revoked.is_empty());
+        let own = own.and_then(Tls::serial).map(Revoked::Serial);
+        if own.is_some_and(|own| self.rights.revoked.contains(&own)) {
+            error!("this node's own certificate is revoked, so it gets no new link; renew it");
+        }
         for mut issued in std::mem::take(&mut self.rights.issued) {
             let Some(pass) = issued.pass.upgrade() else { continue };
             let Err(why) = self.renew(&mut issued, &pass.caller) else {

@@ -19,6 +19,7 @@ use quorate_engine::{
 use tracing::info;
 
 use super::super::command::Command;
+use super::super::schema_change::described;
 use super::super::shared::LIMIT_MAX;
 use super::super::slot::{CommitSlot, FreshSlot, Slot};
 use super::super::{Shared, unavailable};
@@ -268,8 +269,7 @@ impl<'h> Requests<'h> {
                 // Another node has made the change, and logged it.
                 Ok(_) if std::ptr::eq(before, database.dictionary()) => {}
                 Ok(_) => {
-                    let diff = before.diff(database.dictionary()).to_string();
-                    let change = diff.split_whitespace().collect::<Vec<_>>().join(" ");
+                    let change = described(before, database.dictionary());
                     info!(target: AUDIT, %caller, from, serial, change, "changed the schema");
                 }
                 Err(SchemaChangeError::InDoubt { .. }) => {

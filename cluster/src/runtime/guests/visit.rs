@@ -17,7 +17,7 @@ use tracing::{info, warn};
 use super::super::Shared;
 use super::backup;
 use super::requests::Requests;
-use crate::rights::{AUDIT, Caller};
+use crate::rights::{AUDIT, Caller, UserRole};
 use crate::transport::{Line, Waker, Watch};
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 
@@ -208,6 +208,14 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     let Some(cluster_id) = cluster_id else {
         return unable("it does not hold the state of a cluster yet");
     };
+    // It may have missed a revocation, or not know that its log's last one is committed. Operators
+    // still need its data, to save a cluster that does not come back.
+    let Caller { role, serial, .. } = &host.caller;
+    if host.shared.is_parked() && serial.is_some() && *role < UserRole::Operator {
+        return unable(
+            "it has not caught up since its start, and serves only operators until then",
+        );
+    }
     match (visit.holds, &standing.trouble) {
         (Some((other, _)), _) if other != cluster_id => {
             return unable("it belongs to another cluster than the one whose data the guest has");

@@ -180,7 +180,7 @@ fn a_revocation_ends_open_connections_on_all_nodes_and_reaches_those_that_were_a
     let operator = cluster.db(0).cluster().unwrap();
     assert_eq!(operator.revoke(serial), Ok(vec![NodeId(2)]));
     client.request(&AdminRequest::Status).unwrap_err();
-    try_add(&guests[0], "by ann", 1).unwrap_err();
+    assert!(matches!(try_add(&guests[0], "by ann", 1), Err(CommitError::Denied { .. })));
     try_add(&guests[1], "by bob", 1).unwrap();
     assert_eq!(amount(&guests[1], "by ann"), None);
     let erased = guests[1].transact(Isolation::Snapshot, |tx| {
