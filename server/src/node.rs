@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate::{ClusterError, Database, ReloadError};
 use quorate_coordination::{Coordination, Server, TreeOptions};
 use quorate_monitor::Monitor;
-use tracing::{info, warn};
+use tracing::info;
 
 use crate::backups::Backups;
 use crate::error::Error;
@@ -17,7 +17,7 @@ use crate::identity::{FILE, Identity};
 use crate::opening::Plan;
 use crate::program::Program;
 use crate::settings::Settings;
-use crate::settings::keys::{JOIN, RESTORE, TLS, ZOOKEEPER};
+use crate::settings::keys::{RESTORE, TLS, ZOOKEEPER};
 use crate::steward::{Notice, Steward};
 use crate::{credentials, options, ports};
 
@@ -114,8 +114,10 @@ impl Node {
         spawn("quorate-ending", move || drop(ending.0.set(listener.join())))?;
         let (database, folder) = (self.database.clone(), self.settings.own_folder());
         let stored = Error::io(format!("cannot write {}", folder.join(FILE).display()));
-        let mut steward = Steward { database, folder, identity: self.identity.clone() };
+        let mut steward =
+            Steward { database, settings: self.settings.clone(), identity: self.identity.clone() };
         steward.save().map_err(stored)?;
+        steward.warn_of_outdated_list();
         if let Some(notices) = self.unread.take() {
             self.threads.push(spawn("quorate-steward", move || steward.run(&notices))?);
         }
@@ -135,7 +137,6 @@ impl Node {
         if let Some(monitor) = &self.monitor {
             monitor.attach(&self.database).map_err(Error::io("cannot show the status"))?;
         }
-        self.warn_of_outdated_list();
         info!(node = self.id(), address = self.address(), "the node serves");
         Ok(())
     }
@@ -185,19 +186,6 @@ impl Node {
         })?;
         self.settings = settings;
         Ok(waiting)
-    }
-
-    /// A node that has lost its folder knows its cluster only from the settings.
-    fn warn_of_outdated_list(&self) {
-        let nodes: Vec<_> = self.database.nodes().into_iter().map(|node| node.addr).collect();
-        let given = self.settings.nodes();
-        let is_current = nodes.iter().all(|address| given.contains(address));
-        if !is_current && nodes.len() > 1 && !self.settings.has(JOIN) {
-            warn!(
-                "the cluster's list counts, and differs from the settings; for a start with an \
-                 empty folder, set nodes = {nodes:?}"
-            );
-        }
     }
 }
 

@@ -145,6 +145,7 @@ impl<'p> Plan<'p> {
 
     /// The reason to try again, or else the error.
     fn judge(&self, error: OpenError) -> Result<String, Error> {
+        use RestoreError::{Cut, Damaged, Unsound};
         use quorate::DurableError::{OfDatabase, Open};
         match error {
             OpenError::Cancelled => Err(Error::Cancelled),
@@ -155,6 +156,9 @@ impl<'p> Plan<'p> {
             | OpenError::Cluster(ClusterError::NodesDiffer { .. }) => {
                 let why = error.to_string().replace("ClusterParams.secret", "secret_file");
                 Ok(format!("it waits for its cluster: {why}"))
+            }
+            OpenError::Restore(error @ (Cut { .. } | Damaged { .. } | Unsound(_))) => {
+                Err(self.settings.refuse(RESTORE.name, error))
             }
             OpenError::Params(error) => Err(options::explain(self.settings, &error)),
             OpenError::Database(error) | OpenError::Durable(Open(error))

@@ -2,9 +2,11 @@
 
 use std::fs::File;
 use std::io::BufReader;
+use std::time::Duration;
 
 use quorate::{
     Backup, ClusterParams, DatabaseParams, Dictionary, Durability, Options, ParamsError,
+    RestoreError,
 };
 
 use crate::credentials;
@@ -19,6 +21,10 @@ use crate::settings::keys::{
 
 /// As in the library's defaults: 300 ms and 50 ms.
 const HEARTBEATS_PER_TIMEOUT: u64 = 6;
+
+/// Longer than the library's: containers are paused when they exceed their share of a processor,
+/// and heartbeats are most of an idle node's work. The death of a process is noticed at once.
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 const DEFAULT_NAME: &str = "quorate";
 
@@ -76,13 +82,12 @@ pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<Cluste
     if let Some(listen) = settings.port(LISTEN) {
         params = params.with_listen(listen);
     }
-    if let Some(timeout) = settings.time(ELECTION_TIMEOUT) {
-        let timeout_ms = timeout.as_millis() as u64;
-        params = params.with_election(timeout_ms, timeout_ms / HEARTBEATS_PER_TIMEOUT);
-        // The library's limits are ten and about seventeen of its default timeouts.
-        params.departed_after_ms = params.departed_after_ms.max(3 * timeout_ms);
-        params.commit_limit_ms = params.commit_limit_ms.max(4 * timeout_ms);
-    }
+    let timeout = settings.time(ELECTION_TIMEOUT).unwrap_or(DEFAULT_ELECTION_TIMEOUT);
+    let timeout_ms = timeout.as_millis() as u64;
+    params = params.with_election(timeout_ms, timeout_ms / HEARTBEATS_PER_TIMEOUT);
+    // The library's limits are ten and about seventeen of its default timeouts.
+    params.departed_after_ms = params.departed_after_ms.max(3 * timeout_ms);
+    params.commit_limit_ms = params.commit_limit_ms.max(4 * timeout_ms);
     let params = credentials::admit(settings, params)?;
     params.validate().map_err(|error| explain(settings, &error))?;
     Ok(params)
@@ -92,8 +97,14 @@ pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<Cluste
 pub(crate) fn backup(settings: &Settings) -> Result<Option<Backup<'static>>, Error> {
     let Some(path) = settings.path(RESTORE) else { return Ok(None) };
     let refuse = |why: String| settings.refuse(RESTORE.name, format!("{}: {why}", path.display()));
+    if path.exists() && !path.is_file() {
+        return Err(refuse("it is read more than once, so it has to be a plain file".to_owned()));
+    }
     let file = File::open(path).map_err(|error| refuse(error.to_string()))?;
-    let backup = Backup::read(BufReader::new(file)).map_err(|error| refuse(error.to_string()))?;
+    let backup = Backup::read(BufReader::new(file)).map_err(|error| match error {
+        RestoreError::NoBackup => refuse(format!("{error}; if it is compressed, unpack it first")),
+        other => refuse(other.to_string()),
+    })?;
     if backup.info().since.is_some() {
         return Err(refuse("it is an incremental backup; give a full one".to_owned()));
     }

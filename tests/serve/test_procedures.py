@@ -1,5 +1,6 @@
 """The manual's procedures in a row, on three machines with TLS, without any program."""
 
+import re
 import shutil
 import signal
 
@@ -71,7 +72,7 @@ class Operator:
 
     def expect_well(self):
         for node in self.nodes:
-            node.wait_until_ready()
+            node.wait_until_ready("/health/cluster")
             assert rows(self.site, JOIN, "--node", node.address) == TOTALS
         when(self.site.status, lambda status: status["can_lose"] == 1)
 
@@ -105,11 +106,16 @@ class Operator:
         new.start()
 
     def renew_certificates(self):
-        shutil.copy(self.site.folder / "certs/node-2.pem", self.site.folder / "old.pem")
-        self.site.quorate("cert", "renew", "certs", "node-0", "node-2", "node-3", "operator")
+        logged = [len(node.logged()) for node in self.nodes]
+        told = self.site.quorate("cert", "renew", "certs", "node-0", "node-2", "node-3", "operator")
         self.copy_certificates()
-        until(lambda: all("were renewed" in node.logged() for node in self.nodes))
-        self.site.quorate("cert", "revoke", "old.pem")  # so node 2 has to show the new one
+        for node, start in zip(self.nodes, logged, strict=True):
+            when(node.logged, lambda log, start=start: "were renewed" in log[start:])
+        for slip in ["certs/node-2.pem"], ["certs/ca.pem"], ["--user", "node-2"]:
+            self.site.refusal("cert", "revoke", *slip)
+        # Node 2 then has to show its new certificate.
+        self.site.quorate("cert", "revoke", re.search(r"node-2.*serial (\w+)", told)[1])
+        until(lambda: "its certificate was revoked" in self.nodes[0].logged())
 
     def revoke_a_user(self):
         site = self.site
@@ -119,7 +125,7 @@ class Operator:
         with Child(*shell, cwd=site.folder, env=site.environment) as open_shell:
             open_shell.tell("INSERT INTO customers VALUES (7, 'before');")
             until(lambda: rows(site, LATER) == ["before"])
-            until(lambda: "ann" in site.quorate("status").replace("cannot", ""))
+            until(lambda: re.search(r"\bann\b", site.quorate("status")))
             assert "revoked on all nodes" in site.quorate("cert", "revoke", "--user", "ann")
             open_shell.communicate("INSERT INTO customers VALUES (8, 'after');\n")
         assert rows(site, LATER) == ["before"]
@@ -141,7 +147,7 @@ class Operator:
             shutil.rmtree(node.folder / "data")
         when(self.site.status, lambda status: not status["quorum"])
         assert self.site.attempt("backup", "late", "--require-quorum").returncode == 4
-        self.site.quorate("recover", "--yes")
+        self.site.quorate("recover", "--from", self.nodes[0].address, "--yes")
         for node in self.nodes[1:]:
             node.start()
 

@@ -32,6 +32,7 @@ def test_one_node_grows_to_three_and_a_leader_hands_over_when_it_is_stopped(site
     site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (1)")
     nodes = [first, *(single(site, "--join", first.address) for _ in range(2))]
     leader = nodes[when(site.status, lambda status: status["can_lose"] == 1)["leader"]]
+    until(lambda: "would begin a second cluster" in first.logged())
     for _ in range(2):  # a script may run twice
         site.quorate("member", "rank", 2, 1)
     assert "nothing was changed" in site.refusal("member", "add", "a" * 70_000)
@@ -65,7 +66,8 @@ def test_tables_are_made_and_altered_from_outside_and_the_log_names_the_caller(s
     nodes[0].stop()
     lines = [json.loads(line) for line in nodes[0].logged().splitlines()]
     named = [line for line in lines if line.get("caller") == "the cluster's secret"]
-    assert any("by_name" in line.get("change", "") for line in named)
+    changes = [line["change"] for line in named if "change" in line]
+    assert {"-old items.junk", "-old items +items", "+items.by_name", "-undone"} <= set(changes)
 
 
 def test_sighup_takes_new_secrets_and_keeps_the_old_ones_after_a_mistake(site):
@@ -124,7 +126,10 @@ def test_backups_come_on_a_timer_and_through_a_pipe_and_restore_another_list(sit
     node.stop()
     _, newest = sorted((site.folder / "kept").iterdir())
     assert site.quorate("backup", "verify", newest) == site.quorate("backup", "verify", "piped")
+    (site.folder / "cut").write_bytes(newest.read_bytes()[:-20])
+    assert site.attempt("serve", "--listen", node.address, "--restore", "cut").returncode == 2
     nodes = site.cluster("--restore", "piped")
+    assert "{0: 1, 1: 1, 2: 1}" in nodes[0].logged().partition("the node serves")[0]
     site.quorate("query", "INSERT INTO t VALUES (1)")
     for each in nodes:
         each.kill()
@@ -147,3 +152,22 @@ def test_a_renewed_certificate_keeps_its_rights(site):
     assert old[:2] == new[:2] == ["name    ann", "role    reader of t, Größe 1"]
     assert old[2] != new[2] and old[3] < new[3]
     assert (site.folder / "certs/ann.key").stat().st_mode & 0o077 == 0
+
+
+def test_a_node_that_was_killed_right_after_a_revocation_gives_that_reader_nothing(site):
+    site.quorate("cert", "ca", "certs")
+    site.quorate("cert", "node", "certs", 0, 1, 2)
+    site.quorate("cert", "operator", "certs")
+    site.quorate("cert", "user", "certs", "ann", "--role", "reader")
+    operator, ann = (
+        ["--ca", "certs/ca.pem", "--cert", f"certs/{name}.pem", "--key", f"certs/{name}.key"]
+        for name in ("operator", "ann")
+    )
+    nodes = site.cluster("--tls", "certs")
+    site.quorate("backup", "before", *ann)
+    site.quorate("cert", "revoke", "certs/ann.pem", *operator)
+    for node in nodes:
+        node.kill()
+    nodes[0].start()
+    until(lambda: site.attempt("backup", "saved", *operator).returncode == 0)
+    site.refusal("backup", "stolen", *ann)

@@ -97,6 +97,9 @@ fn restore(files: &[PathBuf], into: &Path, to: Option<Index>, params: DatabasePa
 /// Opens the first file as a backup and appends the others to it.
 fn read(files: &[PathBuf]) -> Result<Backup<'static>, Box<dyn Error>> {
     let one = |file: &PathBuf| {
+        if file.as_os_str() == "-" && !file.exists() {
+            return Backup::read(std::io::stdin()).map_err(|error| at(file, &error));
+        }
         let opened = File::open(file).map_err(|error| at(file, &error))?;
         Backup::read(opened).map_err(|error| at(file, &error))
     };

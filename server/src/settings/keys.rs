@@ -109,7 +109,7 @@ keys! {
     LOG_LEVEL "log_level" Kind::Word(&["error", "warn", "info", "debug", "trace"]), "LEVEL"
         "error, warn, info, debug or trace; default info";
     ELECTION_TIMEOUT "election_timeout" Kind::Time("20ms", "10m"), "TIME"
-        "The leader's silence that starts an election; default 300ms";
+        "The leader's silence that starts an election; default 1s";
 }
 
 /// The key that a wrong name most likely stands for.

@@ -198,6 +198,15 @@ impl Settings {
         if let Some(key) = [STATUS, ZOOKEEPER].into_iter().find(is_unix) {
             return Err(self.refuse(key.name, "it takes HOST:PORT, not a unix socket"));
         }
+        let mut taken: Vec<_> = self.list(NODES).iter().map(String::as_str).collect();
+        taken.extend([LISTEN, ADDRESS].into_iter().filter_map(|key| self.text(key)));
+        for key in [STATUS, ZOOKEEPER] {
+            let Some(address) = self.text(key).filter(|it| !it.ends_with(":0")) else { continue };
+            if taken.contains(&address) {
+                return Err(self.refuse(key.name, format!("another key has {address} already")));
+            }
+            taken.push(address);
+        }
         self.count().map_or(Ok(()), |count| self.check_try(count))
     }
 

@@ -127,6 +127,8 @@ fn a_mistake_names_its_line_its_key_and_the_remedy() {
         ("nodes = []", "nodes: give 1 to"),
         ("nodes = -3", "nodes: \"-3\" is no number from 1 to 9"),
         ("tls = true", "tls: it takes text"),
+        ("tls = '$HOME/certs'", "tls: only a shell knows"),
+        ("status = 'a:1'\nlisten = 'a:1'", "status: another key has a:1"),
         ("tls = '~/certs'", "tls: only a shell knows"),
         ("name = \"a\\u001b\"", "name: \"a\\u{1b}\" has control characters"),
         ("backup_keep = 3", "backup_keep: it has no effect without backup_folder"),

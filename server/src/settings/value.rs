@@ -139,8 +139,8 @@ fn plain(text: &str) -> Result<&str, String> {
 }
 
 fn path(text: &str, base: &Path) -> Result<PathBuf, String> {
-    if text.starts_with('~') {
-        return Err(format!("only a shell knows the ~ of {text:?}; write the whole path"));
+    if let Some(sign) = text.chars().next().filter(|sign| "~$".contains(*sign)) {
+        return Err(format!("only a shell knows the {sign} of {text:?}; write the whole path"));
     }
     Ok(base.join(text).components().collect())
 }
