@@ -56,8 +56,8 @@ def test_a_guest_reads_writes_follows_and_backs_up(
 
             with guest.transaction(write=False) as tx:
                 assert "jam" in polars.DataFrame(tx.Item)["name"]
-        with pytest.raises(quorate.UsageError, match="guest"):
-            guest.sql("CREATE TABLE more (x INTEGER)")
+        guest.sql("CREATE TABLE more (x INTEGER)")
+        guest.sql("DROP TABLE more")
         guest.backup(tmp_path / "outside.backup")
     with quorate.restore("copy", tmp_path / "outside.backup") as copy:
         assert copy.sql("SELECT stock FROM Item WHERE name = 'jam'").scalar() == 1

@@ -58,6 +58,8 @@ def samples(hint: Any) -> list[Any]:
         return list(parts)
     if origin in (Sequence, Iterable):
         return [samples(parts[0])]
+    if origin is dict and get_origin(parts[0]) is Literal:
+        return [dict.fromkeys(samples(parts[0]), value) for value in samples(parts[1])]
     if is_typeddict(hint):
         return []
     plain: dict[Any, Any] = {

@@ -1,26 +1,29 @@
 """Programs that read the settings file of `quorate serve`, and the roles of guests."""
 
+import asyncio
 import json
 import logging
+from collections.abc import Iterator
 from contextlib import ExitStack
+from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
-
 import quorate
-from kit import Child, free_port, in_parallel, run_python, until
+import quorate.aio
+from kit import Child, free_port, in_parallel, leader_of, run_python, when
 
 SCHEMA = "declare database shop; class Item { string name; list; };"
 SECRET = "the secret of all nodes"
 
 
 @pytest.fixture(autouse=True)
-def levels_as_before():
+def levels_as_before() -> Iterator[None]:
     yield
     logging.getLogger("quorate.audit").setLevel(logging.NOTSET)
 
 
-def settings(folder, **keys):
+def settings(folder: Path, **keys: object) -> Path:
     folder.mkdir(exist_ok=True)
     (folder / "secret").write_text(SECRET)
     keys = {"folder": "data", "secret_file": "secret", **keys}
@@ -29,34 +32,34 @@ def settings(folder, **keys):
     return folder / "node.toml"
 
 
-def address():
+def address() -> str:
     return f"127.0.0.1:{free_port()}"
 
 
-def stock(tx, name):
+def stock(tx: quorate.Transaction, name: str) -> int:
     tx.Item.insert(name=name)
     return len(tx.Item)
 
 
-def test_the_command_is_the_third_voter_beside_two_programs(tmp_path):
+def test_the_command_is_the_third_voter_beside_two_programs(tmp_path: Path) -> None:
     nodes = [address() for _ in range(3)]
     files = [settings(tmp_path / str(at), nodes=nodes, node_id=at) for at in range(3)]
     with ExitStack() as stack:
         stack.enter_context(Child.python("-m", "quorate", "serve", files[0]))
 
-        def start(at):
+        def start(at: int) -> quorate.Database:
             return stack.enter_context(quorate.open_node(files[at], SCHEMA, procedures=[stock]))
 
         programs = dict(zip((1, 2), in_parallel(start, (1, 2)), strict=True))
         for count, (leaves, stays) in enumerate([(1, 2), (2, 1)], 1):
-            until(lambda: all(db.status()["can_lose"] == 1 for db in programs.values()))
+            when(programs[stays].status, lambda status: status["can_lose"] == 1)
             programs[leaves].close()
             assert programs[stays].call("stock", "tea") == count
-            assert programs[stays].status()["leader"] == stays
+            assert leader_of(programs[stays]) == stays
             programs[leaves] = start(leaves)
 
 
-def test_a_program_gets_the_ports_of_its_file_and_reads_it_again(tmp_path):
+def test_a_program_gets_the_ports_of_its_file_and_reads_it_again(tmp_path: Path) -> None:
     keys = {"listen": address(), "status": address(), "zookeeper": address()}
     with quorate.open_node(settings(tmp_path, **keys), SCHEMA) as db:
         with urlopen(f"http://{keys['status']}/health") as answer, db.session() as session:
@@ -69,13 +72,22 @@ def test_a_program_gets_the_ports_of_its_file_and_reads_it_again(tmp_path):
         quorate.open_node(settings(tmp_path, log_format="json"), SCHEMA)
 
 
-def test_a_program_without_logging_shows_an_operators_changes(tmp_path):
+def test_an_asynchronous_program_opens_the_file_too(tmp_path: Path) -> None:
+    async def main() -> object:
+        file = settings(tmp_path, listen=address())
+        async with await quorate.aio.open_node(file, SCHEMA, procedures=[stock]) as db:
+            return await db.call("stock", "tea"), await db.reload()
+
+    assert asyncio.run(main()) == (1, [])
+
+
+def test_a_program_without_logging_shows_an_operators_changes(tmp_path: Path) -> None:
     code = f"import quorate, sys; quorate.open_node(sys.argv[1]).add_node({address()!r}, 0)"
     ended = run_python("-c", code, settings(tmp_path, listen=address()))
     assert ended.returncode == 0 and "caller=the program" in ended.stderr, ended
 
 
-def test_a_guest_may_do_what_its_secret_allows():
+def test_a_guest_may_do_what_its_secret_allows() -> None:
     node, reader = address(), "the secret of the readers"
     cluster = quorate.Cluster(0, [node], secret=SECRET, role_secrets={"reader": reader})
     with quorate.open("shop", SCHEMA, cluster=cluster):

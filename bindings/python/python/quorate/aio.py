@@ -27,7 +27,14 @@ from ._loops import Threads, here
 from ._native import Canceller, Change, Committed, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
-from .options import OpenOptions, ServerOptions, SessionOptions, TreeOptions, VisitOptions
+from .options import (
+    MemoryOptions,
+    OpenOptions,
+    ServerOptions,
+    SessionOptions,
+    TreeOptions,
+    VisitOptions,
+)
 from .status import GuestStatus, Health, Recovery, Statistics, Status
 from .zookeeper import Server, Session
 
@@ -237,6 +244,10 @@ class Database:
         """Stops the whole cluster once every live node has called this."""
         await here().call(_patient, self.blocking.stop)
 
+    async def reload(self) -> list[str]:
+        """Reads the certificates and secrets of the settings file again."""
+        return await here().call(_patient, self.blocking.reload)
+
     async def detach(self) -> None:
         """Leaves the cluster cleanly; the other nodes go on."""
         await here().call(_patient, self.blocking.detach)
@@ -328,22 +339,38 @@ async def restore(
     return await _open(partial(_database.restore, name, backup, *increments, **options), cluster)
 
 
+async def open_node(
+    file: str | os.PathLike[str],
+    schema: str | Dictionary | os.PathLike[str] | None = None,
+    *,
+    procedures: Iterable[Callable[..., Any]] = (),
+    coordination: bool | TreeOptions = False,
+    **options: Unpack[MemoryOptions],
+) -> Database:
+    """As ``quorate.open_node``. If it is cancelled, it no longer waits for the cluster."""
+    canceller = Canceller()
+    opens = partial(_database.open_node, file, schema, canceller=canceller, **options)
+    return await _opened(
+        partial(opens, procedures=procedures, coordination=coordination), canceller
+    )
+
+
 async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
     """As ``quorate.visit``. If it is cancelled, it no longer waits for the data."""
     canceller = options["canceller"] = options.get("canceller") or Canceller()
-    try:
-        return Database(await here().call(_patient, _database.visit, address, **options))
-    except asyncio.CancelledError:
-        canceller.cancel()
-        raise
+    return await _opened(partial(_database.visit, address, **options), canceller)
 
 
 async def _open(opens: Callable[..., _database.Database], cluster: Cluster | None) -> Database:
     canceller = Canceller()
     if cluster is not None:
         canceller, cluster = cluster._cancellable(canceller)
+    return await _opened(partial(opens, cluster=cluster), canceller)
+
+
+async def _opened(opens: Callable[[], _database.Database], canceller: Canceller) -> Database:
     try:
-        return Database(await here().call(_patient, opens, cluster=cluster))
+        return Database(await here().call(_patient, opens))
     except asyncio.CancelledError:
         canceller.cancel()
         raise

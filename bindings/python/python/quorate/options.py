@@ -63,8 +63,8 @@ class ClusterTuning(TypedDict, total=False):
     """Allows addresses beyond loopback without TLS."""
     former_secret: str | bytes | None
     """A second secret that counts too, while the secret is changed."""
-    role_secrets: dict[str, str] | dict[str, bytes]
-    """Secrets that give only one role, by its name: "monitor", "reader", "writer" or "operator"."""
+    role_secrets: dict[Literal["monitor", "reader", "writer", "operator"], str | bytes]
+    """Secrets that give only one role each."""
     secret_optional: bool
     """Also admits peers without a secret, while the first one is introduced."""
     max_guests: int
