@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use quorate_server::{FILE_VARIABLE, KEYS, Key};
 
+/// Marks a node of a try. The completions of some shells would show even a hidden flag.
+pub(super) const CHILD_VARIABLE: &str = "QUORATE_INTERNAL_CHILD";
+
 pub(crate) const HELP: &str = "\
 Examples:
   quorate serve                    one node at 127.0.0.1:7000
@@ -33,7 +36,7 @@ pub(crate) struct ServeOptions {
     pub(super) check: bool,
 
     /// Runs as a node of a try: reports to standard output, and ends with standard input.
-    #[arg(long, hide = true)]
+    #[arg(skip = std::env::var_os(CHILD_VARIABLE).is_some())]
     pub(super) internal_child: bool,
 
     #[command(flatten)]

@@ -16,6 +16,7 @@ use quorate_server::{Program, Settings};
 use tracing::warn;
 
 use super::advice::Advice;
+use super::options::CHILD_VARIABLE;
 use super::{Ended, ServeOptions, catch_signals};
 use crate::FAILURE;
 use crate::daemon::{Request, notify};
@@ -99,7 +100,7 @@ fn spawn(
 ) -> io::Result<Child> {
     let (path, before) = program.split_first().ok_or(io::ErrorKind::NotFound)?;
     let mut command = Command::new(path);
-    command.args(before).args(["serve", "--internal-child", &format!("--node-id={id}")]);
+    command.args(before).args(["serve", &format!("--node-id={id}")]).env(CHILD_VARIABLE, "1");
     command.args(options.words()).env_remove("NOTIFY_SOCKET");
     // In a group of its own the node gets no Ctrl-C, so its end is never taken for a failure.
     let mut child =
