@@ -78,7 +78,9 @@ fn three_nodes_share_tables_and_report_conflicts() {
     for sql in ["SELECT * FROM Note", "SELECT * FROM Note WHERE text = 'a'"] {
         assert_eq!(failure(&mut guest, sql).kind(), ErrorKind::Engine);
     }
-    assert_eq!(failure(&mut guest, "DROP TABLE city").kind(), ErrorKind::Schema);
+    ask(&mut guest, "DROP TABLE city");
+    catch_up(&c);
+    assert!(failure(&mut c, "SELECT * FROM city").to_string().contains("no such table"));
 }
 
 #[test]
