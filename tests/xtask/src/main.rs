@@ -65,7 +65,7 @@ enum Task {
     },
     /// [NAME]: three nodes under mpirun run all scenarios, or the one named; installs OpenMPI
     Mpi(Forwarded),
-    /// [shipped | newest | bench [NAME] [--quick] | pytest's ARGS]: the Python package's tests,
+    /// [shipped | newest [--quick] | bench [NAME] [--quick] | pytest's ARGS]: the package's tests,
     /// types and style. `shipped` tests the optimised build, `newest` takes the newest Python with
     /// and without its global lock, and NAME is objects, recipes or sql
     Python(Forwarded),
@@ -233,8 +233,7 @@ fn sql(seed: Option<u32>, minutes: Option<u32>) -> Result<(), String> {
 }
 
 fn deny(advisories: bool) -> Result<(), String> {
-    tools::deny()?;
-    process::run(process::cargo(tools::DENY_CHECKS).args(advisories.then_some("advisories")))
+    process::run(tools::deny()?.args(advisories.then_some("advisories")))
 }
 
 fn forward(fixed: &[&str], args: &[String]) -> Result<(), String> {

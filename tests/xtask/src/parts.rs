@@ -198,10 +198,10 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "pythons",
-        what: "the same tests by the newest Python, with a global lock and without",
-        budget_minutes: 8,
+        what: "the same tests by the newest Python without a global lock, and some with it",
+        budget_minutes: 6,
         system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "python", "newest"]],
+        commands: &[&["xtask", "python", "newest", "--quick"]],
         ..USUAL
     },
     Part {
@@ -237,8 +237,7 @@ const PARTS: &[Part] = &[
         name: "deny",
         what: "licences, sources and banned crates of the dependency tree",
         budget_minutes: 1,
-        install: tools::deny,
-        commands: &[tools::DENY_CHECKS],
+        commands: &[&["xtask", "deny"]],
         ..USUAL
     },
 ];

@@ -13,6 +13,17 @@ const NEWEST: [(&str, &str); 2] =
 /// The one test dependency that has no build for a Python without a global lock.
 const ONLY_WITH_LOCK: &str = "polars";
 
+/// The tests in which the package that was built for the oldest Python meets a newer one's ways.
+const NEAR_THE_INTERPRETER: &[&str] = &[
+    "tests/test_aio.py",
+    "tests/test_arrow.py",
+    "tests/test_forks.py",
+    "tests/test_leaks.py",
+    "tests/test_public_face.py",
+    "tests/test_records.py",
+    "tests/test_threads.py",
+];
+
 /// The programs of `benches/` that `bench NAME` runs.
 const OWN_BENCHES: [&str; 3] = ["objects", "recipes", "sql"];
 
@@ -29,7 +40,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         build_recipe_peer()?;
     }
     if args == ["newest"] {
-        return newest(&tools);
+        return newest(&tools, &[]);
+    }
+    if args == ["newest", "--quick"] {
+        return newest(&tools, NEAR_THE_INTERPRETER);
     }
     if let Some((_, [name, rest @ ..])) = bench
         && OWN_BENCHES.contains(&name.as_str())
@@ -79,8 +93,9 @@ fn build_recipe_peer() -> Result<(), String> {
 }
 
 /// Runs the tests under the newest Pythons, if they can be installed. The Python with a global lock
-/// uses the package that was built for the oldest one, as its users would.
-fn newest(oldest: &Environment) -> Result<(), String> {
+/// uses the package that was built for the oldest one, as its users would, and runs only the
+/// files `with_lock` if there are any.
+fn newest(oldest: &Environment, with_lock: &[&str]) -> Result<(), String> {
     for (package, program) in NEWEST {
         let Some(python) = tools::from_conda(package, program) else {
             skipped::note(&format!("there is neither {program} nor micromamba, to install it"))?;
@@ -92,7 +107,8 @@ fn newest(oldest: &Environment) -> Result<(), String> {
         } else {
             tools.run("maturin", &develop("release"))?;
         }
-        tools.run("pytest", &["--quiet"])?;
+        let files = if tools.has_lock { with_lock } else { &[] };
+        tools.run("pytest", &[&["--quiet"], files].concat())?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::process;
 
 /// The checks of cargo-deny that need no network. Known vulnerabilities come from GitHub, which not
 /// every CI reaches; `cargo xtask deny --advisories` adds them.
-pub(crate) const DENY_CHECKS: &[&str] =
+const DENY_CHECKS: &[&str] =
     &["deny", "--workspace", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"];
 
 /// A tool that comes as packages of the system. None of these packages starts a server.
@@ -114,9 +114,14 @@ pub(crate) fn nextest() -> Result<(), String> {
     installed("nextest", "cargo-nextest")
 }
 
-/// cargo-deny.
-pub(crate) fn deny() -> Result<(), String> {
-    installed("deny", "cargo-deny")
+/// cargo-deny with its checks. A build of conda-forge saves the minutes of compiling it.
+pub(crate) fn deny() -> Result<Command, String> {
+    let Some(program) = from_conda("cargo-deny", "cargo-deny") else {
+        return installed("deny", "cargo-deny").map(|()| process::cargo(DENY_CHECKS));
+    };
+    let mut command = Command::new(program);
+    command.args(DENY_CHECKS).current_dir(process::root());
+    Ok(command)
 }
 
 /// Gets etcd if possible, and returns a `PATH` that includes it.
