@@ -9,10 +9,18 @@ from pathlib import Path
 from platform import freedesktop_os_release
 
 import notices
-from tools import CACHE, OLDEST_GLIBC, ROOT, VERSION, call, oldest_rust, packages, triple, unpack
-
-# Zig links against an old glibc on any machine. It is large, so only the wheel's build gets it.
-ZIG = "ziglang==0.15.2"
+from tools import (
+    CACHE,
+    OLDEST_GLIBC,
+    ROOT,
+    VERSION,
+    call,
+    oldest_glibc,
+    oldest_rust,
+    packages,
+    triple,
+    unpack,
+)
 
 # Each shell finds its file here, below a prefix such as /usr/local.
 COMPLETIONS = {
@@ -41,16 +49,15 @@ def sdist(out: Path) -> Path:
 
 def wheel(out: Path) -> Path:
     """pip builds it from the source distribution, which proves that no file is missing there."""
-    pip = [sys.executable, "-m", "pip"]
-    call(*pip, "install", "--quiet", ZIG)
     platform = "manylinux_" + OLDEST_GLIBC.replace(".", "_")
     with tempfile.TemporaryDirectory() as folder:
         call(
-            *pip,
+            *[sys.executable, "-m", "pip"],
             *["wheel", "--no-build-isolation", "--no-deps", "--wheel-dir", str(out)],
-            f"--config-settings=build-args=--zig --strip --compatibility {platform}",
+            f"--config-settings=build-args=--strip --compatibility {platform}",
             unpack(sdist(out), Path(folder)),
             CARGO_TARGET_DIR=CACHE / "wheel",
+            **oldest_glibc(),
         )
     return out / f"quorate-{VERSION}-cp311-abi3-{platform}_x86_64.whl"
 

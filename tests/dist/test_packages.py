@@ -78,6 +78,12 @@ def test_wheel_has_licences_and_types(wheel):
     assert [name for name in names if name.endswith(".so")] == ["_native.abi3.so"]
 
 
+def test_wheel_searches_no_folder_of_the_build_machine(wheel):
+    library = zipfile.ZipFile(wheel).extract("quorate/_native.abi3.so")
+    entries = call("readelf", "--dynamic", library)
+    assert "libgcc_s" in entries and not re.search("RPATH|RUNPATH", entries)
+
+
 def test_wheel_runs_the_demo_and_the_tutorial(wheel, tmp_path):
     check_pip_install(tmp_path, wheel, f"pytest=={pytest.__version__}")
     tutorial = ROOT / "bindings/python/tests/test_tutorial.py"

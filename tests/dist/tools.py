@@ -66,6 +66,21 @@ def oldest_rust() -> dict[str, Any]:
     }
 
 
+def oldest_glibc() -> dict[str, Any]:
+    """The variables that compile and link against the oldest supported glibc.
+
+    Zig could do that too, but it links LLVM's unwinder into the library. That crashes when glibc
+    ends a thread with GCC's, as it does for Python's daemon threads at exit.
+    """
+    wanted = ["gcc_impl_linux-64=14", f"sysroot_linux-64={OLDEST_GLIBC}"]
+    folder = from_conda(f"gcc-glibc-{OLDEST_GLIBC}", *wanted)
+    # With conda's specs, all that GCC links would search for libraries in this folder.
+    for specs in folder.glob("lib/gcc/*/*/specs"):
+        specs.unlink()
+    gcc = folder / "bin/x86_64-conda-linux-gnu-gcc"
+    return {"CC": gcc, "CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER": gcc}
+
+
 def unpack(archive: Path, into: Path) -> Path:
     """Returns the archive's folder. Its files get today's date, so no older build looks fresh."""
     call("tar", "--extract", "--touch", "--file", archive, cwd=into)
