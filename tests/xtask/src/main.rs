@@ -149,15 +149,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// The simulator. The planted bugs are compiled in only if the arguments ask for them.
+/// The simulator. Its planted bugs do nothing unless the arguments ask for one, so one build serves
+/// all runs.
 fn sim(args: &[String]) -> Result<(), String> {
-    let plants = args.iter().any(|arg| arg == "--planted" || arg == "--bug");
-    let mut command = vec!["run", "--profile", "checked", "--package", "quorate-simulation"];
-    if plants {
-        command.extend(["--features", "planted-bugs"]);
-    }
-    command.push("--");
-    forward(&command, args)
+    let build = ["--profile=checked", "--package=quorate-simulation", "--features=planted-bugs"];
+    forward(&[&["run"], &build[..], &["--"]].concat(), args)
 }
 
 /// The scenarios, or another command of the fault tests if one is named.

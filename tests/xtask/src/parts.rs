@@ -49,6 +49,14 @@ pub(crate) const PLANTED: &str = "--features=quorate-consensus/planted-bugs,\
     quorate-log/planted-bugs,quorate-durable/planted-bugs,quorate-kills/planted-bugs,\
     quorate-simulation/planted-bugs";
 
+/// Nothing is compiled a second time in a whole run, or looked at in a debugger. These variables
+/// save a fifth of the compilers' work.
+const LEAN_BUILDS: &[(&str, &str)] = &[
+    ("CARGO_INCREMENTAL", "0"),
+    ("CARGO_PROFILE_DEV_DEBUG", "0"),
+    ("CARGO_PROFILE_TEST_DEBUG", "0"),
+];
+
 const USUAL: Part = Part {
     name: "",
     what: "",
@@ -110,8 +118,8 @@ const PARTS: &[Part] = &[
         budget_minutes: 10,
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS],
         install: tools::nextest,
-        // With planted bugs, so that nothing is compiled twice. The simulator's, fault, Python and
-        // demo parts run the product without them.
+        // With planted bugs, so that nothing is compiled twice. The fault, Python and demo parts
+        // run the product without them.
         commands: &[&[
             "nextest",
             "run",
@@ -173,7 +181,7 @@ const PARTS: &[Part] = &[
     Part {
         name: "planted",
         what: "planted bugs, each found by the simulator within its budget of seeds",
-        budget_minutes: 3,
+        budget_minutes: 2,
         only_computes: true,
         commands: &[&["xtask", "sim", "--planted"]],
         ..USUAL
@@ -208,8 +216,8 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "pythons",
-        what: "the same tests by the newest Python without a global lock, and some with it",
-        budget_minutes: 6,
+        what: "some of these tests by the newest Python, with its global lock and without",
+        budget_minutes: 3,
         system: &[tools::PYTHON_VENV],
         commands: &[&["xtask", "python", "newest", "--quick"]],
         ..USUAL
@@ -278,7 +286,8 @@ pub(crate) enum Selection<'a> {
 
 /// Runs the selected parts in table order and sums up. An error if any failed.
 pub(crate) fn run(selection: Selection<'_>) -> Result<(), String> {
-    let uses_idle_time = matches!(selection, Selection::All) && process::has_idle_priority();
+    let is_whole = matches!(selection, Selection::All);
+    let uses_idle_time = is_whole && process::has_idle_priority();
     let parts = select(PARTS, selection)?;
     let tools = parts.iter().flat_map(|part| part.system);
     let missing = packages(tools.filter(|tool| !tool.is_there()));
@@ -292,7 +301,7 @@ pub(crate) fn run(selection: Selection<'_>) -> Result<(), String> {
     let start = Instant::now();
     let (beside, ahead): (Vec<_>, Vec<_>) =
         parts.iter().partition(|part| uses_idle_time && part.only_computes);
-    let reports = run_side_by_side(&ahead, &beside);
+    let reports = run_side_by_side(&ahead, &beside, if is_whole { LEAN_BUILDS } else { &[] });
     print!("\n{}", summary(&reports, start.elapsed()));
     let failed: Vec<&str> =
         reports.iter().filter(|r| r.result.is_err()).map(|r| r.part.name).collect();
@@ -358,7 +367,11 @@ fn select(parts: &'static [Part], selection: Selection<'_>) -> Result<Vec<&'stat
     }
 }
 
-fn run_side_by_side(ahead: &[&'static Part], beside: &[&'static Part]) -> Vec<Report> {
+fn run_side_by_side(
+    ahead: &[&'static Part],
+    beside: &[&'static Part],
+    variables: &[(&str, &str)],
+) -> Vec<Report> {
     // First, because only one apt-get can run at a time.
     for tool in ahead.iter().chain(beside).flat_map(|part| part.system) {
         tool.want();
@@ -368,11 +381,13 @@ fn run_side_by_side(ahead: &[&'static Part], beside: &[&'static Part]) -> Vec<Re
     thread::scope(|scope| {
         let (done, idle_reports) = mpsc::channel();
         scope.spawn(move || {
-            beside.iter().try_for_each(|part| done.send(run_part(part, Some(&log(part)))))
+            beside
+                .iter()
+                .try_for_each(|part| done.send(run_part(part, Some(&log(part)), variables)))
         });
         let ahead = ahead.iter().map(|part| {
             announce(part);
-            run_part(part, None)
+            run_part(part, None, variables)
         });
         let beside = beside.iter().map(|part| {
             announce(part);
@@ -385,15 +400,20 @@ fn run_side_by_side(ahead: &[&'static Part], beside: &[&'static Part]) -> Vec<Re
 }
 
 /// With a `log`, the part runs in idle time and its output goes there.
-fn run_part(part: &'static Part, log: Option<&Path>) -> Report {
+fn run_part(part: &'static Part, log: Option<&Path>, variables: &[(&str, &str)]) -> Report {
     let (start, skipped) = (Instant::now(), Skipped::new(part.name));
-    let result = run_commands(part, &skipped, log);
+    let result = run_commands(part, &skipped, log, variables);
     let (elapsed, in_idle_time) = (start.elapsed(), log.is_some());
     Report { part, elapsed, in_idle_time, result, skipped: skipped.lines() }
 }
 
 /// All commands of the part, also after a failure; the first failure is the result.
-fn run_commands(part: &Part, skipped: &Skipped, log: Option<&Path>) -> Result<(), String> {
+fn run_commands(
+    part: &Part,
+    skipped: &Skipped,
+    log: Option<&Path>,
+    variables: &[(&str, &str)],
+) -> Result<(), String> {
     (part.install)()?;
     let unwritten = |error| format!("cannot write the log of {}: {error}", part.name);
     let log = log.map(File::create).transpose().map_err(unwritten)?;
@@ -406,7 +426,7 @@ fn run_commands(part: &Part, skipped: &Skipped, log: Option<&Path>) -> Result<()
             Some(log) => process::idle_cargo(arguments, log).map_err(unwritten)?,
             None => process::cargo(arguments),
         };
-        command.env(skipped::VARIABLE, &skipped.path);
+        command.env(skipped::VARIABLE, &skipped.path).envs(variables.iter().copied());
         result = result.and(process::run_within(&mut command, limit));
     }
     result
@@ -476,10 +496,10 @@ mod tests {
     fn a_failure_does_not_hide_behind_a_later_success() {
         const PART: Part =
             Part { commands: &[&["no-such-subcommand-at-all"], &["--version"]], ..USUAL };
-        assert!(run_part(&PART, None).result.is_err());
+        assert!(run_part(&PART, None, &[]).result.is_err());
         if process::has_idle_priority() {
             let log = std::env::temp_dir().join(format!("quorate-part-{}", std::process::id()));
-            assert!(run_part(&PART, Some(&log)).result.is_err());
+            assert!(run_part(&PART, Some(&log), &[]).result.is_err());
             let said = fs::read_to_string(&log).unwrap();
             fs::remove_file(log).unwrap();
             assert!(said.contains("no-such-subcommand") && said.contains("\ncargo 1."), "{said}");

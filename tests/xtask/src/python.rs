@@ -13,14 +13,17 @@ const NEWEST: [(&str, &str); 2] =
 /// The one test dependency that has no build for a Python without a global lock.
 const ONLY_WITH_LOCK: &str = "polars";
 
-/// The tests in which the package that was built for the oldest Python meets a newer one's ways.
+/// The tests in which the package meets a newer Python's ways, or threads that really run at once.
 const NEAR_THE_INTERPRETER: &[&str] = &[
     "tests/test_aio.py",
     "tests/test_arrow.py",
     "tests/test_forks.py",
     "tests/test_leaks.py",
+    "tests/test_procedures.py",
     "tests/test_public_face.py",
+    "tests/test_recipes_locks.py",
     "tests/test_records.py",
+    "tests/test_shared_objects.py",
     "tests/test_threads.py",
 ];
 
@@ -93,9 +96,9 @@ fn build_recipe_peer() -> Result<(), String> {
 }
 
 /// Runs the tests under the newest Pythons, if they can be installed. The Python with a global lock
-/// uses the package that was built for the oldest one, as its users would, and runs only the
-/// files `with_lock` if there are any.
-fn newest(oldest: &Environment, with_lock: &[&str]) -> Result<(), String> {
+/// uses the package that was built for the oldest one, as its users would. Without `files`, all
+/// tests run.
+fn newest(oldest: &Environment, files: &[&str]) -> Result<(), String> {
     for (package, program) in NEWEST {
         let Some(python) = tools::from_conda(package, program) else {
             skipped::note(&format!("there is neither {program} nor micromamba, to install it"))?;
@@ -107,7 +110,6 @@ fn newest(oldest: &Environment, with_lock: &[&str]) -> Result<(), String> {
         } else {
             tools.run("maturin", &develop("release"))?;
         }
-        let files = if tools.has_lock { with_lock } else { &[] };
         tools.run("pytest", &[&["--quiet"], files].concat())?;
     }
     Ok(())
