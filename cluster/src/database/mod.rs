@@ -29,7 +29,7 @@ use quorate_engine::{ConnectError, Error, Outcome, Transaction, TransactionId};
 
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
-use crate::guest::Guest;
+use crate::guest::{Guest, UNNAMED};
 use crate::health::{NodeHealth, StorageState};
 use crate::phase::Phase;
 use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOptions};
@@ -212,6 +212,9 @@ impl Database {
     pub fn outcome(&self, id: TransactionId) -> Result<Outcome, OutcomeError> {
         if !(1..u64::MAX).contains(&id.sequence) {
             return Err(OutcomeError::NoSuchId(id));
+        }
+        if id.origin == UNNAMED {
+            return Ok(Outcome::Forgotten);
         }
         if let Some(guest) = self.guest() {
             return match self.engine.known_outcome(id) {

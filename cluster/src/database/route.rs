@@ -7,7 +7,7 @@ use quorate_engine::{Connection, Database};
 use crate::guest::Guest;
 use crate::params::ClusterParams;
 use crate::procedure::{
-    Alone, Budget, CallError, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
+    Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
 };
 use crate::runtime::Shared;
 
@@ -22,7 +22,7 @@ pub(super) enum Route {
         procedures: Arc<Procedures>,
         budget: Arc<Budget>,
     },
-    /// A guest, whose calls are refused.
+    /// A guest, whose calls travel through its node.
     Guest(Arc<Guest>),
 }
 
@@ -57,7 +57,7 @@ impl Route {
                 let started = shared.call(request, options.limit, None);
                 started.inspect_err(|error| count_call(engine, Some(error)))?.wait()
             }
-            Self::Guest(_) => Err(no_calls()),
+            Self::Guest(guest) => guest.desk.call(request, options.limit, false)?.wait(),
         }
     }
 
@@ -69,15 +69,10 @@ impl Route {
                 let started = shared.call(request, options.limit, Some(permit));
                 started.inspect_err(|error| count_call(engine, Some(error)))
             }
-            Self::Guest(_) => Err(no_calls()),
+            Self::Guest(guest) => guest.desk.call(request, options.limit, true),
         });
         started.unwrap_or_else(|error| CallHandle::done(Err(error)))
     }
-}
-
-fn no_calls() -> CallError {
-    let message = "a guest calls no procedures; nothing was run, call on a node of the cluster";
-    CallError::Refused { message: message.to_owned() }
 }
 
 /// Leaves out the arguments of waiting calls, which may be secret.

@@ -1,10 +1,12 @@
 //! Opening a database as a guest of a cluster; the work is done in [`guest`](crate::guest).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Database;
 use super::route::Route;
 use crate::guest::{Guest, GuestError, GuestOptions, GuestStatus};
+use crate::procedure::{CallHandle, CallOptions, CallRequest};
 
 impl Database {
     /// Opens a copy of a running cluster's database as a guest of the node at `address`
@@ -13,7 +15,8 @@ impl Database {
     /// Blocks until the data is here, for as long as more of it arrives. From then on a thread
     /// follows the cluster's commits and schema changes, and moves to another node if this one
     /// fails. Transactions read the copy; commits travel through the node and are certified like
-    /// any other. A guest is no member: it has no node id and no vote, and runs no procedures.
+    /// any other. A guest is no member: it has no node id and no vote, and runs no procedures; it
+    /// calls those of the leader.
     ///
     /// The copy may lag, as a node's does. [`Database::guest_status`] tells how old it can be, and
     /// [`Connection::fresh`](crate::Connection::fresh) waits for newer data.
@@ -45,5 +48,34 @@ impl Database {
     /// guest. Sends no message and never blocks.
     pub fn guest_status(&self) -> Option<GuestStatus> {
         Some(self.guest()?.desk.status(self.visible_index()))
+    }
+
+    /// Lets this database's guests with the role writer ask `service`, which replaces an earlier
+    /// one of this name. It runs in the thread that serves the guest, so it must be quick. It must
+    /// not trust the bytes, nor own a handle of this database, which would then never close.
+    #[doc(hidden)]
+    pub fn offer_service(
+        &self,
+        name: &str,
+        service: impl Fn(&[u8]) -> Vec<u8> + Send + Sync + 'static,
+    ) {
+        self.procedures.services.offer(name, Arc::new(service));
+    }
+
+    /// Asks a service of the node that this guest visits; any other database asks itself. Never
+    /// blocks. The answer comes once the guest has the data that the node had when it answered.
+    /// A guest that moves asks again, so a service may get one question twice.
+    ///
+    /// The handle gives `UnknownProcedure` if there is no such service, and `NoQuorum` if no answer
+    /// comes within `limit`.
+    #[doc(hidden)]
+    pub fn ask_service(&self, name: &str, bytes: &[u8], limit: Duration) -> CallHandle {
+        let services = &self.procedures.services;
+        let ask = |request| match self.guest() {
+            Some(guest) => guest.desk.ask_service(request, limit),
+            None => Ok(CallHandle::done(services.answer(&request, self.visible_index()))),
+        };
+        let asked = CallRequest::new(name, bytes, CallOptions::default()).and_then(ask);
+        asked.unwrap_or_else(|error| CallHandle::done(Err(error)))
     }
 }

@@ -14,6 +14,7 @@ use quorate_engine::{
 };
 use quorate_schema::bytes::Writer;
 
+use super::calls::Call;
 use super::error::TooSmall;
 use super::options::LIMIT_MAX;
 use super::questions::{Question, Reply};
@@ -22,6 +23,7 @@ use crate::cancel::Canceller;
 use crate::error::{OutcomeError, RejectReason};
 use crate::fresh::{FreshError, Freshness};
 use crate::limits::WRITE_SET_BYTES_MAX;
+use crate::procedure::{Budget, CallError, CallHandle, CallRequest, QueueId};
 use crate::runtime::Slot;
 use crate::transport::Waker;
 use crate::wire::guest::{Change, Request};
@@ -31,6 +33,9 @@ const AGE_MAX: Duration = Duration::from_secs(3);
 
 /// A commit with a limit waits this much longer than its node, whose answer is more informative.
 const ANSWER_SLACK: Duration = Duration::from_secs(1);
+
+/// The most bytes of arguments of the calls that no thread waits for.
+const CALLS_BYTES_MAX: usize = 64 << 20;
 
 /// The origin of the ids of commits that got none from a node, and are refused.
 const NOWHERE: u128 = 0;
@@ -44,6 +49,7 @@ pub(crate) struct Desk {
     read_only: bool,
     /// Counts the ids of [`NOWHERE`].
     refused: AtomicU64,
+    budget: Arc<Budget>,
 }
 
 /// Invariant: once `has_ended`, no question waits here.
@@ -79,6 +85,7 @@ impl Desk {
             timeout: options.timeout,
             read_only: options.read_only,
             refused,
+            budget: Budget::new(CALLS_BYTES_MAX),
         }
     }
 
@@ -182,6 +189,47 @@ impl Desk {
         let reply = Reply::Change { is_repeated: false, slot: Arc::clone(&slot) };
         self.ask(Question::new(Request::Change(change), reply, self.timeout));
         slot.wait()
+    }
+
+    /// Starts a call, and never blocks. `is_async` says that no thread waits for it.
+    pub(crate) fn call(
+        &self,
+        request: CallRequest,
+        limit: Option<Duration>,
+        is_async: bool,
+    ) -> Result<CallHandle, CallError> {
+        self.may_call()?;
+        let permit = is_async.then(|| self.budget.take(QueueId::default(), request.args.len()));
+        let (handle, reply) = CallHandle::pending(permit.transpose()?);
+        let limit = limit.map(|limit| limit.min(LIMIT_MAX));
+        let call = Call::new(request, limit.map(|limit| Instant::now() + limit), reply);
+        let limit = limit.map_or(self.timeout, |own| own + ANSWER_SLACK);
+        self.ask(Question::new(Request::Reserve, Reply::Call(call), limit));
+        Ok(handle)
+    }
+
+    /// See [`Database::ask_service`](crate::Database::ask_service).
+    pub(crate) fn ask_service(
+        &self,
+        request: CallRequest,
+        limit: Duration,
+    ) -> Result<CallHandle, CallError> {
+        self.may_call()?;
+        let (handle, reply) = CallHandle::pending(None);
+        let request = Request::Service(Arc::new(request));
+        self.ask(Question::new(request, Reply::Service(reply), limit.min(LIMIT_MAX)));
+        Ok(handle)
+    }
+
+    fn may_call(&self) -> Result<(), CallError> {
+        if self.read_only {
+            let message = "this guest is read-only; nothing was written, open it without read_only";
+            return Err(CallError::Refused { message: message.to_owned() });
+        }
+        if self.state.lock().is_revoked {
+            return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() }.into());
+        }
+        Ok(())
     }
 
     fn ask(&self, question: Question) {

@@ -244,9 +244,11 @@ impl Follower {
     }
 
     fn adopt(&mut self, found: Found) {
-        let Found { mut line, node, address, admitted, asked_at, takes_changes } = found;
+        let Found { mut line, node, address, admitted, asked_at, takes_changes, takes_calls } =
+            found;
         self.leave_node();
         (self.classes, self.questions.node_takes_changes) = (admitted.classes, takes_changes);
+        self.questions.node_takes_calls = takes_calls;
         if let Err(error) = self.watch.add(&mut line) {
             return self.lose(&error.to_string());
         }
@@ -352,9 +354,11 @@ impl Drop for Follower {
             let why = state.too_small.map(|cause| format!("{cause}; {ended}, {MORE_ROOM}"));
             let why = why.as_deref().unwrap_or(ended);
             state.questions.drain(..).for_each(|question| self.questions.add(question));
-            self.questions.give_up(self.copy.visible_index(), why);
             state.first_loss.get_or_insert_with(|| why.to_owned());
             (state.node, state.trouble, state.has_ended) = (None, Some(why.to_owned()), true);
         });
+        // Outside of the lock, because the waker of a call may start another.
+        let why = self.desk.state().trouble.clone().unwrap_or_default();
+        self.questions.give_up(self.copy.visible_index(), &why);
     }
 }

@@ -13,11 +13,12 @@
 //! * the guest's state is one that the cluster had, in its chosen classes, and never goes back;
 //! * an answer of the node is passed on only when the guest has caught up with the node's state at
 //!   the time of the answer;
-//! * a commit is sent once. If its answer is lost, the next node is asked for its outcome.
+//! * a commit or call is sent once. If its answer is lost, the next node is asked for its outcome.
 //!
 //! The node's side is `runtime::guests`, and the messages are in `wire::guest`.
 
 mod backup;
+mod calls;
 mod copy;
 mod desk;
 mod error;
@@ -38,6 +39,7 @@ use desk::Desk;
 use follower::Follower;
 
 pub use backup::ClusterBackup;
+pub(crate) use calls::UNNAMED;
 pub use error::GuestError;
 pub use options::GuestOptions;
 pub use status::GuestStatus;

@@ -15,15 +15,18 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::{Acknowledged, CommitError, Index, Outcome, SchemaChangeError, TransactionId};
 
+use super::calls::Call;
 use crate::error::OutcomeError;
 use crate::fresh::FreshError;
+use crate::procedure::{self, CallError};
 use crate::reason::QuorumReason;
 use crate::runtime::Slot;
 use crate::transport::Line;
 use crate::wire::guest::{Answer, FromGuest, Request};
 
-/// The most requests that may be under way, apart from commits whose id is reserved already.
-const UNDER_WAY_MAX: usize = 64;
+/// The most requests that may be under way in each [lane](Question::lane), apart from those whose
+/// id is reserved already.
+const UNDER_WAY_MAX: [usize; 3] = [64, 256, 16];
 
 /// The pause before the outcome of a commit is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -58,6 +61,9 @@ pub(super) enum Reply {
         is_repeated: bool,
         slot: Arc<Slot<Result<Index, SchemaChangeError>>>,
     },
+    /// The call chooses each of its requests when that is sent.
+    Call(Call),
+    Service(procedure::Reply),
 }
 
 enum Progress {
@@ -77,6 +83,10 @@ pub(super) struct Questions {
     heard: Vec<TransactionId>,
     /// Whether the node's release changes the schema for guests.
     pub(super) node_takes_changes: bool,
+    /// Whether it takes their calls, and has services.
+    pub(super) node_takes_calls: bool,
+    /// The other end is a database alone, which reserves no ids for calls.
+    pub(super) calls_are_unnamed: bool,
 }
 
 impl Question {
@@ -122,6 +132,17 @@ impl Question {
             } else {
                 SchemaChangeError::Unavailable { reason }
             })),
+            (Reply::Call(call), Progress::Answered(_, Answer::Call(Err(error))))
+                if !matches!(error, CallError::ResultLost { .. }) =>
+            {
+                call.reply.send(Err(error));
+            }
+            // Also a call that is done: its result would promise that its writes are visible.
+            (Reply::Call(call), _) => {
+                let error = call.unanswered(reason);
+                call.reply.send(Err(error));
+            }
+            (Reply::Service(reply), _) => reply.send(Err(CallError::NoQuorum { reason })),
         }
     }
 
@@ -146,20 +167,61 @@ impl Question {
                 )),
             ) => slot.fill(Err(SchemaChangeError::InDoubt { reason })),
             (Reply::Change { slot, .. }, Answer::Change(result)) => slot.fill(result),
+            (Reply::Call(Call { reply, .. }) | Reply::Service(reply), Answer::Call(result)) => {
+                reply.send(result);
+            }
             // An answer of the wrong kind counts as no answer.
             (reply, _) => Self { reply, progress: Progress::Sent, ..self }.give_up(visible, None),
         }
     }
 
-    /// True while the question takes room on the node: a commit does until it is passed on.
+    /// True while the question takes room on the node: one with an id does until it is passed on.
     fn is_under_way(&self) -> bool {
-        matches!(self.progress, Progress::Sent) || matches!(self.reply, Reply::Commit { .. })
+        matches!(self.progress, Progress::Sent) || self.id().is_some()
     }
 
-    /// True for a commit or a schema change that some node may have.
+    /// The id that a node has reserved for it.
+    fn id(&self) -> Option<TransactionId> {
+        match &self.reply {
+            Reply::Commit { id, .. } => Some(*id),
+            Reply::Call(call) => call.id,
+            _ => None,
+        }
+    }
+
+    /// Each lane has its own room, so that slow procedures delay no commit, and neither delays the
+    /// signs of life that a service carries.
+    fn lane(&self) -> usize {
+        match self.reply {
+            Reply::Call(_) => 1,
+            Reply::Service(_) => 2,
+            _ => 0,
+        }
+    }
+
+    /// The answer in place of a node whose release would not understand the request.
+    fn refusal(&self, takes_changes: bool, takes_calls: bool) -> Option<Answer> {
+        let older = |lack| {
+            format!("the guest's node runs a release that {lack} upgrade it, or visit another node")
+        };
+        match self.reply {
+            Reply::Change { .. } if !takes_changes => {
+                let reason = older("changes no schema for guests;");
+                Some(Answer::Change(Err(SchemaChangeError::Unsupported { reason })))
+            }
+            Reply::Call(Call { is_sent: false, .. }) | Reply::Service(_) if !takes_calls => {
+                let message = older("takes no calls of guests; nothing was written,");
+                Some(Answer::Call(Err(CallError::Refused { message })))
+            }
+            _ => None,
+        }
+    }
+
+    /// True for a commit, a call or a schema change that some node may have.
     fn is_in_doubt(&self) -> bool {
         matches!(self.reply, Reply::Commit { .. }) && !is_submit(&self.request)
             || matches!(self.reply, Reply::Change { is_repeated: true, .. })
+            || matches!(self.reply, Reply::Call(Call { is_sent: true, .. }))
     }
 }
 
@@ -177,29 +239,41 @@ impl Questions {
     /// Queues the requests that are due, as far as there is room.
     pub(super) fn send(&mut self, line: &mut Line, now: Instant) -> io::Result<()> {
         self.heard.drain(..).try_for_each(|id| line.send(FromGuest::Heard(id).encode()))?;
-        let mut under_way = self.open.values().filter(|question| question.is_under_way()).count();
+        let mut under_way = [0; UNDER_WAY_MAX.len()];
+        for question in self.open.values().filter(|question| question.is_under_way()) {
+            under_way[question.lane()] += 1;
+        }
         for (token, question) in &mut self.open {
-            let is_due = matches!(question.progress, Progress::Unsent(from) if from <= now);
-            if is_due && matches!(question.request, Request::Change(_)) && !self.node_takes_changes
-            {
-                let reason = "the guest's node runs a release that changes no schema for guests; \
-                              upgrade it, or visit another node";
-                let refusal = SchemaChangeError::Unsupported { reason: reason.to_owned() };
-                question.progress = Progress::Answered(Index(0), Answer::Change(Err(refusal)));
-            } else if is_due && (under_way < UNDER_WAY_MAX || is_submit(&question.request)) {
+            if !matches!(question.progress, Progress::Unsent(from) if from <= now) {
+                continue;
+            }
+            let lane = question.lane();
+            let has_room = under_way[lane] < UNDER_WAY_MAX[lane]
+                || is_submit(&question.request)
+                || matches!(question.reply, Reply::Call(Call { id: Some(_), .. }));
+            if let Some(answer) = question.refusal(self.node_takes_changes, self.node_takes_calls) {
+                question.progress = Progress::Answered(Index(0), answer);
+            } else if has_room {
+                if let Reply::Call(call) = &mut question.reply {
+                    question.request = call.next_request(self.calls_are_unnamed, now);
+                }
                 line.send(FromGuest::Ask(*token, question.request.clone()).encode())?;
                 question.progress = Progress::Sent;
-                under_way += 1;
+                under_way[lane] += 1;
             }
         }
         Ok(())
     }
 
-    /// The node is busy with a large commit. Commits without a limit of their own wait for that.
+    /// The node is busy with a large commit. Commits and calls without a limit wait for that.
     pub(super) fn excuse(&mut self, now: Instant) {
         for question in self.open.values_mut() {
-            if matches!(question.request, Request::Reserve | Request::Submit { limit_ms: None, .. })
-            {
+            let is_patient = match (&question.reply, &question.request) {
+                (Reply::Call(call), _) => call.until.is_none(),
+                (_, Request::Reserve | Request::Submit { limit_ms: None, .. }) => true,
+                _ => false,
+            };
+            if is_patient {
                 question.deadline = question.deadline.max(now + EXCUSED);
             }
         }
@@ -223,6 +297,14 @@ impl Questions {
             }
             return;
         };
+        if let Reply::Call(call) = &mut question.reply {
+            question.progress = match call.hear(answer) {
+                Some(result) => Progress::Answered(after, Answer::Call(result)),
+                None if call.is_sent => Progress::Unsent(Instant::now() + AGAIN),
+                None => Progress::Unsent(Instant::now()),
+            };
+            return;
+        }
         let Reply::Commit { id, everywhere, .. } = question.reply else {
             question.progress = Progress::Answered(after, answer);
             return;
@@ -246,6 +328,14 @@ impl Questions {
     /// The connection is gone: the questions go to the next node, and a commit becomes a request
     /// for its outcome.
     pub(super) fn lost(&mut self, now: Instant) {
+        for question in self.open.values_mut() {
+            if !matches!(question.progress, Progress::Answered(..))
+                && let Reply::Call(call) = &mut question.reply
+                && let Some(error) = call.lose_node()
+            {
+                question.progress = Progress::Answered(Index(0), Answer::Call(Err(error)));
+            }
+        }
         for question in self.open.values_mut().filter(|one| matches!(one.progress, Progress::Sent))
         {
             question.progress = Progress::Unsent(now);
@@ -264,9 +354,7 @@ impl Questions {
         for (token, question) in std::mem::take(&mut self.open) {
             match question.progress {
                 Progress::Answered(after, _) if after <= visible => {
-                    if let Reply::Commit { id, .. } = question.reply {
-                        self.heard.push(id);
-                    }
+                    self.heard.extend(question.id());
                     question.pass_on(visible);
                 }
                 _ if now >= question.deadline => question.give_up(visible, trouble),

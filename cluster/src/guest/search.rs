@@ -11,7 +11,7 @@ use crate::credentials::Credentials;
 use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
-use crate::wire::{READS_GUEST_CHANGES, READS_GUESTS};
+use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS};
 
 /// A node that admitted the guest, and is sending its image.
 pub(super) struct Found {
@@ -23,6 +23,8 @@ pub(super) struct Found {
     pub(super) asked_at: Instant,
     /// Whether the node's release changes the schema for guests.
     pub(super) takes_changes: bool,
+    /// Whether it takes their calls.
+    pub(super) takes_calls: bool,
 }
 
 /// Tries `address`, then the others of the options. The error is that of `address`.
@@ -82,8 +84,17 @@ fn ask(
     let asked_at = Instant::now();
     let (client, admitted) = knock(address, timeout, credentials, visit, READS_GUESTS)?;
     let (node, takes_changes) = (client.node(), client.is_granted(READS_GUEST_CHANGES));
+    let takes_calls = client.is_granted(READS_GUEST_CALLS);
     let line = client.into_line().map_err(GuestError::Io)?;
-    Ok(Found { line, node, address: address.to_owned(), admitted, asked_at, takes_changes })
+    Ok(Found {
+        line,
+        node,
+        address: address.to_owned(),
+        admitted,
+        asked_at,
+        takes_changes,
+        takes_calls,
+    })
 }
 
 /// Asks a node to admit a visit. The node must have the capability `needed`.
@@ -94,7 +105,8 @@ pub(super) fn knock(
     visit: &Visit,
     needed: u64,
 ) -> Result<(AdminClient, Admitted), GuestError> {
-    let (addr, wanted) = (address.to_owned(), READS_GUESTS | READS_GUEST_CHANGES | needed);
+    let (addr, wanted) =
+        (address.to_owned(), READS_GUESTS | READS_GUEST_CHANGES | READS_GUEST_CALLS | needed);
     let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;
     if !client.is_granted(needed) {
         return Err(GuestError::Unsupported { addr });

@@ -76,7 +76,7 @@ impl CallHandle {
         self.meeting.as_ref().is_none_or(|meeting| meeting.state.lock().outcome.is_some())
     }
 
-    /// The call's id; none without a cluster, and if the call was refused at once. Asking for its
+    /// The call's id; only a node gives one, unless it refuses the call at once. Asking for its
     /// [outcome](crate::Database::outcome) withdraws a call that is not done yet: the handle then
     /// gives [`CallError::NotDone`].
     pub fn id(&self) -> Option<TransactionId> {

@@ -18,6 +18,7 @@ mod handle;
 mod hindrance;
 mod limits;
 mod queues;
+mod services;
 
 use std::cell::Cell;
 use std::fmt;
@@ -222,7 +223,7 @@ pub enum CallError {
     #[error("call {0} was given up, or failed for an unknown reason; nothing was written")]
     NotDone(TransactionId),
     /// The call is done, but its answer is lost: this node learned of it from an image (state
-    /// transfer).
+    /// transfer), or this guest lost its node meanwhile.
     #[error(
         "the call is done at index {index} and visible here, but its answer is lost; do not call \
          it again, read the records that it wrote"
@@ -246,7 +247,8 @@ pub enum CallError {
     /// The commit of the call's writes was refused for another reason.
     #[error(transparent)]
     Commit(CommitError),
-    /// A database alone could not begin or end the call's transaction.
+    /// A database alone could not begin or end the call's transaction; or a guest is read-only,
+    /// or its node runs a release that takes no calls of guests.
     #[error("{message}")]
     Refused {
         /// Why.
@@ -303,6 +305,9 @@ impl From<CommitError> for CallError {
 pub(crate) const ARGUMENTS: &str = "what is given to the procedure";
 pub(crate) const ANSWER: &str = "the answer";
 pub(crate) const WRITES: &str = "what was written";
+
+/// The parts of a call that can be too large, by their number in messages and in the log.
+pub(crate) const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
 
 /// A call as it is sent to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]

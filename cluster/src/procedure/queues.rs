@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
+use super::services::Services;
 use super::{CallRequest, Hindrances, Procedure};
 
 /// The most calls of any batch, so that the messages of their failures fit an entry of the log.
@@ -59,6 +60,7 @@ pub struct Procedures {
     /// The newest time that a call on this node was given.
     newest_ms: AtomicU64,
     pub(crate) hindrances: Hindrances,
+    pub(crate) services: Services,
 }
 
 #[derive(Default)]

@@ -5,7 +5,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::window::is_transaction;
 use crate::codec::Wire;
-use crate::procedure::{ANSWER, ARGUMENTS, CallAnswer, CallError, CallRequest, WRITES};
+use crate::procedure::{CallAnswer, CallError, CallRequest, PARTS};
 
 /// The log's record of one call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,9 +87,6 @@ fn write_failed(writer: &mut Writer, message: &str) {
     writer.u8(1);
     writer.str(message);
 }
-
-/// The parts of a call that can be too large, by their number in the encoding.
-const PARTS: [&str; 3] = [ARGUMENTS, ANSWER, WRITES];
 
 fn read_answer(reader: &mut Reader<'_>) -> Result<CallAnswer, Malformed> {
     Ok(CallAnswer::Failed(match reader.u8()? {

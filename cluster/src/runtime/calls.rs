@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
-use quorate_engine::{Applier, CommitPath};
+use quorate_engine::{Applier, CommitPath, TransactionId};
 use tracing::warn;
 
 use super::command::Command;
@@ -28,6 +28,17 @@ impl Shared {
     /// wait for a listener to come.
     pub(crate) fn call(
         &self,
+        request: CallRequest,
+        limit: Option<Duration>,
+        permit: Option<Permit>,
+    ) -> Result<CallHandle, CallError> {
+        self.call_as(None, request, limit, permit)
+    }
+
+    /// As [`Shared::call`], under a [reserved](Shared::reserve) id and low water if one is given.
+    pub(super) fn call_as(
+        &self,
+        reserved: Option<(TransactionId, u64)>,
         mut request: CallRequest,
         limit: Option<Duration>,
         permit: Option<Permit>,
@@ -43,7 +54,11 @@ impl Shared {
         }
         let left = limit.map(|limit| limit.min(LIMIT_MAX).saturating_sub(start.elapsed()));
         let limit_ms = left.map(|left| (left.as_millis() as u64).max(1));
-        let (id, low_water) = self.next_id();
+        if reserved.is_some_and(|(id, _)| !self.claim(id)) {
+            let reason = "the guest's call took too long to arrive".to_owned();
+            return Err(CallError::NoQuorum { reason });
+        }
+        let (id, low_water) = reserved.unwrap_or_else(|| self.next_id());
         (handle.id, request.low_water) = (Some(id), low_water);
         inbox.calls += 1;
         let is_alone = inbox.is_quiet();
@@ -55,7 +70,7 @@ impl Shared {
 
 /// See the module.
 pub(super) struct Runner {
-    procedures: Arc<Procedures>,
+    pub(super) procedures: Arc<Procedures>,
     applier: Applier,
     shared: Arc<Shared>,
     batches: BTreeMap<QueueId, Sender<(BatchContext, CallBatch)>>,

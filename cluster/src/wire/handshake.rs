@@ -77,6 +77,9 @@ pub const WANTS_BACKUP: u64 = 1 << 13;
 /// without it is sent a plain standing, and no fitness.
 pub const READS_CLAIMS: u64 = 1 << 15;
 
+/// In a guest's hello and in its welcome: the program knows calls and services for guests.
+pub const READS_GUEST_CALLS: u64 = 1 << 16;
+
 /// The capabilities that this program has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES

@@ -29,8 +29,9 @@ pub use frame::{
 };
 pub use handshake::{
     Card, Hello, READS, READS_AUTOIDS, READS_CALL_LIMITS, READS_CLAIMS, READS_COMPRESSED,
-    READS_DISKS, READS_GUEST_CHANGES, READS_GUESTS, READS_HEALTH, READS_LOSSES, READS_PATCHES,
-    READS_ROLES, READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome, decode_reject, encode_reject,
+    READS_DISKS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUESTS, READS_HEALTH, READS_LOSSES,
+    READS_PATCHES, READS_ROLES, READS_SECRETS, READS_WORKING, WANTS_BACKUP, Welcome, decode_reject,
+    encode_reject,
 };
 pub use message::{decode, encode, encode_for};
 pub use secret::{Offer, PROOFS_MAX, Proof, decode_proofs, encode_proofs};

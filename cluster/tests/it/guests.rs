@@ -1,6 +1,7 @@
 //! Guests hold the cluster's data, follow its commits, and commit through their node.
 
 mod backups;
+mod calls;
 mod changes;
 mod chosen;
 mod doors;
@@ -125,7 +126,7 @@ fn many_commits_of_a_guest_can_be_under_way() {
 }
 
 #[test]
-fn a_read_only_guest_writes_local_classes_only_and_no_guest_calls_procedures() {
+fn a_read_only_guest_writes_local_classes_only_and_calls_no_procedures() {
     let cluster = Cluster::start(&[1]);
     let guest = Database::visit(&cluster.addresses[0], patient().with_read_only(true)).unwrap();
     assert_eq!(try_add(&guest, "a", 1), Err(CommitError::ReadOnlyGuest));

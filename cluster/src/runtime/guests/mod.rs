@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The listener only admits a guest. From then on it never waits for the guest, and the replica
-//! does not know that guests exist: their commits are commits of this node.
+//! does not know that guests exist: their commits and calls are those of this node.
 
 mod backup;
 mod requests;
@@ -21,10 +21,11 @@ use tracing::warn;
 use super::Runtime;
 use crate::health::GuestInfo;
 use crate::params::ClusterParams;
+use crate::procedure::Budget;
 use crate::transport::{Waker, Watch};
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
-use crate::wire::{READS_GUEST_CHANGES, WANTS_BACKUP};
+use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP};
 use visit::Host;
 
 /// The visits of a node. Dropping it wakes their threads, which find that the node has ended.
@@ -33,6 +34,8 @@ pub(super) struct Guests {
     visits: Vec<Served>,
     limit: u32,
     queue_bytes: usize,
+    /// The room for the calls of all guests.
+    budget: Arc<Budget>,
     /// How many guests came so far.
     count: u64,
 }
@@ -49,7 +52,10 @@ struct Served {
 impl Guests {
     pub(super) fn new(params: &ClusterParams) -> Self {
         let queue_bytes = usize::try_from(params.cluster_send_buf_bytes).unwrap_or(usize::MAX);
-        Self { visits: Vec::new(), limit: params.max_guests, queue_bytes, count: 0 }
+        // Calls may all be sent again at once, and the node's own may fill half of a link's buffer.
+        let budget =
+            Budget::new(usize::try_from(params.send_burst_bytes() / 4).unwrap_or(usize::MAX));
+        Self { visits: Vec::new(), limit: params.max_guests, queue_bytes, budget, count: 0 }
     }
 
     /// How many guests are here now.
@@ -82,7 +88,7 @@ impl Runtime {
         if self.guests.running(is_backup).count() >= limit as usize {
             return self.transport().refuse_guest(token, limit);
         }
-        let granted = reads & (READS_GUEST_CHANGES | WANTS_BACKUP);
+        let granted = reads & (READS_GUEST_CALLS | READS_GUEST_CHANGES | WANTS_BACKUP);
         let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;
         let caller = line.caller().clone();
@@ -97,6 +103,8 @@ impl Runtime {
             let host = Host {
                 shared: Arc::clone(&self.shared),
                 applier: self.applier.clone(),
+                procedures: Arc::clone(&self.runner.procedures),
+                budget: Arc::clone(&self.guests.budget),
                 waker: Arc::clone(&waker),
                 queue_bytes: self.guests.queue_bytes,
                 number: self.guests.count,

@@ -3,12 +3,15 @@
 //! A guest's commit has an id of this node, since leaders accept no others. The guest gets the id
 //! first, so that it can ask any node for the outcome if the answer is lost. The cluster remembers
 //! that outcome until the guest has received it, or for some seconds after the guest is gone.
+//! The same holds for a call.
 //!
 //! Each request is checked against the guest's role before anything else is done with it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{self, Context, Poll, Wake};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -26,9 +29,10 @@ use super::super::{Shared, unavailable};
 use super::visit::{Host, UNSENT_BYTES_MAX};
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
+use crate::procedure::{CallError, CallHandle, CallRequest};
 use crate::reason::QuorumReason;
 use crate::rights::{AUDIT, Denied, REVOKED_CLASS};
-use crate::transport::Line;
+use crate::transport::{Line, Waker};
 use crate::wire::PAYLOAD_BYTES_MAX;
 use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
 
@@ -56,12 +60,23 @@ pub(super) struct Requests<'h> {
     ping: Option<(u64, Arc<Slot<Standing>>)>,
     /// Only a guest's first refusal is logged, so that it cannot flood the log.
     was_denied: bool,
+    waker: task::Waker,
+}
+
+/// Wakes the guest's thread when a call is answered.
+struct CallWaker(Arc<Waker>);
+
+impl Wake for CallWaker {
+    fn wake(self: Arc<Self>) {
+        let _ = self.0.wake(); // else the thread's next look at the clock finds the answer
+    }
 }
 
 enum Awaited {
     Known(Answer),
     Commit(Arc<CommitSlot>),
     Fresh(Arc<FreshSlot>),
+    Call(CallHandle),
     Thread(Arc<Slot<Answer>>),
 }
 
@@ -82,7 +97,8 @@ struct Reservation {
 impl<'h> Requests<'h> {
     pub(super) fn new(host: &'h Host) -> Self {
         let (under_way, queued, reserved) = Default::default();
-        Self { host, under_way, queued, reserved, ping: None, was_denied: false }
+        let waker = Arc::new(CallWaker(Arc::clone(&host.waker))).into();
+        Self { host, under_way, queued, reserved, ping: None, was_denied: false, waker }
     }
 
     /// True if a commit waits for room. This thread is not woken when there is room, so it polls.
@@ -131,8 +147,8 @@ impl<'h> Requests<'h> {
             line.send(FromNode::Pong(*at_ms, standing).encode())?;
             self.ping = None;
         }
-        for (token, awaited) in std::mem::take(&mut self.under_way) {
-            let Some(answer) = awaited.answer() else {
+        for (token, mut awaited) in std::mem::take(&mut self.under_way) {
+            let Some(answer) = awaited.answer(&self.waker) else {
                 self.under_way.push_back((token, awaited));
                 continue;
             };
@@ -156,6 +172,9 @@ impl<'h> Requests<'h> {
                 Answer::Reserved(TransactionId { origin: u128::MAX, sequence: token }, 0)
             }
             Request::Submit { .. } => Answer::Commit(Err(CommitError::Denied { reason })),
+            Request::Call { .. } | Request::Service(_) => {
+                Answer::Call(Err(CommitError::Denied { reason }.into()))
+            }
             Request::Fresh { .. } => Answer::Fresh(Err(reason)),
             Request::Outcome(_) => Answer::Outcome(Err(OutcomeError::Denied)),
             Request::Change(_) => Answer::Change(Err(SchemaChangeError::Denied { reason })),
@@ -192,7 +211,37 @@ impl<'h> Requests<'h> {
             }
             Request::Outcome(id) => self.ask_outcome(id),
             Request::Change(change) => self.change_schema(change),
+            Request::Call { id, limit_ms, request } => {
+                let (request, limit) =
+                    (Arc::unwrap_or_clone(request), limit_ms.map(Duration::from_millis));
+                let refused = |error| Awaited::Known(Answer::Call(Err(error)));
+                self.call(id, request, limit).map_or_else(refused, Awaited::Call)
+            }
+            Request::Service(request) => {
+                let visible = self.host.applier.database().visible_index();
+                Awaited::Known(Answer::Call(
+                    self.host.procedures.services.answer(&request, visible),
+                ))
+            }
         }
+    }
+
+    fn call(
+        &mut self,
+        id: Option<TransactionId>,
+        request: CallRequest,
+        limit: Option<Duration>,
+    ) -> Result<CallHandle, CallError> {
+        let Host { shared, procedures, budget, .. } = self.host;
+        let reserved = id.map(|id| match self.reserved.get_mut(&id.sequence) {
+            Some(one) if !one.is_used && one.id == id => {
+                one.is_used = true;
+                Ok((id, one.low_water))
+            }
+            _ => Err(CallError::NoQuorum { reason: "the call's id is reserved no longer".into() }),
+        });
+        let permit = budget.take(procedures.queue_of(&request), request.args.len())?;
+        shared.call_as(reserved.transpose()?, request, limit, Some(permit))
     }
 
     fn queue(
@@ -315,7 +364,7 @@ impl Drop for Requests<'_> {
 }
 
 impl Awaited {
-    fn answer(&self) -> Option<Answer> {
+    fn answer(&mut self, waker: &task::Waker) -> Option<Answer> {
         let why = |error| match error {
             FreshError::NoQuorum { reason } => reason.to_string(),
             FreshError::Stopped => "the guest's node is stopped".to_owned(),
@@ -325,6 +374,10 @@ impl Awaited {
             Self::Known(answer) => Some(answer.clone()),
             Self::Commit(slot) => slot.try_wait().map(Answer::Commit),
             Self::Fresh(slot) => Some(Answer::Fresh(slot.try_wait()?.map(drop).map_err(why))),
+            Self::Call(handle) => match Pin::new(handle).poll(&mut Context::from_waker(waker)) {
+                Poll::Ready(result) => Some(Answer::Call(result)),
+                Poll::Pending => None,
+            },
             Self::Thread(slot) => slot.try_wait(),
         }
     }

@@ -17,6 +17,7 @@ use tracing::{info, warn};
 use super::super::Shared;
 use super::backup;
 use super::requests::Requests;
+use crate::procedure::{Budget, Procedures};
 use crate::rights::{AUDIT, Caller, UserRole};
 use crate::transport::{Line, Waker, Watch};
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
@@ -41,6 +42,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub(super) struct Host {
     pub(super) shared: Arc<Shared>,
     pub(super) applier: Applier,
+    pub(super) procedures: Arc<Procedures>,
+    pub(super) budget: Arc<Budget>,
     /// Wakes this thread.
     pub(super) waker: Arc<Waker>,
     pub(super) queue_bytes: usize,

@@ -45,7 +45,7 @@ impl Ids {
         (TransactionId { origin: self.origin, sequence }, low_water)
     }
 
-    /// A guest's commit is submitted. False if the low water may have passed its id.
+    /// A guest's commit or call is submitted. False if the low water may have passed its id.
     pub(super) fn claim(&mut self, id: TransactionId) -> bool {
         let is_reserved = id.origin == self.origin && self.reserved.contains_key(&id.sequence);
         is_reserved && self.unsettled.insert(id.sequence, ())
@@ -65,6 +65,11 @@ impl Shared {
         ids.settle(id.sequence);
         ids.reserved.insert(id.sequence, until);
         (id, low_water)
+    }
+
+    /// See [`Ids::claim`].
+    pub(in super::super) fn claim(&self, id: TransactionId) -> bool {
+        self.ids.lock().claim(id)
     }
 
     /// Ends a reservation at `at` at the latest, or now.

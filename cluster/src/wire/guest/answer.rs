@@ -3,10 +3,12 @@
 use quorate_engine::{
     Acknowledged, CommitError, EvolveError, Index, Outcome, SchemaChangeError, TransactionId,
 };
+use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::{log_index, text, transaction_id};
 use crate::codec::wire_cases;
 use crate::error::OutcomeError;
+use crate::procedure::{CallError, CallResult, Called, PARTS};
 
 /// The answer to a [`Request`](super::Request) of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +20,8 @@ pub(crate) enum Answer {
     Fresh(Result<(), String>),
     Outcome(Result<Outcome, OutcomeError>),
     Change(Result<Index, SchemaChangeError>),
+    /// Also the answer of a service.
+    Call(Called),
 }
 
 impl Answer {
@@ -50,6 +54,9 @@ wire_cases!(Answer, "no answer to a guest", {
     12 (index: log_index) => [Self::Change(Ok(index))],
     13 (error) => [Self::Change(Err(error))],
     14 () => [Self::Outcome(Err(OutcomeError::Denied))],
+    15 (index: log_index, bytes: (write_bytes, read_bytes))
+        => [Self::Call(Ok(CallResult { bytes, index }))],
+    16 (error) => [Self::Call(Err(error))],
 } else {
     Self::Outcome(Ok(Outcome::Unknown)) => Self::Outcome(Err(OutcomeError::TimedOut)),
     Self::Outcome(Err(other)) => {
@@ -88,3 +95,39 @@ wire_cases!(SchemaChangeError, "no error of a schema change", {
 } else {
     other => Self::Unsupported { reason: other.to_string() },
 });
+
+// A procedure's own messages arrive unchanged, as they do on a node, since programs parse them.
+wire_cases!(CallError, "no error of a call", {
+    1 (message) => [Self::Failed { message }],
+    2 (message) => [Self::Panicked { message }],
+    3 (name) => [Self::UnknownProcedure { name }],
+    4 (limit_ms) => [Self::TimedOut { limit_ms }],
+    5 (what: (write_part, read_part), bytes, limit_bytes)
+        => [Self::TooLarge { what, bytes, limit_bytes }],
+    6 () => [Self::Conflict],
+    7 (id: transaction_id) => [Self::NotDone(id)],
+    8 (index: log_index) => [Self::ResultLost { index }],
+    9 (id: transaction_id) => [Self::InDoubt(id)],
+    10 (reason: text) => [Self::NoQuorum { reason }],
+    11 (error) => [Self::Commit(error)],
+    12 (message: text) => [Self::Refused { message }],
+    13 () => [Self::Stopped],
+    14 () => [Self::NotListening],
+    15 (calls, bytes) => [Self::Busy { calls, bytes }],
+});
+
+fn write_bytes(bytes: &[u8], to: &mut Writer) {
+    to.bytes(bytes);
+}
+
+fn read_bytes(from: &mut Reader<'_>) -> Result<Vec<u8>, Malformed> {
+    from.bytes().map(<[u8]>::to_vec)
+}
+
+fn write_part(what: &str, to: &mut Writer) {
+    to.u8(PARTS.iter().position(|part| *part == what).unwrap_or(0) as u8);
+}
+
+fn read_part(from: &mut Reader<'_>) -> Result<&'static str, Malformed> {
+    PARTS.get(usize::from(from.u8()?)).copied().ok_or(from.malformed("no such part of a call"))
+}

@@ -29,6 +29,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 
 use super::FrameWriter;
 use crate::codec::{Wire, decode_list, decode_option, wire_cases, wire_enum, wire_struct};
+use crate::procedure::CallRequest;
 use crate::rights::UserRole;
 use crate::text::printable;
 
@@ -76,6 +77,11 @@ pub(crate) enum Request {
     Outcome(TransactionId),
     /// Change the schema; only for a node with `READS_GUEST_CHANGES`. It may be repeated.
     Change(Change),
+    /// Call a procedure; only for a node with `READS_GUEST_CALLS`. The id is a reserved one. The
+    /// node sets the request's low water.
+    Call { id: Option<TransactionId>, limit_ms: Option<u64>, request: Arc<CallRequest> },
+    /// Ask a service of this node; only for a node with `READS_GUEST_CALLS`. It may be repeated.
+    Service(Arc<CallRequest>),
 }
 
 impl Request {
@@ -85,6 +91,7 @@ impl Request {
             Self::Fresh { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
+            Self::Call { .. } | Self::Service(_) => UserRole::Writer,
             Self::Change(_) => UserRole::Operator,
         }
     }
@@ -192,6 +199,10 @@ wire_cases!(FromGuest, "no message of a guest", {
     6 (token, limit_ms) => [Self::Ask(token, Request::Fresh { limit_ms })],
     7 (token, id: transaction_id) => [Self::Ask(token, Request::Outcome(id))],
     8 (token, change) => [Self::Ask(token, Request::Change(change))],
+    9 (token, id: optional_id, limit_ms, request: (CallRequest::encode, call))
+        => [Self::Ask(token, Request::Call { id, limit_ms, request })],
+    10 (token, request: (CallRequest::encode, call))
+        => [Self::Ask(token, Request::Service(request))],
 });
 
 wire_enum!(FromNode, "no message of a node to a guest", {
@@ -224,6 +235,14 @@ fn whole<T: Wire>(payload: &[u8]) -> Result<T, Malformed> {
     let mut reader = Reader::new(payload);
     let message = T::decode(&mut reader)?;
     reader.finish().map(|()| message)
+}
+
+fn call(from: &mut Reader<'_>) -> Result<Arc<CallRequest>, Malformed> {
+    CallRequest::decode(from).map(Arc::new)
+}
+
+fn optional_id(from: &mut Reader<'_>) -> Result<Option<TransactionId>, Malformed> {
+    decode_option(from, transaction_id)
 }
 
 fn classes(from: &mut Reader<'_>) -> Result<Option<Vec<String>>, Malformed> {

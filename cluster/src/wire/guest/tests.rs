@@ -9,6 +9,7 @@ use quorate_engine::{Acknowledged, CommitError, EvolveError, Outcome, SchemaChan
 
 use super::*;
 use crate::error::OutcomeError;
+use crate::procedure::{ANSWER, CallError, CallResult};
 use crate::wire::golden::{Lines, payload};
 
 /// The values that messages are made of.
@@ -43,11 +44,15 @@ prop_compose! {
 fn from_guest(parts: Parts) -> Vec<FromGuest> {
     let Parts { number, maybe, index, id, names, bytes, text, .. } = parts;
     let (holds, flag) = (maybe.map(|_| (id.origin, index)), number % 2 == 0);
+    let (name, args) = (text.clone(), bytes.to_vec());
+    let request = Arc::new(CallRequest { low_water: 1, run_limit_ms: 2, name, args });
     let requests = [
         Request::Reserve,
         Request::Submit { submission: bytes, limit_ms: maybe, everywhere: flag },
         Request::Fresh { limit_ms: index.0 },
         Request::Outcome(id),
+        Request::Service(Arc::clone(&request)),
+        Request::Call { id: maybe.map(|_| id), limit_ms: maybe, request },
     ];
     let visit = Visit { classes: names, holds, needs_current: flag };
     let change = Change { from: id.origin, ddl: text, unwritten: maybe.map(|_| (1, index)) };
@@ -102,7 +107,31 @@ fn answers(parts: &Parts) -> Vec<Answer> {
         .into_iter()
         .chain(others)
         .chain(refusals)
+        .chain(answers_to_calls(parts))
         .collect()
+}
+
+fn answers_to_calls(parts: &Parts) -> impl Iterator<Item = Answer> {
+    let (Parts { number, index, id, .. }, text) = (parts.clone(), || parts.text.clone());
+    let errors = [
+        CallError::Failed { message: text() },
+        CallError::Panicked { message: text() },
+        CallError::UnknownProcedure { name: text() },
+        CallError::TimedOut { limit_ms: 3 },
+        CallError::TooLarge { what: ANSWER, bytes: number, limit_bytes: index.0 },
+        CallError::Conflict,
+        CallError::NotDone(id),
+        CallError::ResultLost { index },
+        CallError::InDoubt(id),
+        CallError::NoQuorum { reason: text() },
+        CallError::Commit(CommitError::Denied { reason: text() }),
+        CallError::Refused { message: text() },
+        CallError::Stopped,
+        CallError::NotListening,
+        CallError::Busy { calls: number, bytes: index.0 },
+    ];
+    let done = CallResult { bytes: parts.bytes.to_vec(), index };
+    errors.into_iter().map(Err).chain([Ok(done)]).map(Answer::Call)
 }
 
 fn from_node(parts: Parts) -> Vec<FromNode> {

@@ -1,9 +1,9 @@
 //! Every request with every role, by certificate and by secret, and the end of rights.
 
 use quorate_cluster::{
-    AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, CertificateInfo,
-    ClusterBackup, Credentials, Database, Freshness, GuestError, GuestOptions, NodeId,
-    OutcomeError, REVOKED_CLASS, RejectReason, Revoked, TlsParams, UserRole,
+    AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, CallError, CallOptions,
+    CertificateInfo, ClusterBackup, Credentials, Database, Freshness, GuestError, GuestOptions,
+    NodeId, OutcomeError, REVOKED_CLASS, RejectReason, Revoked, TlsParams, UserRole,
 };
 use quorate_engine::{CommitError, Error, Isolation, SchemaChangeError, TransactionId};
 use quorate_kit::certificates::{Ca, Certificate};
@@ -92,6 +92,12 @@ fn allowed(cluster: &Cluster, credentials: &Credentials) -> String {
         let id = TransactionId { origin: 7, sequence: 7 };
         let name = format!("T{}", guest.visible_index().0);
         attempt!("commit", try_add(&guest, &name, 1), CommitError::Denied { .. });
+        cluster.db(0).register("p", |_, _, _| Ok(Vec::new()));
+        cluster.db(0).offer_service("s", |_| Vec::new());
+        let called = guest.call_async("p", b"", CallOptions::default()).wait();
+        attempt!("call", called, CallError::Commit(CommitError::Denied { .. }));
+        let served = guest.ask_service("s", b"", PATIENCE).wait();
+        attempt!("service", served, CallError::Commit(CommitError::Denied { .. }));
         attempt!("outcome", guest.outcome(id), OutcomeError::Denied);
         attempt!("schema", create(&guest, &name), SchemaChangeError::Denied { .. });
     }
@@ -101,9 +107,9 @@ fn allowed(cluster: &Cluster, credentials: &Credentials) -> String {
 const ALLOWED: [&str; 4] = [
     "status",
     "status backup visit",
-    "status backup visit commit outcome",
-    "status add remove rank address transfer recover revoke reinstate backup visit commit outcome \
-     schema",
+    "status backup visit commit call service outcome",
+    "status add remove rank address transfer recover revoke reinstate backup visit commit call \
+     service outcome schema",
 ];
 
 #[test]

@@ -1,0 +1,92 @@
+//! A guest's call of a procedure, from the desk to its answer.
+//!
+//! ```text
+//!   Reserve --> Call --> the answer
+//!      ^---'     '-----> Outcome, if the answer is lost or the node is in doubt
+//!   the connection is lost before the call is sent
+//! ```
+//!
+//! A call is sent once. A database alone gives no ids, so there a call skips the first step, and
+//! stays in doubt if its answer is lost.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use quorate_engine::{Outcome, TransactionId};
+
+use crate::procedure::{CallError, CallRequest, Called, Reply};
+use crate::wire::guest::{Answer, Request};
+
+/// The origin in the error of a call that had no id, and whose answer is lost.
+pub(crate) const UNNAMED: u128 = u128::MAX - 1;
+
+/// See the module.
+pub(super) struct Call {
+    request: Arc<CallRequest>,
+    /// The end of the caller's own limit.
+    pub(super) until: Option<Instant>,
+    pub(super) id: Option<TransactionId>,
+    /// Some node may have the call.
+    pub(super) is_sent: bool,
+    pub(super) reply: Reply,
+}
+
+impl Call {
+    pub(super) fn new(request: CallRequest, until: Option<Instant>, reply: Reply) -> Self {
+        Self { request: Arc::new(request), until, id: None, is_sent: false, reply }
+    }
+
+    /// The next request, which counts as sent from now on.
+    pub(super) fn next_request(&mut self, is_unnamed: bool, now: Instant) -> Request {
+        if self.is_sent {
+            return Request::Outcome(self.name());
+        }
+        if self.id.is_none() && !is_unnamed {
+            return Request::Reserve;
+        }
+        self.is_sent = true;
+        let left = self.until.map(|until| until.saturating_duration_since(now));
+        let limit_ms = left.map(|left| left.as_millis() as u64);
+        Request::Call { id: self.id, limit_ms, request: Arc::clone(&self.request) }
+    }
+
+    /// The call's result, or `None` if it needs another request.
+    pub(super) fn hear(&mut self, answer: Answer) -> Option<Called> {
+        Some(Err(match answer {
+            Answer::Reserved(id, _) if !self.is_sent => {
+                self.id = Some(id);
+                return None;
+            }
+            // The guest, unlike its node, may go on elsewhere.
+            Answer::Call(Err(CallError::Stopped)) => {
+                CallError::NoQuorum { reason: "the guest's node is stopped".to_owned() }
+            }
+            Answer::Call(Err(CallError::InDoubt(_))) | Answer::Outcome(Err(_))
+                if self.id.is_some() =>
+            {
+                return None;
+            }
+            Answer::Call(result) => return Some(result),
+            Answer::Outcome(Ok(Outcome::Committed(index))) => CallError::ResultLost { index },
+            Answer::Outcome(Ok(Outcome::NotCommitted)) => CallError::NotDone(self.name()),
+            _ => self.unanswered("the node's answer makes no sense".to_owned()),
+        }))
+    }
+
+    /// The connection is gone. Returns the call's error if no other node can tell more.
+    pub(super) fn lose_node(&mut self) -> Option<CallError> {
+        if !self.is_sent {
+            self.id = None; // it was good on that connection only
+        }
+        (self.is_sent && self.id.is_none()).then(|| CallError::InDoubt(self.name()))
+    }
+
+    /// The error of a call that gets no answer.
+    pub(super) fn unanswered(&self, reason: String) -> CallError {
+        if self.is_sent { CallError::InDoubt(self.name()) } else { CallError::NoQuorum { reason } }
+    }
+
+    fn name(&self) -> TransactionId {
+        self.id.unwrap_or(TransactionId { origin: UNNAMED, sequence: 1 })
+    }
+}
