@@ -25,7 +25,7 @@ pub enum UserRole {
     /// Also reads records as a guest, and makes backups. A certificate may limit it to some
     /// classes.
     Reader,
-    /// Also commits.
+    /// Also commits, and calls procedures.
     Writer,
     /// Also changes the schema and the members, revokes certificates, and recovers the cluster.
     Operator,

@@ -4,9 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use quorate::{Access, Connection, Database, Isolation, Transaction};
+use quorate::{Access, CallError, CommitError, Connection, Database, Isolation, Transaction};
 
 use crate::error::Error;
+use crate::guest;
 use crate::heartbeat::{Heartbeat, Mode, NodeState};
 use crate::leader;
 use crate::options::TreeOptions;
@@ -28,6 +29,8 @@ impl Coordination {
     /// Call it on every node of a cluster, also on nodes without clients: each may become the
     /// leader, which does all writes.
     ///
+    /// On a guest the options of its node count. Sessions and writes need the role writer there.
+    ///
     /// # Errors
     ///
     /// [`Error::NoTree`] unless the dictionary came from [`with_tree`](crate::with_tree) or
@@ -36,7 +39,10 @@ impl Coordination {
         options.validate()?;
         let indexes = Indexes::of(database)?;
         let node = NodeState::new(database.clone(), indexes, options)?;
-        leader::register(database, indexes, &node.timekeeper);
+        if !database.is_guest() {
+            leader::register(database, indexes, &node.timekeeper);
+            guest::host::offer(&node);
+        }
         Ok(Self { _heartbeat: Arc::new(Heartbeat::start(&node)?), node })
     }
 
@@ -70,11 +76,17 @@ impl Coordination {
     ///
     /// Such a transaction conflicts with every other write to the tree; `transact` gets its turn
     /// after some attempts. Beside busy clients, use a procedure in [`QUEUE`](crate::QUEUE).
+    ///
+    /// A guest first asks its node for the tree's limits, unless it has done so in the last second.
     pub fn write<R, E: From<Error>>(
         &self,
         transaction: &Transaction<'_>,
         body: impl FnOnce(&mut TreeWriter<'_>) -> Result<R, E>,
     ) -> Result<R, E> {
+        // A node without the service has no rules to tell, and the commit reports a lack of rights.
+        if let Err(CallError::NoQuorum { reason }) = self.node.learn_rules(guest::LIMIT) {
+            return Err(Error::database(CommitError::NoQuorum { reason }).into());
+        }
         transaction.attempt(|| {
             TreeWriter::run(self.tree(transaction), self.node.rules(), unix_ms(), |writer| {
                 writer.next_zxid();

@@ -83,7 +83,7 @@ pub enum Error {
         /// The path that the operation named.
         path: String,
     },
-    /// The database's schema lacks the classes of the tree.
+    /// The database's schema lacks the classes of the tree, or a guest's node has not attached it.
     #[error(
         "the database has no ZooKeeper tree; open it on every node with \
          quorate_coordination::with_tree(&dictionary), or coordination=True in Python"

@@ -1,5 +1,6 @@
 //! A node's heartbeat: the thread that keeps the [ledger](crate::liveness) of living sessions,
 //! watches the node's role and memory, and on the leader ends the sessions and znodes that are due.
+//! On a [guest](crate::guest) the thread only relays signs of life.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -17,6 +18,7 @@ use tracing::{debug, warn};
 
 use crate::coordination::unix_ms;
 use crate::error::Error;
+use crate::guest::Relay;
 use crate::leader::call::Call;
 use crate::leader::{TICK, expiry, writes};
 use crate::liveness::{GAP_HEARTBEATS, Ledger, Member, Patience, Sign, View};
@@ -51,16 +53,18 @@ pub enum Mode {
     Leader,
     /// The node votes and follows.
     Follower,
-    /// The node has rank 0.
+    /// The node has rank 0, or the database is a guest.
     Observer,
     /// The node has no quorum, or has left its cluster. Slow disks count as a lost quorum only
-    /// after [`TreeOptions::stall_limit`].
+    /// after [`TreeOptions::stall_limit`]. A guest is cut off while its status has a problem.
     CutOff,
 }
 
 /// A node's ledger, with the clock by which it is kept.
 pub(crate) struct Timekeeper {
     pub(crate) ledger: Mutex<Ledger>,
+    /// The node's role and rules at its last heartbeat.
+    pub(crate) for_guests: Mutex<Option<(Mode, Rules)>>,
     start: Instant,
 }
 
@@ -71,7 +75,7 @@ impl Timekeeper {
             connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Error::database)?;
         let run = u128::from_be_bytes(random()?) as i64;
         let ledger = Ledger::new(options, run, &Tree::new(&tx, indexes))?;
-        Ok(Self { ledger: Mutex::new(ledger), start: Instant::now() })
+        Ok(Self { ledger: Mutex::new(ledger), for_guests: Mutex::default(), start: Instant::now() })
     }
 
     pub(crate) fn now_ms(&self) -> u64 {
@@ -86,6 +90,8 @@ pub(crate) struct NodeState {
     pub(crate) options: TreeOptions,
     mode: Mutex<Mode>,
     pub(crate) timekeeper: Arc<Timekeeper>,
+    /// On a guest this stands in for the ledger.
+    pub(crate) relay: Option<Relay>,
     /// With their times, since the process may be paused before the next heartbeat.
     heard: Mutex<HashMap<(i64, Sign), u64>>,
     /// A copy of [`Ledger::doubt`], so that no server waits for the ledger.
@@ -111,6 +117,7 @@ impl NodeState {
             mode,
             timekeeper: twin.map_or_else(|| Arc::new(own), |twin| Arc::clone(&twin.timekeeper)),
             allowed_bytes: AtomicU64::new(database.statistics().allowed_bytes),
+            relay: database.is_guest().then(Relay::default),
             database,
             indexes,
             options,
@@ -125,17 +132,60 @@ impl NodeState {
     }
 
     pub(crate) fn mode(&self) -> Mode {
-        *self.mode.lock()
+        match self.database.guest_status() {
+            Some(guest) if guest.is_current() => Mode::Observer,
+            Some(_) => Mode::CutOff,
+            None => *self.mode.lock(),
+        }
+    }
+
+    /// The heartbeat of the ledger that keeps this node's sessions.
+    pub(crate) fn heartbeat(&self) -> Duration {
+        self.relay.as_ref().and_then(Relay::heartbeat).unwrap_or(self.options.heartbeat)
+    }
+
+    /// See [`Ledger::ask_promises`]. Returns the ticket for [`NodeState::is_promised`].
+    pub(crate) fn ask_promises(&self, session: i64) -> Option<u64> {
+        if let Some(relay) = &self.relay {
+            return relay.account.lock().ask_promises(session);
+        }
+        let (mut ledger, at_ms) = (self.timekeeper.ledger.lock(), self.timekeeper.now_ms());
+        ledger.ask_promises(session, at_ms).then_some(at_ms)
+    }
+
+    pub(crate) fn is_promised(&self, ticket: u64) -> Option<bool> {
+        match &self.relay {
+            Some(relay) => relay.account.lock().is_promised(ticket),
+            None => self.timekeeper.ledger.lock().is_promised(ticket),
+        }
+    }
+
+    pub(crate) fn hears_everyone(&self) -> bool {
+        match &self.relay {
+            Some(relay) => relay.account.lock().hears_everyone,
+            None => self.timekeeper.ledger.lock().hears_everyone(),
+        }
+    }
+
+    /// A guest waits for the rules of its node, unless it has recent ones.
+    pub(crate) fn learn_rules(&self, limit: Duration) -> Result<(), CallError> {
+        self.relay.as_ref().map_or(Ok(()), |relay| relay.learn_rules(&self.database, limit))
     }
 
     /// Notes signs of life for the next heartbeat.
     pub(crate) fn hear(&self, signs: impl IntoIterator<Item = (i64, Sign)>) {
+        if let Some(relay) = &self.relay {
+            return relay.hear(signs);
+        }
         self.heard.lock().extend(signs.into_iter().map(|sign| (sign, self.timekeeper.now_ms())));
     }
 
     /// How long signs of life have been waiting for their confirmation. A session must be told that
     /// it is in danger before the leader can end it.
     pub(crate) fn unconfirmed_for(&self) -> Duration {
+        if let Some(relay) = &self.relay {
+            return relay.unconfirmed_for();
+        }
         let since_ms = self.doubt.lock().0;
         let age_ms = since_ms.map_or(0, |at_ms| self.timekeeper.now_ms().saturating_sub(at_ms));
         Duration::from_millis(age_ms)
@@ -146,6 +196,9 @@ impl NodeState {
     }
 
     pub(crate) fn rules(&self) -> Rules {
+        if let Some(rules) = self.relay.as_ref().and_then(Relay::rules) {
+            return rules;
+        }
         // The journal grows even in a full tree, so it must fit into half of the reserve.
         let journal_room = self.allowed_bytes.load(Relaxed) / 200 * (100 - FULL_PERCENT);
         Rules {
@@ -264,6 +317,9 @@ struct Tick {
 
 impl Beats {
     fn run(mut self) {
+        if let Some(relay) = &self.node.relay {
+            return relay.run(&self.node.database, || self.node.is_stopped.load(Relaxed));
+        }
         let (waker, mut next_beat, mut tick) = (thread_waker(), Instant::now(), None);
         while !self.node.is_stopped.load(Relaxed) {
             if Instant::now() >= next_beat {
@@ -302,6 +358,7 @@ impl Beats {
             Some(_) => {}
         }
         *node.doubt.lock() = ledger.doubt();
+        *node.timekeeper.for_guests.lock() = Some((node.mode(), node.rules()));
         drop(ledger);
         let Some(cluster) = cluster else { return };
         for (to, report) in reports {

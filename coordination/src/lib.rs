@@ -29,6 +29,7 @@ mod coordination;
 #[doc(hidden)]
 pub mod ensemble;
 mod error;
+mod guest;
 mod heartbeat;
 mod leader;
 mod liveness;

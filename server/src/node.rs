@@ -91,7 +91,16 @@ impl Node {
         let (notices, unread) = mpsc::channel();
         let (database, identity) = plan.open(monitor.as_ref(), &notices)?;
         let tree = program.tree.clone().or(settings.has(ZOOKEEPER).then(TreeOptions::default));
-        let coordination = tree.map(|tree| Coordination::attach(&database, tree)).transpose();
+        let attach = |tree| Coordination::attach(&database, tree);
+        let coordination = match tree {
+            // If the cluster has a tree, this node's guests need it here for their sessions.
+            None if program.is_absent => match attach(TreeOptions::default()) {
+                Err(quorate_coordination::Error::NoTree) => None,
+                attached => Some(attached),
+            },
+            tree => tree.map(attach),
+        };
+        let coordination = coordination.transpose();
         Ok(Self {
             coordination: coordination.map_err(Error::io("cannot set up ZooKeeper's tree"))?,
             settings,
@@ -146,7 +155,8 @@ impl Node {
         &self.database
     }
 
-    /// ZooKeeper's tree, if the key `zookeeper` or [`Program::with_tree`] has asked for it.
+    /// ZooKeeper's tree, if the key `zookeeper` or [`Program::with_tree`] has asked for it. A node
+    /// without a program also has the tree that it finds in its cluster's data when it starts.
     pub fn coordination(&self) -> Option<&Coordination> {
         self.coordination.as_ref()
     }

@@ -468,7 +468,11 @@ impl Database {
 
     /// Runs a quick query. If another thread closes the database meanwhile, dropping the last
     /// handle may block, so the handle is dropped with `let_go`.
-    fn ask<R>(&self, py: Python<'_>, ask: impl FnOnce(&quorate::Database) -> R) -> PyResult<R> {
+    pub(crate) fn ask<R>(
+        &self,
+        py: Python<'_>,
+        ask: impl FnOnce(&quorate::Database) -> R,
+    ) -> PyResult<R> {
         let database = self.get(py)?;
         let answer = ask(&database);
         let_go(database, self.process);

@@ -105,8 +105,10 @@ impl<'a> HeldUp<'a> {
 
     /// The exception for the call's error.
     pub(crate) fn raise(&self, py: Python<'_>, error: CallError) -> PyErr {
+        // A guest cannot see the leader's health. It withdraws a call that its node is in doubt of.
+        let is_withdrawn = self.has_withdrawn || self.withdraws && self.database.is_guest();
         match (&error, &self.hindrance) {
-            (CallError::NotDone(_), _) if self.has_withdrawn => {
+            (CallError::NotDone(_), _) if is_withdrawn => {
                 detailed(py, "ProcedureError", error, |made| made.setattr("_cause", "withdrawn"))
             }
             (CallError::InDoubt(id), Some(hindrance)) => {

@@ -14,7 +14,7 @@ use crate::options::REQUEST_BYTES_MAX;
 use crate::tree::Rules;
 
 /// Long enough for an election, or for a leader that has just opened to attach the tree.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A server's call has at least this time, as a commit has by default.

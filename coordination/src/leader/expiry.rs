@@ -31,10 +31,14 @@ pub(crate) fn arguments(
 pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
     let Leader { tree, rules, time_ms, ledger } = leader;
     let mut args = Reader(args);
-    let (heartbeat_ms, heard) = (args.long()?, args.list(Reader::long)?);
+    let (heartbeat_ms, named) = (args.long()?, args.list(Reader::long)?);
     let due = args.list(Reader::text)?;
     // Nodes of the first releases neither send nor read this.
     let unused_ms = args.long().unwrap_or(0);
+    let mut heard = Vec::new();
+    for id in named {
+        heard.extend(tree.session(id)?.map(|session| session.id)); // invented ids get no timers
+    }
     let (overdue, in_pieces) = {
         let mut ledger = ledger.lock();
         ledger.allow_for(heartbeat_ms);

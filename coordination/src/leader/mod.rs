@@ -2,6 +2,9 @@
 //!
 //! [`writes`] does the requests that a node has gathered from its clients. [`expiry`] ends the
 //! sessions that have been silent. [`call`] is the caller's side of both.
+//!
+//! A guest with the role writer can call them with any bytes. It could write the tree's classes
+//! anyway, so they believe its rules and identities, but bound what it does to the leader.
 
 pub(crate) mod call;
 pub(crate) mod expiry;
@@ -52,13 +55,13 @@ pub(crate) fn register(database: &Database, indexes: Indexes, timekeeper: &Arc<T
     }
 }
 
-fn encode_rules(rules: &Rules, out: &mut Vec<u8>) {
+pub(crate) fn encode_rules(rules: &Rules, out: &mut Vec<u8>) {
     out.bool(rules.allows_ttl).bool(rules.allows_ephemerals);
     out.bool(rules.enforces_quotas).bool(rules.is_full);
     out.long(rules.max_ephemerals).long(rules.max_sessions).long(rules.journal_bytes);
 }
 
-fn decode_rules(reader: &mut Reader<'_>) -> Result<Rules, Malformed> {
+pub(crate) fn decode_rules(reader: &mut Reader<'_>) -> Result<Rules, Malformed> {
     Ok(Rules {
         allows_ttl: reader.bool()?,
         allows_ephemerals: reader.bool()?,
@@ -66,6 +69,6 @@ fn decode_rules(reader: &mut Reader<'_>) -> Result<Rules, Malformed> {
         is_full: reader.bool()?,
         max_ephemerals: reader.long()?,
         max_sessions: reader.long()?,
-        journal_bytes: reader.long()?,
+        journal_bytes: u32::try_from(reader.long()?).map_err(|_| Malformed)?.into(),
     })
 }

@@ -23,6 +23,9 @@ pub(crate) const CALL_BYTES: usize = 1 << 20;
 /// Each part of a multi may be answered with a Stat, and all must fit into the answer of a call.
 const MULTI_PARTS_MAX: usize = 100_000;
 
+/// More identities than a server or session allows. Each is compared with each entry of an ACL.
+const IDS_MAX: usize = 4_096;
+
 /// The body of the answer to a `Close` whose session ends in pieces. The client's reply must wait
 /// for the last piece.
 pub(crate) const ENDING: &[u8] = &[1];
@@ -81,7 +84,9 @@ fn decode(args: &[u8]) -> Result<Vec<Group<'_>>, Malformed> {
             REQUESTS => Group::Requests {
                 session: reader.long()?,
                 owner: reader.long()?,
-                ids: reader.list(Reader::id)?,
+                ids: Some(reader.list(Reader::id)?)
+                    .filter(|ids| ids.len() <= IDS_MAX)
+                    .ok_or(Malformed)?,
                 requests: reader.list(Reader::bytes)?,
             },
             _ => return Err(Malformed),
@@ -97,6 +102,7 @@ pub(crate) fn run(leader: Leader<'_>, args: &[u8]) -> Result<Vec<u8>, Error> {
         let mut out = Vec::with_capacity(args.len().min(CALL_BYTES));
         for group in &groups {
             match group {
+                Group::Connect { .. } if out.len() >= CALL_BYTES => break,
                 Group::Connect { connect, is_new } => frame(writer, &mut out, |writer, out| {
                     let owner = admit(writer, connect, *is_new)?;
                     keep_alive(writer, ledger, connect.session, owner, connect.timeout_ms);

@@ -35,6 +35,7 @@
 //! The ledger has no thread and reads no clock. Times named `clock_ms` are of the shared clock, and
 //! all others are this node's real time.
 
+mod guests;
 mod promises;
 mod report;
 #[cfg(test)]
@@ -42,6 +43,7 @@ mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
+pub(crate) use self::guests::Receipt;
 use self::report::{ENTRIES_MAX, Entry, Position, Report};
 use crate::error::Error;
 use crate::options::TreeOptions;
@@ -174,9 +176,9 @@ impl Ledger {
         self.now_ms += gap_ms;
     }
 
-    /// The grace must cover the node that reports most rarely.
+    /// The grace must cover the node that reports most rarely, as far as options allow that.
     pub(crate) fn allow_for(&mut self, heartbeat_ms: i64) {
-        self.heartbeat_ms = self.heartbeat_ms.max(heartbeat_ms.clamp(0, 60_000) as u64);
+        self.heartbeat_ms = self.heartbeat_ms.max(heartbeat_ms.clamp(0, 1_000) as u64);
     }
 
     /// This node serves no clients at present.

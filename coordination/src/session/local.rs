@@ -21,7 +21,7 @@ use crate::clients::watches::Watches;
 use crate::coordination::Coordination;
 use crate::error::{Error, ErrorCode};
 use crate::heartbeat::{Mode, thread_waker};
-use crate::leader::call::Call;
+use crate::leader::call::{Call, PATIENCE};
 use crate::leader::{WRITE, writes};
 use crate::liveness::Sign;
 use crate::tree::journal::{Change, Event, Follower, JOURNAL_CLASS};
@@ -92,9 +92,10 @@ impl Link for Local {
 impl Local {
     /// Each attempt has a new id. A session that an attempt in doubt has left owns nothing.
     fn store_session(&self) -> Result<Connect, Error> {
-        let deadline = Instant::now() + self.shared.options.request_limit;
+        let began = Instant::now();
+        let deadline = began + self.shared.options.request_limit;
         while Instant::now() < deadline {
-            if self.coordination.mode() == Mode::CutOff {
+            if self.coordination.mode() == Mode::CutOff || !self.has_host(began, deadline)? {
                 self.shared.pause(PAUSE);
                 self.coordination.node.connect()?; // fails once the database is closed
                 continue;
@@ -108,6 +109,19 @@ impl Local {
             }
         }
         Err(ErrorCode::ConnectionLoss.at("/"))
+    }
+
+    /// Whether a ledger would hear the session's signs of life. A guest has to ask its node.
+    fn has_host(&self, began: Instant, deadline: Instant) -> Result<bool, Error> {
+        let limit = deadline.saturating_duration_since(Instant::now());
+        match self.coordination.node.learn_rules(limit) {
+            Ok(()) => Ok(true),
+            Err(CallError::NoQuorum { .. }) => Ok(false),
+            Err(CallError::UnknownProcedure { .. }) if began.elapsed() < PATIENCE => Ok(false),
+            Err(CallError::UnknownProcedure { .. }) => Err(Error::NoTree),
+            Err(CallError::Commit(error)) => Err(Error::database(error)),
+            Err(other) => Err(Error::Call(Box::new(other))),
+        }
     }
 
     fn connect_call(&self, connect: &Connect, is_new: bool) -> Call {
@@ -297,7 +311,7 @@ struct Keeper {
     resume: Option<(Call, Moment)>,
     /// The `sync` that renews the leases, and when it was sent.
     sync: Option<(Call, Moment)>,
-    /// When the nodes were asked for their promises, also by the ledger's clock.
+    /// When the nodes were asked for their promises, and the ticket for the answer.
     promises: Option<(Moment, u64)>,
 }
 
@@ -346,9 +360,8 @@ impl Keeper {
 
     fn renew_lease(&mut self, status: &mut Status) {
         let node = &self.link.coordination.node;
-        let mut ledger = node.timekeeper.ledger.lock();
-        if let Some((asked, at_ms)) = self.promises
-            && let Some(is_promised) = ledger.is_promised(at_ms)
+        if let Some((asked, ticket)) = self.promises
+            && let Some(is_promised) = node.is_promised(ticket)
         {
             self.promises = None;
             if is_promised {
@@ -358,14 +371,12 @@ impl Keeper {
         if !status.is_confirmation_due() {
             return;
         }
-        let is_long = status.timeout() >= node.options.heartbeat * PROMISE_HEARTBEATS;
+        let is_long = status.timeout() >= node.heartbeat() * PROMISE_HEARTBEATS;
         if is_long && self.promises.is_none() {
-            let (asked, at_ms) = (Moment::now(), node.timekeeper.now_ms());
-            self.promises =
-                ledger.ask_promises(status.connect.session, at_ms).then_some((asked, at_ms));
+            let asked = Moment::now();
+            self.promises = node.ask_promises(status.connect.session).map(|ticket| (asked, ticket));
         }
-        let is_expected = self.promises.is_some() && ledger.hears_everyone() && status.can_wait();
-        drop(ledger);
+        let is_expected = self.promises.is_some() && node.hears_everyone() && status.can_wait();
         if !is_expected && self.sync.is_none() {
             let (owner, sync) =
                 (self.link.owner.load(SeqCst), encode(&Request::Sync { path: "/" }));

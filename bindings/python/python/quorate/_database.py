@@ -529,8 +529,9 @@ def visit(
     """Opens a copy of a running cluster's database, as a guest of the node at ``"host:port"``.
 
     It returns when the data is here, and from then on follows the cluster's commits. Transactions,
-    SQL, data frames, subscriptions and backups work as on a node; but a guest has no node id and no
-    vote. What its role does not allow raises ``DeniedError``.
+    SQL, data frames, subscriptions, backups and calls work as on a node, and so do sessions and
+    shared objects if the nodes have ``coordination=True``; but a guest has no node id and no vote.
+    What its role does not allow raises ``DeniedError``.
 
     ``classes`` are the only ones to copy. ``secret`` and ``tls`` are as for ``Cluster``, with a
     user's certificate. ``read_only`` refuses commits. ``timeout`` is how many seconds to wait
@@ -540,8 +541,13 @@ def visit(
     own = dict(classes=_names(classes), addresses=_names(addresses), secret=secret, tls=tls)
     given: dict[str, Any] = dict(own, read_only=read_only, timeout=timeout)
     options.setdefault("max_connections", _CONNECTIONS)
+    _forks.notice()
     _logs.forward()
-    native = _native.Database.visit(address, given, options, canceller or Canceller())
+    return _guest(_native.Database.visit(address, given, options, canceller or Canceller()))
+
+
+def _guest(native: _native.Database) -> Database:
+    """A guest runs no procedures, and the extension attaches its tree at the first use."""
     link = _objects.Link(native, _objects.Runner(), is_alone=False)
     return Database(native, Callbacks({}), _objects.Directory(link))
 

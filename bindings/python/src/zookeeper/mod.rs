@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, RwLock};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use quorate_coordination::{self as tree, Coordination, Error};
+use quorate_coordination::{self as tree, Coordination, Error, TreeOptions};
 
 pub(crate) use self::options::tree_options;
 pub(crate) use self::requests::{ask_tree, digest};
@@ -48,13 +48,33 @@ impl Drop for Attached {
     }
 }
 
+/// A guest gets its tree at the first use, so that it costs nothing before, and so that it finds a
+/// tree that the cluster has gained since. This does not wait for the network.
+fn attach_guest(py: Python<'_>, database: &Database) -> PyResult<()> {
+    database.process.check(py)?;
+    if database.tree.read().is_some() {
+        return Ok(());
+    }
+    let attach = |inner: &quorate::Database| {
+        inner.is_guest().then(|| Coordination::attach(inner, TreeOptions::default())).transpose()
+    };
+    let mut spare = database.ask(py, attach)?.or_raise(py)?.map(Attached::new);
+    let mut slot = database.tree.write();
+    if slot.is_none() && database.is_open() {
+        *slot = spare.take();
+    }
+    drop(slot);
+    let_go(spare, database.process);
+    Ok(())
+}
+
 /// Runs a short step on the tree of an open database.
 fn with_attached<R>(
     py: Python<'_>,
     database: &Database,
     step: impl FnOnce(&mut Attached) -> R,
 ) -> PyResult<R> {
-    database.process.check(py)?;
+    attach_guest(py, database)?;
     let result = database.tree.write().as_mut().map(step);
     result.ok_or_else(|| no_tree(py, database))
 }

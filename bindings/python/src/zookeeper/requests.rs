@@ -205,6 +205,7 @@ pub(crate) fn ask_tree(
     request: Request,
 ) -> PyResult<Answer> {
     let database = transaction.database.get();
+    super::attach_guest(py, database)?;
     let answer = transaction.inside(py, |tx| {
         database.tree.read().as_ref().map(|it| request.in_transaction(&it.coordination, tx))
     })?;

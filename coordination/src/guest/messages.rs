@@ -1,0 +1,60 @@
+//! A guest's question to the tree of its node, and the answer. Later releases may append fields.
+
+use crate::leader::{decode_rules, encode_rules};
+use crate::liveness::Receipt;
+use crate::tree::Rules;
+use crate::wire::jute::{Malformed, Reader, Writer};
+
+/// The name ends with the version of the format.
+pub(super) const SERVICE: &str = "quorate.tree.guest.1";
+
+#[derive(Default)]
+pub(super) struct Question {
+    /// The sessions that have given a sign of life.
+    pub(super) heard: Vec<i64>,
+    /// The sessions that ask for promises.
+    pub(super) wishes: Vec<i64>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Answer {
+    pub(super) rules: Rules,
+    pub(super) heartbeat_ms: u64,
+    pub(super) receipt: Receipt,
+}
+
+impl Question {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        out.list(&self.heard, |out, id| out.long(*id)).list(&self.wishes, |out, id| out.long(*id));
+        out
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader(bytes);
+        Ok(Self { heard: reader.list(Reader::long)?, wishes: reader.list(Reader::long)? })
+    }
+}
+
+impl Answer {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let Receipt { run, has_asked, at_ms, confirmed_ms, promised_ms, withdrawn_ms } =
+            self.receipt;
+        let mut out = Vec::new();
+        encode_rules(&self.rules, &mut out);
+        out.long(run).bool(has_asked);
+        for time_ms in [at_ms, confirmed_ms, promised_ms, withdrawn_ms, self.heartbeat_ms] {
+            out.long(time_ms as i64);
+        }
+        out
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader(bytes);
+        let (rules, run, has_asked) = (decode_rules(&mut reader)?, reader.long()?, reader.bool()?);
+        let mut time = || u64::try_from(reader.long()?).map_err(|_| Malformed);
+        let (at_ms, confirmed_ms, promised_ms, withdrawn_ms) = (time()?, time()?, time()?, time()?);
+        let receipt = Receipt { run, has_asked, at_ms, confirmed_ms, promised_ms, withdrawn_ms };
+        Ok(Self { rules, receipt, heartbeat_ms: time()?.clamp(10, 1_000) })
+    }
+}
