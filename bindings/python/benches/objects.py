@@ -43,6 +43,26 @@ class Metadata:
         return self.changes
 
 
+@quorate.shared
+class Inventory:
+    def __init__(self) -> None:
+        self.n = 0
+        self.hosts: dict[str, dict[str, int]] = {}
+
+    def fill(self, count: int) -> None:
+        self.hosts = {f"host{number}": {"port": 22, "load": 0} for number in range(count)}
+
+    def count(self) -> None:
+        self.n += 1
+
+    def burden(self) -> None:
+        self.hosts["host5"]["load"] += 1
+
+    @quorate.reads
+    def load(self) -> int:
+        return self.hosts["host5"]["load"]
+
+
 def opened(number: int, addresses: list[str]) -> quorate.Database:
     cluster = quorate.Cluster(number, addresses, secret=True)
     return quorate.open("bench", SCHEMA, cluster=cluster, coordination=True)
@@ -79,6 +99,14 @@ def measure(db: quorate.Database, pyro: Any, rounds: int) -> dict[str, float]:
         "one commit": (commit, None, 1),
         "writing": (shared.touch, None, 1),
     }
+    for size in 10, 10_000, 100_000:
+        one, hosts = db.share(f"inventory {size}", Inventory), f"{size:_} hosts".replace("_", " ")
+        if not one.hosts:
+            one.fill(size)
+        kinds[f"{hosts}: `n += 1`"] = one.count, None, 1
+        kinds[f"{hosts}: first read after `n += 1`"] = one.load, one.count, 1
+        kinds[f"{hosts}: changing one"] = one.burden, None, 1
+        kinds[f"{hosts}: first read after changing one"] = one.load, one.burden, 1
     turns = [{name: turn(*kind) for name, kind in kinds.items()} for _ in range(rounds)]
     return {name: statistics.median(one[name] for one in turns) for name in kinds}
 

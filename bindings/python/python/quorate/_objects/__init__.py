@@ -5,6 +5,7 @@ change runs in the leader's procedure (``runner``). If the leader lacks the call
 class, the caller runs the method and sends a compare-and-set; if the caller lacks the class too,
 the call goes through the ``mailbox``. ``template`` decides which attributes are stored,
 ``results`` which values refuse changes, and ``origins`` which class is the object's own.
+``layout`` divides a large object into records.
 """
 
 from .classes import reads, shared, value

@@ -17,8 +17,11 @@ from .values import IMMUTABLE, is_registered
 Place = list[Any]
 
 
-def find(public: dict[str, Any], private: dict[str, Any]) -> list[list[Place]]:
-    """Pairs of a place in ``private``, and the first place with the same container."""
+def find(
+    public: dict[str, Any], private: dict[str, Any], reached: dict[int, Any] | None = None
+) -> list[list[Place]]:
+    """Pairs of a place in ``private``, and the first place with the same container. ``reached``
+    has, by the id of a large dict, its only entries that can have an alias."""
     aliases: list[list[Place]] = []
     if all(type(item) in IMMUTABLE for item in private.values()):
         return aliases
@@ -28,7 +31,9 @@ def find(public: dict[str, Any], private: dict[str, Any]) -> list[list[Place]]:
         while left:
             above, entries = left.pop()
             for key, item in entries:
-                if type(item) in IMMUTABLE or (inner := _entries(item)) is None:
+                if type(item) in IMMUTABLE:
+                    continue
+                if (inner := _entries(reached.get(id(item), item) if reached else item)) is None:
                     continue
                 place = (*above, key)
                 if type(item) is tuple or first.setdefault(id(item), place) is place:

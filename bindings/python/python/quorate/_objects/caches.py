@@ -1,4 +1,4 @@
-"""Makes the record after a writing method, and decides which private values may end with the call.
+"""Makes the records after a writing method, and decides which private values end with the call.
 
 Those are tools and the contents of caches. Any other value without a stored form is refused.
 
@@ -17,8 +17,11 @@ from typing import Any, NoReturn
 from .._errors import EncodingError
 from . import stored, values
 from .frozen import FROZEN, PLAIN, freeze, is_cache, remade
+from .layout import Layout
+from .pending import Pending
 from .results import parts_of
 from .snapshots import Snapshot
+from .stored import Writes
 from .template import Template
 from .tools import is_tool
 
@@ -82,11 +85,11 @@ def _only(mapping: Any, keeps: Callable[[Any], bool]) -> Any:
 class Change:
     """One call of a writing method. ``run`` makes the call on an instance, and gives its answer."""
 
-    def __init__(self, template: Template, old: bytes, run: Callable[[Any], bytes]) -> None:
+    def __init__(self, template: Template, old: Layout, run: Callable[[Any], bytes]) -> None:
         self._template, self._shared, self._old, self._run = template, template.shared, old, run
 
-    def make(self, before: dict[str, Any], deleted: list[str]) -> tuple[bytes, bytes]:
-        """The new record and the answer. The arguments are the content of the old record."""
+    def make(self, before: dict[str, Any], deleted: list[str]) -> tuple[Writes, bytes]:
+        """The changed records and the answer. The arguments are the content of the old ones."""
         template, shared = self._template, self._shared
         template.complete(before, deleted)
         self._instance = template.instance(shared.kind, template.working(before))
@@ -100,11 +103,15 @@ class Change:
                 del state[name]
                 state |= {name: self._was[name]} if name in self._was else {}
         try:
-            return stored.encode(state, self._deleted, shared), self._answer
+            return self._encode(state), self._answer
         except EncodingError:
-            return self._encode_less(state), self._answer
+            self._state = template.decoded(self._state)
+            return self._encode_less(template.decoded(state)), self._answer
 
-    def _encode_less(self, state: dict[str, Any]) -> bytes:
+    def _encode(self, state: dict[str, Any]) -> Writes:
+        return self._old.writes(state, self._deleted, self._template)
+
+    def _encode_less(self, state: dict[str, Any]) -> Writes:
         shared, flaw_of = self._shared, self._template.flaw
         for name in [name for name in state if shared.hides(name)]:
             if flaw := flaw_of(state[name]):
@@ -112,7 +119,7 @@ class Change:
                 shared.warn(name, f"loses a value at the end of each call ({flaw})")
         # The record may still be too large.
         try:
-            return stored.encode(state, self._deleted, shared)
+            return self._encode(state)
         except EncodingError as error:
             private = [name for name in state if shared.hides(name)]
             if not private or flaw_of({n: state[n] for n in state if n not in private}):
@@ -121,7 +128,7 @@ class Change:
 
     def _encode_smaller(
         self, state: dict[str, Any], private: list[str], error: EncodingError
-    ) -> bytes:
+    ) -> Writes:
         shared, losses = self._shared, {}
         for name in private:
             if is_cache(name):
@@ -132,7 +139,7 @@ class Change:
                 state[name] = _only(state[name], self._was[name].__contains__)
                 losses[name] = "takes no more entries"
         try:
-            data = stored.encode(state, self._deleted, shared)
+            writes = self._encode(state)
         except EncodingError:
             sizes = {n: len(values.encode(item, shared.pickles)) for n, item in state.items()}
             largest = max(sizes, key=sizes.__getitem__)
@@ -141,7 +148,7 @@ class Change:
             raise
         for name, loss in losses.items():
             shared.warn(name, f"{loss}, because the object would pass {stored.BYTES_MAX} bytes")
-        return data
+        return writes
 
     def _drop_unfit(self, state: dict[str, Any], name: str, flaw: EncodingError) -> None:
         """Leaves out the part of an attribute that has no stored form, or raises."""
@@ -166,7 +173,7 @@ class Change:
         ) from None
 
     def _decode_old(self) -> dict[str, Any]:
-        was, deleted = stored.attributes(self._old, "", self._shared.name, self._shared.pickles)
+        was, deleted = self._old.second_copy()
         self._template.complete(was, deleted)
         return was
 
@@ -212,12 +219,14 @@ class Change:
 
     def _is_filled(self, name: str, *, is_frozen: bool = False) -> bool:
         """True if the method has used the attribute as a cache."""
+        self._state = self._template.decoded(self._state)
         # Each attribute without a stored form has a trial of its own.
         doubtful = {name, *(n for n, item in self._state.items() if self._template.flaw(item))}
         changed = self._changed(self._state) - doubtful
         if self._answer == NO_RESULT and not changed:
             return False  # the method has no other purpose
         item = self._template.attributes(self._instance)[name]
+        item = item.value() if type(item) is Pending else item  # it was changed through an alias
         # A helper may keep notes of its own, and the entries of a container may not.
         is_container = type(item) in PLAIN
         snapshot = Snapshot(parts_of([item], pickles=True).values() if is_container else ())

@@ -19,6 +19,7 @@ from .._errors import ParameterError, UsageError
 from . import values
 from .exceptions import SCRIPTS
 from .frozen import FROZEN, is_cache, refuse
+from .pending import lazy_class
 from .snapshots import ClassData
 
 C = TypeVar("C", bound=type)
@@ -96,6 +97,17 @@ class SharedClass:
         #: The class of the copy on which reading methods run.
         self.view = self._view()
         self._class_data = ClassData((self.view, *bases))
+        self._lazy: dict[type, type] = {}
+
+    def lazy(self, kind: type) -> type:
+        """The subclass of ``kind`` or of ``view`` for an instance with pending attributes."""
+        if kind not in self._lazy:
+            self._lazy.setdefault(kind, lazy_class(kind, self.slots))
+            self._note_class_data()
+        return self._lazy[kind]
+
+    def _note_class_data(self) -> None:
+        self._class_data = ClassData((*self._lazy.values(), self.view, *self.kind.__mro__[:-1]))
 
     def _sort_data(self) -> None:
         """A change to a list of the class would stay in one process, so each object gets a copy."""
@@ -199,7 +211,7 @@ class SharedClass:
     def class_data(self) -> ClassData:
         """The class's own data as it is now. The program may change it between calls."""
         if self._class_data.changed():
-            self._class_data = ClassData((self.view, *self.kind.__mro__[:-1]))
+            self._note_class_data()
         return self._class_data
 
     def refuse_changes(self, before: ClassData) -> None:

@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from .._errors import Error, NoObjectError, ParameterError
+from .._native import Table
 from . import classes, mailbox, origins, stored, values
 from .classes import SharedClass
 from .link import Link, attempts
@@ -39,7 +40,8 @@ class Directory:
         template = Template(shared, arguments)
         self._link.allow_for(shared.run_limit)
         for _ in attempts():
-            record, swaps, is_needed = self._plan(path, template, arguments)
+            with self._link.native.begin(write=False) as tx:
+                record, swaps, is_needed = self._plan(stored.table(tx), path, template, arguments)
             try:
                 if swaps:
                     self._link.swap(swaps)
@@ -52,24 +54,24 @@ class Directory:
         raise AssertionError("the attempts end with an error")
 
     def _plan(
-        self, path: str, template: Template, arguments: bytes
+        self, rows: Table, path: str, template: Template, arguments: bytes
     ) -> tuple[Record, list[Swap], bool]:
         """The object's record, the changes for this class, and whether it cannot do without."""
         shared, child = template.shared, stored.class_path(path)
-        with self._link.native.begin(write=False) as tx:
-            rows = stored.table(tx)
-            if (row := rows.get(path)) is not None:
-                record, record_stamp = Record.read(rows, path)
-                state, deleted = stored.attributes(row.data, path, shared.name, shared.pickles)
-                if not origins.may_share(shared, record, state.keys):
-                    raise stored.other_origin(path, record, shared)
-                created, stamp = row.first, row.stamp
-            else:
-                record, state, deleted = Record(shared.name, [], [], {}), {}, []
-                created = stamp = record_stamp = 0
+        row = rows.get(path)
+        layout = self._link.runner.layout(rows, row, path, shared.name, shared.pickles)
+        state, deleted = layout.attributes()
+        if row is not None:
+            record, record_stamp = Record.read(rows, path)
+            if not origins.may_share(shared, record, state.keys):
+                raise stored.other_origin(path, record, shared)
+            created, swaps = row.first, []
+        else:
+            record, created, record_stamp = Record(shared.name, [], [], {}), 0, 0
+            swaps = stored.without_parts(rows, path)  # version 0.1.0 deletes an object without them
         newer = record.including(shared, arguments)
         first = newer.arguments[shared.code].encode("utf-8", "surrogatepass")
-        swaps, had = [], len(state)
+        had = len(state)
         if first != arguments and not template.names <= {*state, *deleted}:
             # The first release stored no private attributes, but took them from these arguments.
             with suppress(Exception):  # `__init__` may fail with them on this node
@@ -78,8 +80,8 @@ class Directory:
         # New attributes are stored now, since `__init__` may give each node other values.
         if not created or had != len(state):
             instance = template.instance(shared.kind, template.working(state))
-            data = stored.encode(*template.to_store(instance, state, deleted), shared)
-            swaps.append(Swap(path, stamp, data))
+            writes = layout.writes(*template.to_store(instance, state, deleted), template)
+            swaps += stored.swaps_for(rows, writes)
         if newer != record:
             swaps.append(Swap(child, record_stamp, newer.encode()))
         if not swaps and first == arguments:  # else the stored ones decide, as on the other nodes
@@ -117,7 +119,7 @@ class Directory:
             with self._link.native.begin(write=False, freshness="linearizable") as tx:
                 rows = stored.table(tx)
                 swaps = [Swap(stored.class_path(path), Record.read(rows, path)[1], None)]
-                swaps.append(Swap(path, rows[path].stamp, None))
+                swaps += Swap(path, rows[path].stamp, None), *stored.without_parts(rows, path)
             if self._link.swap(swaps):
                 return self._link.runner.forget(path)
 
@@ -130,6 +132,7 @@ class Directory:
         timeout: float,
         is_linearizable: bool,
     ) -> SharedObject:
+        _ = self._link.progress  # the mailbox's thread must not make it while the database closes
         if shared:
             self._link.runner.classes[path] = shared
             with self._starting:

@@ -167,6 +167,8 @@ PLAIN: dict[type, type] = {
     **{plain: plain for plain in FROZEN},
     **{frozen: plain for plain, frozen in FROZEN.items()},
 }
+#: The plain type of each type in ``drafts``, which adds them here and to ``PLAIN``.
+DRAFTS: dict[type, type] = {}
 
 
 def remade(container: Any, change: Callable[[Any], Any], kind: type | None = None) -> Any:
@@ -248,6 +250,8 @@ def freeze(value: Any, others: set[type], made: list[Any] | None = None) -> Any:
     elif kind in FROZEN:
         others.update(map(type, () if kind is deque else value))
         frozen = remade(value, lambda item: freeze(item, others, made), FROZEN[kind])
+    elif kind in DRAFTS:
+        return freeze(value.copy(), others, made)
     elif dataclasses.is_dataclass(kind):
         state = {name: freeze(item, others, made) for name, item in state_of(value).items()}
         return rebuild(stand_in(value.__class__, is_frozen=True), state)

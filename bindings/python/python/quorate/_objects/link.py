@@ -7,17 +7,20 @@ two runs can take effect.
 
 from __future__ import annotations
 
+import functools
 import math
 import random
 import threading
 import time
+import weakref
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from .. import _native
-from .._errors import ConflictError, ProcedureError, UsageError
+from .._errors import ConflictError, Error, ProcedureError, UsageError
 from . import runner
 from .classes import RUN_LIMIT
+from .progress import Progress
 from .stored import BYTES_MAX, Swap
 
 #: How long a call tries again while other changes keep coming first, in seconds.
@@ -26,8 +29,8 @@ _PATIENCE = 30.0
 #: The default of the cluster's ``commit_limit_ms``.
 _COMMIT_LIMIT_MS = 5000
 
-#: A swap may carry an object and an answer, both in Base64.
-_REQUEST_BYTES = 3 * BYTES_MAX
+#: A swap may carry an object and an answer, both in Base64. Pages of tiny entries double its size.
+_REQUEST_BYTES = 5 * BYTES_MAX
 
 
 def attempts() -> Iterator[None]:
@@ -56,11 +59,17 @@ class Link:
         commit_limit_ms: int | None = None,
     ) -> None:
         self.native, self.runner = native, own
+        own.may_divide = functools.partial(_may_divide, weakref.ref(native))
         self._turn = threading.Lock() if is_alone else None
         self._commit_limit = (commit_limit_ms or _COMMIT_LIMIT_MS) / 1000
         #: Seconds to wait for an outcome. None is the cluster's limit for a commit.
         self._limit: float | None = None
         self._is_leader_busy = False
+
+    @functools.cached_property
+    def progress(self) -> _native.Database | Progress:
+        """While its ``index`` stays, so do the objects. Read it before beginning a transaction."""
+        return self.native if self.native.guest_status() is None else Progress(self.native)
 
     def allow_for(self, run_limit: float) -> None:
         """Makes time for such a method. All requests get it, since they wait behind the method."""
@@ -125,6 +134,16 @@ class Link:
             if time.monotonic() - began > run_limit:
                 raise _too_long(run_limit)
             return answer
+
+
+def _may_divide(database: weakref.ref[_native.Database]) -> bool:
+    """False while a node may be of version 0.1.0, whose programs would lose the use of the object.
+    Without a status there is no other node, or this is no node, and cannot tell."""
+    native, status = database(), None
+    with suppress(Error):
+        status = native.status() if native else None
+    healths = [member["health"] for member in status["members"]] if status else []
+    return all(health and not health["version"].startswith("0.1.") for health in healths)
 
 
 def _too_long(run_limit: float) -> ProcedureError:

@@ -41,15 +41,16 @@ def ask(link: Link, call: Call, timeout: float) -> bytes:
     end, seen = time.monotonic() + timeout, -1
     while True:
         is_late = time.monotonic() >= end
-        if is_late or seen != link.native.index:
+        if is_late or seen != link.progress.index:
+            seen = link.progress.index
             with link.native.begin(write=False) as tx:
-                seen, row = tx.snapshot, stored.table(tx).get(path)
+                index, row = tx.snapshot, stored.table(tx).get(path)
             if row is None:
                 lost = AnswerLostError(
                     f"the answer of {call.member!r} was deleted as abandoned, so clocks differ or"
                     " this program was paused; the call is done, read the object"
                 )
-                lost.index = seen
+                lost.index = index
                 raise lost
             if row.stamp != row.first:
                 _forget(link, path, row.stamp)
@@ -86,11 +87,10 @@ class Server:
     def look(self) -> bool:
         """True if a request was answered."""
         native = self._link.native
-        if self._seen == native.index:
+        if self._seen == (seen := self._link.progress.index):
             return False
         with self.lock:
             with native.begin(write=False) as tx:
-                seen = tx.snapshot
                 paths = [row.key for row in stored.table(tx)[_CALLS]]
             answered = [self._answer(path) for path in paths]
         self._seen = seen
@@ -110,8 +110,8 @@ class Server:
                 target = rows.get(call.path)
                 if target is None or not (shared := runner.willing(rows, target, call)):
                     return False
-                change, answer = runner.prepare(tx, call, shared)
-                swaps = [change, Swap(path, row.stamp, answer)]
+                changes, answer = runner.prepare(tx, call, shared)
+                swaps = [*changes, Swap(path, row.stamp, answer)]
             else:
                 return False
         self._link.swap(swaps)  # after a lost swap the index has moved, so there is another look

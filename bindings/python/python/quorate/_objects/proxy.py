@@ -116,7 +116,7 @@ def _reading(function: Callable[..., Any], *, copies: bool) -> Callable[..., Any
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         replica = self._replica
         seen = replica.seen  # as `Replica.read`, whose call would be a fifth of the time
-        if seen[0] != replica.native.index or monotonic() >= seen[2].due:
+        if seen[0] != replica.progress.index or monotonic() >= seen[2].due:
             result = replica.read(function, args, kwargs)
         elif type(result := function(seen[1], *args, **kwargs)) in IMMUTABLE:
             return result

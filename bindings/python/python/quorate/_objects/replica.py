@@ -11,6 +11,7 @@ from .._errors import UsageError
 from . import mailbox, runner, stored, values
 from .classes import SharedClass
 from .link import Link, attempts
+from .parts import Part
 from .runner import Call
 from .snapshots import Budget
 from .view import View
@@ -26,11 +27,12 @@ class Seen(NamedTuple):
     instance: Any
     budget: Budget
     view: View
-    stamp: int
+    #: The stamp and the data of its record. A restored database can use a stamp again.
+    content: tuple[int, bytes]
 
 
-_BLANK = View({}, None)
-_UNSEEN = Seen(-1, None, _BLANK.budget, _BLANK, -1)
+_BLANK = View({}, None, {}, None)
+_UNSEEN = Seen(-1, None, _BLANK.budget, _BLANK, (-1, b""))
 
 
 class Replica:
@@ -47,7 +49,7 @@ class Replica:
         is_linearizable: bool,
     ) -> None:
         self.link, self.path, self.class_name, self.shared = link, path, class_name, shared
-        self.native = link.native
+        self.native, self.progress = link.native, link.progress
         self.seen = _UNSEEN
         self._timeout = timeout
         self._freshness = "linearizable" if is_linearizable else None
@@ -55,7 +57,7 @@ class Replica:
 
     def current(self) -> Seen:
         seen = self.seen
-        if seen.log_index != self.native.index:
+        if seen.log_index != self.progress.index:
             seen = self.refresh()
         if monotonic() >= seen.budget.due:
             seen.budget.spend()
@@ -63,9 +65,9 @@ class Replica:
                 seen = self.refresh()
         return seen
 
-    def _check(self, seen: Seen) -> bool:
+    def _check(self, seen: Seen, following: dict[str, Part] | None = None) -> bool:
         """Drops a copy that the program has changed. The call that did it is over."""
-        if seen.view.is_intact():
+        if seen.view.is_intact(following):
             return True
         self.seen = _UNSEEN
         _log.warning(
@@ -80,7 +82,7 @@ class Replica:
     ) -> Any:
         """Runs a reading method, and refuses the changes that got past the frozen containers."""
         seen = self.seen
-        if seen.log_index != self.native.index:
+        if seen.log_index != self.progress.index:
             seen = self.refresh()
         if monotonic() < seen.budget.due:
             return seen.view.lender.lend(function(seen.instance, *args, **kwargs))
@@ -98,24 +100,26 @@ class Replica:
 
     def refresh(self) -> Seen:
         seen, path = self.seen, self.path
+        # No index matches -1, so each linearizable read comes here.
+        index = -1 if self._freshness else self.progress.index
         with self.native.begin(write=False, freshness=self._freshness) as tx:
             rows = stored.table(tx)
-            # No index matches -1, so each linearizable read comes here.
-            index = -1 if self._freshness else tx.snapshot
             row = rows.get(path)
             if row is None:
                 raise stored.missing(path)
-            if (stamp := row.stamp) == seen.stamp:
+            if (content := (row.stamp, row.data)) == seen.content:
                 self.seen = seen = Seen(index, *seen[1:])
                 return seen
-            state, deleted = stored.attributes(row.data, path, self.class_name, self._pickles)
+            layout = self.link.runner.layout(rows, row, path, self.class_name, self._pickles)
+            state, deleted = layout.attributes()
             shared = self.shared
+            large = {n: layout.part(n) for n in layout.references if shared or n[:1] != "_"}
             template = self.link.runner.template(rows, path, shared, row.first) if shared else None
-        self._check(seen)
+        self._check(seen, large)
         if template:
             template.complete(state, deleted)
-        view = View(state, template)
-        self.seen = seen = Seen(index, view.instance, view.budget, view, stamp)
+        view = View(state, template, large, seen.view)
+        self.seen = seen = Seen(index, view.instance, view.budget, view, content)
         return seen
 
     def record(self) -> stored.Record:
@@ -148,7 +152,7 @@ class Replica:
     def _here(self, call: Call, shared: SharedClass) -> bytes:
         for _ in attempts():
             with self.native.begin(write=False) as tx:
-                change, answer = self.link.runner.prepare(tx, call, shared)
-            if self.link.swap([change]):
+                changes, answer = self.link.runner.prepare(tx, call, shared)
+            if self.link.swap(changes):
                 return answer
         raise AssertionError("the attempts end with an error")

@@ -18,7 +18,7 @@ from contextlib import suppress
 from types import AsyncGeneratorType, CoroutineType, GeneratorType, MappingProxyType
 from typing import Any
 
-from .frozen import FROZEN, PLAIN, is_cache, items_of, rebuild, remade, stand_in, state_of
+from .frozen import DRAFTS, FROZEN, PLAIN, is_cache, items_of, rebuild, remade, stand_in, state_of
 from .values import IMMUTABLE, UnknownValue, is_registered
 
 _PART = "part"
@@ -90,13 +90,17 @@ def parts_of(values: Iterable[Any], *, pickles: bool = False) -> dict[int, Any]:
             left += value
         elif kind in PLAIN:
             found[id(value)] = value
-            left += items_of(value)
+            left += value._thaw.reached(value) if kind in DRAFTS else items_of(value)
         elif _has_fields(value) or (
             pickles and (dataclasses.is_dataclass(kind) or _is_simple(kind))
         ):
             found[id(value)] = value
             left += state_of(value).values()
     return found
+
+
+def are_immutable(kinds: Iterable[type]) -> bool:
+    return all(kind in IMMUTABLE or issubclass(kind, enum.Enum) for kind in kinds)
 
 
 class Lender:
@@ -107,7 +111,7 @@ class Lender:
         among them that are dicts. ``kinds`` are the types of the values inside the frozen parts."""
         self._open_parts, self._tables = open_parts, tables
         #: False if a caller could change something inside a frozen part: an unpickled object, say.
-        self.is_frozen = all(kind in IMMUTABLE or issubclass(kind, enum.Enum) for kind in kinds)
+        self.is_frozen = are_immutable(kinds)
 
     def lend(self, value: Any) -> Any:
         kind = type(value)
@@ -129,7 +133,7 @@ class Lender:
     def _is_new_entry(self, value: Any) -> bool:
         """True for a container that ``setdefault`` or a ``defaultdict`` has just added."""
         with suppress(RuntimeError):  # another thread adds one too
-            if any(next(reversed(table.values()), None) is value for table in self._tables):
+            if any(next(reversed(dict.values(one)), None) is value for one in self._tables):
                 self._open_parts[id(value)] = value
         return id(value) in self._open_parts
 
@@ -179,7 +183,7 @@ def _with_fields(value: Any, change: Callable[[Any], Any]) -> Any:
 
 def _walked(value: Any, step: Callable[[Any], Any]) -> Any:
     """Leaves out the types that may travel as pickles, inside which no mark would be found."""
-    if type(value) in (list, tuple, dict):
+    if type(value) in (list, tuple, dict) or DRAFTS.get(type(value)) is dict:
         return remade(value, step)
     return _with_fields(value, step) if _has_fields(value) else value
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import logging
 import threading
 from base64 import b64decode, b64encode
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from .._errors import EncodingError, Error
@@ -19,8 +19,11 @@ from .._native import Table, Transaction
 from . import classes, exceptions, origins, results, stored, values
 from .caches import NO_RESULT, Change
 from .classes import SharedClass
+from .layout import Layout
 from .origins import Fit
-from .stored import Record, Swap
+from .parts import Shelf
+from .pending import own_dict
+from .stored import Record, Swap, Writes
 from .template import Template
 
 PROCEDURE = "quorate.object"
@@ -105,6 +108,19 @@ class Runner:
         #: By path and class, with the object's first stamp.
         self.templates: dict[tuple[str, SharedClass], tuple[int, Template]] = {}
         self._choices: dict[str, _Choice] = {}
+        self._shelves: dict[tuple[str, bool], Shelf] = {}
+        self._shelves_max = 0
+        #: Says whether all nodes can read an object in parts. The ``Link`` knows.
+        self.may_divide: Callable[[], bool] = lambda: False
+
+    def layout(self, rows: Table, row: Any, path: str, class_name: str, pickles: bool) -> Layout:
+        if (shelf := self._shelves.get((path, pickles))) is None:
+            # Another node may have deleted objects. Looking at each doubling keeps this cheap.
+            if len(self._shelves) >= self._shelves_max:
+                self._shelves = {k: one for k, one in self._shelves.copy().items() if k[0] in rows}
+                self._shelves_max = 2 * len(self._shelves)
+            shelf = self._shelves[path, pickles] = Shelf(path, pickles)
+        return Layout(rows, row, class_name, shelf, self.may_divide)
 
     def class_for(self, rows: Table, path: str, record: Record) -> tuple[SharedClass | None, Fit]:
         """The object's own class, if this program has it."""
@@ -114,6 +130,8 @@ class Runner:
 
     def forget(self, path: str) -> None:
         self._choices.pop(path, None)
+        for pickles in False, True:
+            self._shelves.pop((path, pickles), None)
         if shared := self.classes.pop(path, None):
             self.templates.pop((path, shared), None)
 
@@ -155,32 +173,31 @@ class Runner:
             known = self.templates[path, shared] = created, _template(rows, path, shared)
         return known[1]
 
-    def run(self, rows: Table, row: Any, call: Call, shared: SharedClass) -> tuple[bytes, bytes]:
-        """Writes nothing. Returns the object's new data, which is empty if it is unchanged, and the
-        answer. ``row`` is the object's record, or None."""
+    def run(self, rows: Table, row: Any, call: Call, shared: SharedClass) -> tuple[Writes, bytes]:
+        """Writes nothing. Returns the records that change, and the answer. ``row`` is the object's
+        record, or None."""
         path, pickles = call.path, shared.pickles
         if row is None:
-            return b"", _raised(stored.missing(path), False)
+            return {}, _raised(stored.missing(path), False)
         was_in_method, this_thread.is_in_method = this_thread.is_in_method, True
         try:
-            data = row.data
-            state, deleted = stored.attributes(data, path, shared.name, pickles)
+            layout = self.layout(rows, row, path, shared.name, pickles)
+            state, deleted = layout.attributes()
             template = self.template(rows, path, shared, row.first)
-            change = Change(template, data, lambda instance: _answer(template, instance, call))
-            changed, answer = change.make(state, deleted)
+            change = Change(template, layout, lambda instance: _answer(template, instance, call))
+            return change.make(state, deleted)
         except Exception as error:
-            return b"", _raised(error, pickles)
+            return {}, _raised(error, pickles)
         finally:
             this_thread.is_in_method = was_in_method
-        return b"" if changed == data else changed, answer
 
-    def prepare(self, tx: Transaction, call: Call, shared: SharedClass) -> tuple[Swap, bytes]:
+    def prepare(self, tx: Transaction, call: Call, shared: SharedClass) -> tuple[list[Swap], bytes]:
         """As ``run``, on a node that does not lead. The swap is needed also without a change: the
         answer is right only if the object was up to date."""
         rows = stored.table(tx)
         row = rows.get(call.path)
         changed, answer = self.run(rows, row, call, shared)
-        return Swap(call.path, 0 if row is None else row.stamp, changed), answer
+        return stored.swaps_for(rows, changed or {call.path: b""}), answer
 
     def serve(self, tx: Transaction, request: bytes) -> bytes:
         """The procedure."""
@@ -198,7 +215,9 @@ class Runner:
             return DECLINED  # the caller's `__init__` may have worked
         changed, answer = self.run(rows, row, call, shared)
         if changed:
-            tx.update(row, stamp=row.stamp + 1, data=changed)
+            tx.update(row, stamp=row.stamp + 1, data=changed.pop(call.path))
+        if changed:
+            stored.swap(tx, stored.swaps_for(rows, changed))
         return answer
 
 
@@ -246,7 +265,7 @@ def _answer(template: Template, instance: Any, call: Call) -> bytes:
         own = template.attributes(instance)
         kept = [item for name, item in own.items() if template.local.get(name, own) is not item]
         parts = results.parts_of(kept, pickles=shared.pickles)
-        if result is getattr(instance, "__dict__", None):
+        if result is own_dict(instance):
             parts[id(own)] = result = own
         if call.takes_marks:
             sign, result = b"&", results.marked(result, parts | class_data.parts)

@@ -12,13 +12,17 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
-from .frozen import PLAIN
+from .frozen import PLAIN, FrozenDict, FrozenList
 from .results import parts_of
 
 #: The share of the time that a loop of reads spends on comparisons.
 _SHARE = 0.02
 #: Before that share counts, comparisons may take this many seconds, or happen this often.
 _BURST_SECONDS, _BURST_COUNT = 0.002, 16
+
+#: Above this many frozen items, only lists are compared. Python has no function like those of
+#: ``heapq`` for other containers, and comparing them takes ten times as long.
+_ITEMS_MAX = 1000
 
 
 class Snapshot:
@@ -48,6 +52,22 @@ class Snapshot:
         )
 
 
+class Seal(Snapshot):
+    """A snapshot of frozen containers. ``others`` counts the items that are sealed beside it."""
+
+    def __init__(self, made: list[Any], others: int = 0) -> None:
+        is_large = others + sum(map(len, made)) > _ITEMS_MAX
+        super().__init__([one for one in made if type(one) is FrozenList] if is_large else made)
+
+    def is_intact(self) -> bool:
+        if super().is_intact():
+            return True
+        for one in self._live:
+            if type(one) is FrozenDict:  # `eval` leaves this in the dict that it gets as globals
+                dict.pop(one, "__builtins__", None)
+        return super().is_intact()
+
+
 class Budget:
     """Lets occasional reads each have a comparison, and keeps a loop of reads fast."""
 
@@ -59,6 +79,11 @@ class Budget:
         self._burst = max(_BURST_SECONDS / _SHARE, _BURST_COUNT * self._pause)
         #: The time of ``time.monotonic`` from which the next comparison may be made.
         self.due = -math.inf if seconds else math.inf
+
+    def follow(self, earlier: Budget) -> None:
+        """Takes over the debt, so that a loop of changes and reads is fast too."""
+        if earlier.due < math.inf:
+            self.due = max(self.due, earlier.due)
 
     def spend(self) -> None:
         self.due = max(self.due, monotonic() - self._burst) + self._pause

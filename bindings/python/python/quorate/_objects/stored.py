@@ -6,12 +6,17 @@ all writes to the tree conflict with each other: a slow method would hold up loc
 ``object/NAME`` holds the public attributes, beside ``_class``, ``_deleted`` and a dict of the
 private attributes. ``class/NAME`` holds a ``Record``. ``stamp`` counts a record's changes from the
 random number ``first`` on, so a record that is created again has other stamps.
+
+In a large object, ``_parts`` has a ``Reference`` for each large attribute, and the attribute's own
+place holds null. The part is the record ``part/DIGEST/ID`` and those below it. Each change of a
+part changes ``object/NAME`` too, so its stamp stands for all of them.
 """
 
 from __future__ import annotations
 
+import hashlib
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
@@ -20,7 +25,7 @@ from .._native import Table, Transaction
 from . import aliases, values
 from .classes import RUN_LIMIT, Marks, Origin, SharedClass
 
-#: Of an object's attributes, a call's arguments, and its result. Each change sends all attributes.
+#: Of an object's attributes, a call's arguments, and its result.
 BYTES_MAX = 4 << 20
 
 _NAME_MAX = 255
@@ -34,6 +39,21 @@ _ORIGINS_MAX = 32
 _PRIVATE = "\tprivate"
 #: The key of their ``aliases``, among them.
 _ALIASES = "\taliases"
+#: Follows the name in ``_class`` if there are parts. Version 0.1.0 then refuses the object as one
+#: of another class, and shows this text.
+_IN_PARTS = "\t(stored in parts, which needs Quorate 0.2.0)"
+
+#: The new data of records by key. None deletes one.
+Writes = dict[str, bytes | None]
+
+
+class Reference(NamedTuple):
+    """Names one content of a part."""
+
+    id: str
+    #: Empty for a bundle, which gets another id when it changes.
+    version: str
+    size: int
 
 
 def table(tx: Transaction) -> Table:
@@ -47,6 +67,29 @@ def table(tx: Transaction) -> Table:
 
 def class_path(path: str) -> str:
     return "class" + path.removeprefix("object")
+
+
+def folder_of(path: str) -> str:
+    """The key above an object's parts. A long name would take more room than a page."""
+    return f"part/{hashlib.blake2b(path.encode(), digest_size=12).hexdigest()}"
+
+
+def below(rows: Table, key: str) -> Iterable[Any]:
+    found: Iterable[Any] = rows[f"{key}/" : f"{key}0"]
+    return found
+
+
+def part(rows: Table, key: str) -> bytes:
+    if (row := rows.get(key)) is None:
+        raise damaged(key)
+    return bytes(row.data)
+
+
+def damaged(key: str) -> EncodingError:
+    return EncodingError(
+        f"the record {key!r} of a shared object, or one below it, is missing or damaged; nothing"
+        " was changed. Restore a backup, or delete the object with db.unshare()"
+    )
 
 
 def path_of(name: str) -> str:
@@ -80,19 +123,32 @@ def bounded(data: bytes, part: str) -> bytes:
 
 def attributes(
     data: bytes, path: str, class_name: str, pickles: bool
-) -> tuple[dict[str, Any], list[str]]:
-    """Decodes an object's record: its attributes, and the names that methods have deleted."""
+) -> tuple[dict[str, Any], list[str], dict[str, Reference]]:
+    """Decodes an object's record: its attributes, the names that methods have deleted, and the
+    attributes that are in parts."""
     state = values.decode(data, pickles)
     found = state.pop("_class", None) if isinstance(state, dict) else None
+    references = {}
+    if isinstance(found, str) and found.endswith(_IN_PARTS):
+        found = found.removesuffix(_IN_PARTS)
+        try:
+            references = {name: Reference(*rest[:3]) for name, *rest in state.pop("_parts")}
+        except (KeyError, TypeError, ValueError) as error:
+            raise damaged(path) from error
     if found != class_name:
         raise other_class(path, found, class_name)
     deleted = state.pop("_deleted", [])
     state.update(state.pop(_PRIVATE, ()))
     aliases.join(state, state.pop(_ALIASES, ()))
-    return state, deleted
+    return state, deleted, references
 
 
-def encode(state: dict[str, Any], deleted: list[str], shared: SharedClass) -> bytes:
+def encode(
+    state: dict[str, Any],
+    deleted: list[str],
+    shared: SharedClass,
+    references: dict[str, Reference] | None = None,
+) -> bytes:
     """The inverse of ``attributes``."""
     record = {n: item for n, item in state.items() if n[:1] != "_" and n not in shared.cached}
     if len(record) < len(state):
@@ -103,6 +159,9 @@ def encode(state: dict[str, Any], deleted: list[str], shared: SharedClass) -> by
     if deleted:
         record["_deleted"] = deleted
     record["_class"] = shared.name
+    if references:
+        record["_class"] += _IN_PARTS
+        record["_parts"] = [[name, *reference] for name, reference in references.items()]
     return bounded(values.encode(record, shared.pickles), "the attributes")
 
 
@@ -177,6 +236,16 @@ class Swap(NamedTuple):
     expected: int
     #: None deletes the record, and empty data leaves it as it is.
     data: bytes | None
+
+
+def swaps_for(rows: Table, writes: Writes) -> list[Swap]:
+    """The swaps that make these writes if the records stay as they are now."""
+    swaps = [Swap(key, getattr(rows.get(key), "stamp", 0), data) for key, data in writes.items()]
+    return [one for one in swaps if one.expected or one.data is not None]
+
+
+def without_parts(rows: Table, path: str) -> list[Swap]:
+    return [Swap(row.key, row.stamp, None) for row in below(rows, folder_of(path))]
 
 
 def swap(tx: Transaction, swaps: Sequence[Swap]) -> bool:

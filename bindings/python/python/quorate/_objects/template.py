@@ -17,8 +17,10 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from .._errors import EncodingError, UsageError
-from . import aliases, stored, values
+from . import aliases, pending, stored, values
 from .classes import SharedClass
+from .frozen import DRAFTS
+from .pending import Pending, own_dict
 from .results import detached, parts_of
 from .snapshots import Snapshot
 from .tools import is_tool
@@ -107,9 +109,21 @@ class Template:
             self.local[name] = item
 
     def _bare(self, name: str, item: Any) -> Any:
-        is_own = name in self._factories and type(item) is defaultdict
-        is_own = is_own and item.default_factory is self._factories[name]
-        return values.without_custom_factory(item) if is_own else item
+        is_own = name in self._factories and item.__class__ is defaultdict
+        if not is_own or item.default_factory is not self._factories[name]:
+            return item
+        if type(item) not in DRAFTS:
+            return values.without_custom_factory(item)
+        empty = values.without_custom_factory(defaultdict(item.default_factory))
+        item.default_factory = empty.default_factory  # a copy would decode all its entries
+        return item
+
+    def decoded(self, state: dict[str, Any]) -> dict[str, Any]:
+        """Attributes from ``to_store``, with none pending."""
+        return {
+            name: self._bare(name, item.value()) if type(item) is Pending else item
+            for name, item in state.items()
+        }
 
     def flaw(self, value: Any) -> EncodingError | None:
         try:
@@ -118,32 +132,28 @@ class Template:
             return error
         return None
 
-    def _blank(self, kind: type) -> Any:
-        instance: Any = object.__new__(kind)
+    def _blank(self, kind: type, *, is_lazy: bool = False) -> Any:
+        instance: Any = object.__new__(self.shared.lazy(kind) if is_lazy else kind)
         if self.shared.cached and kind is self.shared.kind and kind.__dictoffset__:
             object.__setattr__(instance, "__dict__", _Noting())
         return instance
 
     def attributes(self, instance: object) -> dict[str, Any]:
         """All attributes of the instance."""
-        state = dict(vars(instance)) if type(instance).__dictoffset__ else {}
-        for name, slot in self.shared.slots.items():
-            with suppress(AttributeError):
-                state[name] = slot.__get__(instance)
-        return state
+        return pending.attributes(instance, self.shared.slots)
 
     def _own(self, instance: object) -> dict[str, Any]:
         """The attributes, without the cached properties that can be computed again."""
         state = self.attributes(instance)
         for name in self.shared.cached & state.keys():
-            noting: Any = vars(instance)
+            noting: Any = own_dict(instance)
             if type(noting) is not _Noting or noting.is_as_computed(name):
                 del state[name]
         return state
 
     def complete(self, state: dict[str, Any], deleted: Iterable[str]) -> None:
         """Adds defaults for the attributes that are neither stored nor deleted."""
-        if not self.names <= state.keys():
+        if self.names.difference(state, deleted):
             defaults, found = values.decode(self._defaults, self.shared.pickles)
             aliases.join(defaults, found)
             for name, item in defaults.items():
@@ -157,17 +167,23 @@ class Template:
             return state
         borrowed = {n: detached(getattr(shared.kind, n)) for n in self._borrowed if n not in state}
         for name, factory in self._factories.items():
-            if type(item := state.get(name)) is defaultdict and item.default_factory is None:
+            item: Any = state.get(name)
+            if type(item) is Pending:
+                item.factory = factory
+            elif item.__class__ is defaultdict and item.default_factory is None:
                 item.default_factory = factory
         return borrowed | {name: item for name, item in state.items() if name not in shared.local}
 
     def instance(self, kind: type, working: dict[str, Any]) -> Any:
-        instance, slots = self._blank(kind), self.shared.slots
+        is_lazy = Pending in map(type, working.values())
+        if is_lazy and "__getattribute__" in self.shared.mentions:  # it would get past ours
+            working, is_lazy = pending.resolved(working), False
+        instance, slots = self._blank(kind, is_lazy=is_lazy), self.shared.slots
         attributes = self.local | working
         for name in slots.keys() & attributes.keys() if slots else ():
             slots[name].__set__(instance, attributes.pop(name))
         if kind.__dictoffset__:
-            vars(instance).update(attributes)
+            own_dict(instance).update(attributes)
         return instance
 
     def to_store(
@@ -196,7 +212,7 @@ class Template:
     def is_equal(self, one: Any, other: Any) -> bool:
         pickles = self.shared.pickles
         with suppress(Exception):  # such as the `__eq__` of an array
-            if type(one) is type(other):
+            if DRAFTS.get(type(one), type(one)) is DRAFTS.get(type(other), type(other)):
                 return bool(one == other) or (
                     values.encode(one, pickles) == values.encode(other, pickles)
                 )

@@ -25,7 +25,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from .._errors import EncodingError
-from .frozen import PLAIN, FrozenDict, FrozenList, FrozenSet, is_cache, rebuild
+from .frozen import PLAIN, FrozenList, FrozenSet, is_cache, rebuild
 from .tools import is_tool
 
 #: Keeps cycles and hostile input far from the recursion limit.
@@ -66,6 +66,11 @@ def register(kind: type, name: str) -> None:
         )
     _by_name[name] = kind
     _names[kind] = name
+
+
+def registered() -> int:
+    """A number that grows with each new class."""
+    return len(_names)
 
 
 def is_registered(kind: type) -> bool:
@@ -151,7 +156,7 @@ def _plain(value: Any, pickles: bool, room: int) -> Any:
     room -= 1
     if kind is list or kind in LISTS:
         return [item if type(item) is str else _plain(item, pickles, room) for item in value]
-    if kind is dict or kind is FrozenDict:
+    if kind is dict or PLAIN.get(kind) is dict:
         plain = {}
         for key, item in value.items():
             if type(key) is not str or key == "$":
