@@ -82,7 +82,7 @@ def test_each_type_of_a_schema_is_the_python_type_of_the_table() -> None:
                 assert type(value).__name__ == python, name
 
 
-@pytest.mark.parametrize(("page", "count"), [("guides/python-sql.md", 3), ("guides/guests.md", 1)])
+@pytest.mark.parametrize(("page", "count"), [("guides/python-sql.md", 3), ("guides/guests.md", 2)])
 def test_the_programs_about_sql_and_guests_print_what_their_comments_say(
     page: str,
     count: int,

@@ -39,9 +39,11 @@ fn a_guests_session_and_watch_move_when_its_node_dies_as_the_leader() {
     session.sync().unwrap();
     follower.local().set("/mine", None, ANY_VERSION).unwrap();
     expect_event(&watch, EventKind::DataChanged, "/mine");
+    until(|| guest.mode() == Mode::Observer);
+    session.sync().unwrap();
     session.close().unwrap();
     assert!(guest.read(|tree| tree.exists("/mine")).unwrap().is_none());
-    until(|| guest.mode() == Mode::Observer && guest.node.unconfirmed_for().is_zero());
+    until(|| guest.node.unconfirmed_for().is_zero());
 }
 
 #[test]
