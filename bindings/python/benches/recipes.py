@@ -27,10 +27,11 @@ from quorate.testing import free_addresses
 
 sys.path.append(str(Path(__file__).parents[1] / "tests"))
 
-from kit import Child, leader_of
+from kit import LIMIT, Child, leader_of, started, until
 
 SCHEMA = "declare database recipes; class Unused { int4 number; };"
 ENTRY = bytes(100)
+WAITERS = 1000
 #: The values of ZooKeeper's sample configuration.
 SETTINGS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
 
@@ -61,16 +62,44 @@ def jobs(client: Any) -> dict[str, Callable[[], object]]:
     }
 
 
+def crowd(client: Any, waiters: int) -> tuple[float, float]:
+    """Threads wait at one lock. Gives the microseconds of their process's processor time in a
+    second of waiting, and those that each takes to get through."""
+
+    def take() -> None:
+        with client.Lock("/crowd"):
+            pass
+
+    def busy() -> float:
+        before = time.process_time()
+        time.sleep(1)
+        return time.process_time() - before
+
+    with client.Lock("/crowd"):
+        threads = [started(take) for _ in range(waiters)]
+        until(lambda: client.exists("/crowd").numChildren > waiters)
+        for _ in range(LIMIT):  # the last ones still look for their places in the line
+            if busy() < 0.1:
+                break
+        idle, start = busy(), time.monotonic()
+    for thread in threads:
+        thread.result()
+    return 1e6 * idle, 1e6 * (time.monotonic() - start) / waiters
+
+
 def work(client: Any, leader: Callable[[], object]) -> None:
-    """Does the orders of standard input: a job and its seconds."""
+    """Does the orders of standard input: a job and its seconds, or a crowd and its size."""
     by_name = jobs(client)
     for order in sys.stdin:
-        name, seconds = order.split()
+        name, amount = order.split()
         if name == "leader":
             print(leader(), flush=True)
             continue
+        if name == "crowd":
+            print(*crowd(client, int(amount)), flush=True)
+            continue
         count, start = 0, time.monotonic()
-        while time.monotonic() < start + float(seconds):
+        while time.monotonic() < start + float(amount):
             if not by_name[name]():
                 raise RuntimeError(f"the job {name} has failed")
             count += 1
@@ -107,6 +136,9 @@ class Workers:
         if not all(lines):
             raise RuntimeError(f"a worker has ended during the order {order!r}")
         return [[float(word) for word in line.split()] for line in lines]
+
+    def crowd(self, waiters: int) -> list[float]:
+        return self._ask(f"crowd {waiters}", [1])[0]
 
     def microseconds(self, job: str, workers: list[int], seconds: float) -> float:
         """The time of a turn, divided by the jobs that all its workers have done."""
@@ -148,12 +180,23 @@ def main() -> None:
             ]
             for _ in range(warming + rounds)
         ][warming:]
+        waiters, repeats = (WAITERS // 10, 1) if options.quick else (WAITERS, 3)
+        crowds = [[side.crowd(waiters) for side in sides] for _ in range(repeats)]
+    rows: list[tuple[str, Any]] = [
+        *zip((title for title, _, _ in ROWS), zip(*measured, strict=True), strict=True),
+        (f"lock: hand-over among {waiters} threads", [(a[1], b[1]) for a, b in crowds]),
+    ]
     print(f"| {'synced disks' if options.disk else 'in memory'}, us | Quorate | kazoo | ratio |")
     print("| --- | ---: | ---: | ---: |")
-    for (title, _, _), pairs in zip(ROWS, zip(*measured, strict=True), strict=True):
+    for title, pairs in rows:
         ours, theirs = (median(times) for times in zip(*pairs, strict=True))
         ratio = median(kazoo / own for own, kazoo in pairs)
         print(f"| {title} | {ours:.0f} | {theirs:.0f} | {ratio:.1f} |")
+    ours, theirs = (median(idle for idle, _ in side) for side in zip(*crowds, strict=True))
+    print(
+        f"\nWhile those threads wait, their process uses {ours / 1e4:.1f}% of a core with Quorate's "
+        f"node in it, and {theirs / 1e4:.1f}% with kazoo."
+    )
 
 
 if __name__ == "__main__":

@@ -1,22 +1,26 @@
 //! Waiting for commits: at once, or later through a handle.
 
-use std::time::{Duration, Instant};
+use std::pin::Pin;
+use std::task::Context;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use quorate::TransactionId;
 
+use crate::callers::is_greenlet;
 use crate::errors::OrRaise;
 use crate::transaction::{Committed, Transaction};
-use crate::waiting::{PATIENCE, let_go};
+use crate::waiting::{PATIENCE, end_after, let_go};
+use crate::wakeups::{Bell, Bells};
 
 /// A pending commit, from `Transaction.commit_async`. Waiting for it is optional.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct CommitHandle {
     transaction: Py<Transaction>,
     id: Option<TransactionId>,
-    /// Some until the handle is dropped. A waiting thread locks it while detached from Python.
-    underway: Mutex<Option<quorate::CommitHandle>>,
+    /// Some until the handle is dropped.
+    underway: Option<Underway>,
 }
 
 #[pymethods]
@@ -32,17 +36,8 @@ impl CommitHandle {
     #[pyo3(signature = (timeout=None))]
     fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Committed>> {
         self.transaction.get().database.get().process.check(py)?;
-        let limit = timeout.map(|seconds| Duration::try_from_secs_f64(seconds.max(0.0)));
-        let end = limit.and_then(|limit| Instant::now().checked_add(limit.ok()?));
-        let is_done_within = |limit| {
-            let mut underway = self.underway.lock();
-            underway.as_mut().is_some_and(|underway| underway.is_done_within(limit))
-        };
-        if !is_done(py, self.id, end, is_done_within)? {
-            return Ok(None);
-        }
-        let ended = self.underway.lock().as_mut().and_then(quorate::CommitHandle::try_wait);
-        let ended = ended.expect("it is done");
+        let underway = self.underway.as_ref().expect("only drop takes it");
+        let Some(ended) = underway.wait(py, end_after(timeout))? else { return Ok(None) };
         self.transaction.get().ended(ended.or_raise(py)).map(Some)
     }
 
@@ -56,35 +51,49 @@ impl CommitHandle {
 
 impl CommitHandle {
     pub(crate) fn new(transaction: Py<Transaction>, underway: quorate::CommitHandle) -> Self {
-        CommitHandle { transaction, id: underway.id(), underway: Mutex::new(Some(underway)) }
+        CommitHandle { transaction, id: underway.id(), underway: Some(Underway::new(underway)) }
     }
 }
 
 impl Drop for CommitHandle {
     fn drop(&mut self) {
-        let_go(self.underway.get_mut().take(), self.transaction.get().database.get().process);
+        let_go(self.underway.take(), self.transaction.get().database.get().process);
     }
 }
 
-/// Waits for a commit until `end`, checking for Ctrl-C; true if its outcome is known.
-pub(crate) fn is_done(
-    py: Python<'_>,
+/// A commit for which any number of threads and greenlets may wait.
+pub(crate) struct Underway {
     id: Option<TransactionId>,
-    end: Option<Instant>,
-    mut is_done_within: impl FnMut(Duration) -> bool + Send,
-) -> PyResult<bool> {
-    loop {
-        let left = end.map(|end| end.saturating_duration_since(Instant::now()));
-        let step = left.map_or(PATIENCE, |left| PATIENCE.min(left));
-        let is_done = py.detach(|| is_done_within(step));
-        if is_done || left.is_some_and(|left| left <= step) {
-            return Ok(is_done);
+    /// Locked only while detached from Python.
+    handle: Mutex<quorate::CommitHandle>,
+    waiters: Bells,
+}
+
+type Outcome = Result<quorate::Committed, quorate::CommitError>;
+
+impl Underway {
+    pub(crate) fn new(handle: quorate::CommitHandle) -> Self {
+        Self { id: handle.id(), handle: Mutex::new(handle), waiters: Bells::default() }
+    }
+
+    /// The outcome, or `None` once `end` has passed.
+    pub(crate) fn wait(&self, py: Python<'_>, end: Option<Instant>) -> PyResult<Option<Outcome>> {
+        if !is_greenlet(py)? {
+            // A thread that blocks in the engine may serve the node's sockets, which is faster.
+            let left = end.map_or(PATIENCE, |end| end.saturating_duration_since(Instant::now()));
+            let ended = py.detach(|| self.handle.lock().wait_for(left.min(PATIENCE)));
+            if ended.is_some() {
+                return Ok(ended);
+            }
         }
-        if let Err(interrupted) = py.check_signals() {
-            let id = id.map_or_else(String::new, |id| format!(" {id}"));
+        let (bell, all) = (Bell::new(), self.waiters.waker());
+        self.waiters.add(&bell);
+        let poll = || Pin::new(&mut *self.handle.lock()).poll(&mut Context::from_waker(&all));
+        bell.until(py, end, |_| py.detach(poll)).or_else(|interrupted| {
+            let id = self.id.map_or_else(String::new, |id| format!(" {id}"));
             let note = format!("transaction{id} goes on, and may commit; ask for its outcome");
             interrupted.add_note(py, note.as_str())?;
-            return Err(interrupted);
-        }
+            Err(interrupted)
+        })
     }
 }

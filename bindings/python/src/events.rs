@@ -8,11 +8,12 @@ use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use quorate::{Event, EventKind, Interest, Lagged, Subscription};
 
+use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::error;
 use crate::row::{Found, Row};
-use crate::waiting::{PATIENCE, let_go};
-use crate::wakeups::ReadyQueue;
+use crate::waiting::{PATIENCE, end_after, let_go};
+use crate::wakeups::{Bell, ReadyQueue};
 
 const INSERT: &str = "insert";
 const UPDATE: &str = "update";
@@ -150,27 +151,11 @@ impl Events {
 
     fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Change>> {
         self.database.get().process.check(py)?;
-        let end = timeout.map(|timeout| Instant::now().checked_add(seconds(timeout)));
-        loop {
-            let taken = self.subscription.lock().take();
-            let mut subscription = taken.ok_or_else(|| in_use(py))?;
-            let left = end.flatten().map(|end| end.saturating_duration_since(Instant::now()));
-            let step = left.map_or(PATIENCE, |left| PATIENCE.min(left));
-            let next;
-            (subscription, next) = py.detach(move || {
-                let next = subscription.next_timeout(step);
-                (subscription, next)
-            });
-            let is_ended = next.is_none() && subscription.is_ended();
-            *self.subscription.lock() = Some(subscription);
-            if let Some(next) = next {
-                return self.told(py, next).map(Some);
-            }
-            if is_ended || left.is_some_and(|left| left <= step) {
-                return Ok(None);
-            }
-            py.check_signals()?;
-        }
+        let taken = self.subscription.lock().take();
+        let mut subscription = taken.ok_or_else(|| in_use(py))?;
+        let next = next_of(py, &mut subscription, end_after(timeout));
+        *self.subscription.lock() = Some(subscription);
+        next?.map(|next| self.told(py, next)).transpose()
     }
 
     fn told(&self, py: Python<'_>, next: Result<Event, Lagged>) -> PyResult<Change> {
@@ -219,7 +204,18 @@ fn in_use(py: Python<'_>) -> PyErr {
     error(py, "ThreadError", message)
 }
 
-/// A time too long for a `Duration` means no limit.
-fn seconds(seconds: f64) -> Duration {
-    Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)
+fn next_of(
+    py: Python<'_>,
+    subscription: &mut Subscription,
+    end: Option<Instant>,
+) -> PyResult<Option<Result<Event, Lagged>>> {
+    if !is_greenlet(py)? {
+        // A commit wakes a blocked thread itself, but rings a bell through the thread for events.
+        let left = end.map_or(Duration::MAX, |end| end.saturating_duration_since(Instant::now()));
+        let next = py.detach(|| subscription.next_timeout(left.min(PATIENCE)));
+        if next.is_some() || left <= PATIENCE {
+            return Ok(next);
+        }
+    }
+    Ok(Bell::new().until(py, end, |context| subscription.poll_next(context))?.flatten())
 }

@@ -17,7 +17,7 @@ use crate::errors::{Raise, detailed};
 use crate::waiting::{attached, patiently};
 
 /// The time between two looks, at the interpreter or at the leader's health.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 const CAUSE: &str = "Python's interpreter lock, which a long call in its program keeps";
 

@@ -12,10 +12,12 @@
 mod arrow;
 mod backups;
 mod callbacks;
+mod callers;
 mod command;
 mod commits;
 mod cursor;
 mod database;
+mod errands;
 mod errors;
 mod events;
 mod frames;
@@ -60,7 +62,7 @@ mod _native {
     #[pymodule_export]
     use super::events::{Change, Events};
     #[pymodule_export]
-    use super::logs::forward_logs;
+    use super::logs::{forward_logs, relay_logs};
     #[pymodule_export]
     use super::members::{
         add_node, recover, remove_node, set_address, set_rank, transfer_leadership,
@@ -82,7 +84,7 @@ mod _native {
     #[pymodule_export]
     use super::waiting::{PyCanceller, forked, interpreter_ends};
     #[pymodule_export]
-    use super::wakeups::ReadyQueue;
+    use super::wakeups::{Bell, Bells, ReadyQueue};
     #[pymodule_export]
     use super::zookeeper::{Lease, Server, Session, Watch, ask_tree, digest};
 }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
 use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -30,6 +31,14 @@ static QUEUE: Mutex<Option<(Receiver<Line>, u32)>> = Mutex::new(None);
 /// How many lines were queued, and how many were delivered.
 static TAKEN: AtomicUsize = AtomicUsize::new(0);
 static BROUGHT: AtomicUsize = AtomicUsize::new(0);
+
+static RELAY: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+
+/// Hands all later events to `relay(logger, level, message)` in place of `logging`.
+#[pyfunction]
+pub(crate) fn relay_logs(py: Python<'_>, relay: Py<PyAny>) {
+    RELAY.get_or_init(py, || relay);
+}
 
 /// Forwards events of this `logging` level and above to the logger `quorate`.
 #[pyfunction]
@@ -80,6 +89,9 @@ fn bring(lines: &Receiver<Line>) {
     for Line { level, logger, message } in lines {
         attached(|py| {
             let log = || {
+                if let Some(relay) = RELAY.get(py) {
+                    return relay.bind(py).call1((logger, level, message));
+                }
                 let logger = py.import("logging")?.call_method1("getLogger", (logger,))?;
                 logger.call_method1("log", (level, "%s", message))
             };

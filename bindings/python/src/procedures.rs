@@ -9,9 +9,9 @@
 use std::cell::{Cell, OnceCell};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
-use std::thread::{self, Thread};
-use std::time::Duration;
+use std::task::Context;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use pyo3::ffi::{PyGILState_Ensure, PyGILState_Release, PyGILState_STATE};
 use pyo3::prelude::*;
@@ -20,9 +20,10 @@ use quorate::{CallContext, CallError, CallHandle, CallResult, Error, Transaction
 use scoped_tls_hkt::scoped_thread_local;
 
 use crate::database::Database;
-use crate::hindrances::Probe;
+use crate::hindrances::{LOOK_EVERY, Probe};
 use crate::transaction::Transaction;
-use crate::waiting::{GOES_ON, PATIENCE, attached, sleep_for_good};
+use crate::waiting::{GOES_ON, attached, sleep_for_good};
+use crate::wakeups::Bell;
 
 scoped_thread_local!(
     /// The transaction of the procedure that runs in this thread.
@@ -84,7 +85,7 @@ impl KeptState {
         thread_local!(static KEPT: OnceCell<KeptState> = const { OnceCell::new() });
         thread_local!(static HAS_RUN: Cell<bool> = const { Cell::new(false) });
         if !HAS_RUN.replace(true) {
-            return; // a database alone has a new thread for each call
+            return; // in a database alone, the thread may end after one call
         }
         // SAFETY: the thread is attached, so this only counts one more user of its state.
         let count = || KeptState(unsafe { PyGILState_Ensure() });
@@ -107,37 +108,17 @@ pub(crate) fn wait(
     start: impl FnOnce() -> CallHandle + Send,
     mut meanwhile: impl FnMut(TransactionId) -> PyResult<()>,
 ) -> PyResult<Result<CallResult, CallError>> {
-    struct Unpark(Thread);
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    let look = |handle: &mut CallHandle| {
-        let mut poll = || Pin::new(&mut *handle).poll(&mut Context::from_waker(&waker));
-        let polled = poll();
-        if polled.is_ready() {
-            return polled;
-        }
-        thread::park_timeout(PATIENCE);
-        poll()
-    };
-    let (mut handle, mut polled) = py.detach(|| {
-        let mut handle = start();
-        let polled = look(&mut handle);
-        (handle, polled)
-    });
+    let (mut handle, bell) = (py.detach(start), Bell::new());
     loop {
-        if let Poll::Ready(called) = polled {
-            return Ok(called);
+        let poll = |context: &mut Context<'_>| Pin::new(&mut handle).poll(context);
+        match bell.until(py, Some(Instant::now() + LOOK_EVERY), poll) {
+            Ok(Some(called)) => return Ok(called),
+            Ok(None) => handle.id().map_or(Ok(()), &mut meanwhile)?,
+            Err(interrupted) => {
+                interrupted.add_note(py, GOES_ON)?;
+                return Err(interrupted);
+            }
         }
-        if let Err(interrupted) = py.check_signals() {
-            interrupted.add_note(py, GOES_ON)?;
-            return Err(interrupted);
-        }
-        handle.id().map_or(Ok(()), &mut meanwhile)?;
-        polled = py.detach(|| look(&mut handle));
     }
 }
 

@@ -20,7 +20,8 @@ use quorate::{
 };
 use self_cell::MutBorrow;
 
-use crate::commits::{self, CommitHandle};
+use crate::callers::is_greenlet;
+use crate::commits::{CommitHandle, Underway};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::procedures::in_lent;
@@ -28,7 +29,7 @@ use crate::row::{Count, Found, Row, View, Written};
 use crate::running::Running;
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
-use crate::waiting::{PATIENCE, limit_of};
+use crate::waiting::{PATIENCE, limit_of, patiently};
 
 type Submitted = Result<quorate::CommitHandle, quorate::CommitError>;
 
@@ -197,11 +198,20 @@ impl Transaction {
             this.inside(py, |tx| tx.autoid(handle))?
         } else {
             // A reservation is a commit: other threads run meanwhile.
+            let is_aside = handle.is_provisional() && this.would_stop_greenlets(py)?;
             let mut running = this.leave(py)?;
-            let (running, result) = py.detach(move || {
+            let reserve = move || {
                 let result = resumed(&mut running, |tx| tx.autoid(handle));
                 (running, result)
-            });
+            };
+            let (running, result) = if is_aside {
+                patiently(py, reserve).inspect_err(|_| {
+                    this.has_failed.store(true, Ordering::Release);
+                    this.end("rolled back");
+                })?
+            } else {
+                py.detach(reserve)
+            };
             *this.state.lock() = State::Running(running);
             result.or_raise(py)?
         };
@@ -282,11 +292,10 @@ impl Transaction {
         let options = commit_options(py, everywhere, limit)?;
         let (connection, submitted) = self.submit(py, options, PATIENCE)?;
         let ended = submitted.or_raise(py).and_then(|mut underway| {
-            if !underway.is_done_within(Duration::ZERO) {
-                let id = underway.id();
-                commits::is_done(py, id, None, |limit| underway.is_done_within(limit))?;
+            if underway.is_done_within(Duration::ZERO) {
+                return underway.wait().or_raise(py);
             }
-            underway.wait().or_raise(py)
+            Underway::new(underway).wait(py, None)?.expect("it has no limit").or_raise(py)
         });
         self.database.get().give_back(connection); // not earlier: it blocks `close`
         self.ended(ended)
@@ -483,15 +492,27 @@ impl Transaction {
         options: CommitOptions,
         limit: Duration,
     ) -> PyResult<(Connection, Submitted)> {
+        let would_stop_greenlets = self.would_stop_greenlets(py)?;
         let mut running = self.leave(py)?;
-        Ok(py.detach(move || {
+        let may_write = |tx: &quorate::Transaction<'_>| tx.access() == Access::ReadWrite;
+        let is_aside = would_stop_greenlets && running.borrow_dependent().iter().any(may_write);
+        let submit = move || {
             let mut submitted = running
                 .with_dependent_mut(|_, tx| tx.take().expect("it runs").commit_async(options));
             if let Ok(underway) = &mut submitted {
                 underway.is_done_within(limit);
             }
             (running.into_owner().into_inner(), submitted)
-        }))
+        };
+        if is_aside {
+            // Even submitting may wait: for room among the commits, or in a guest for an id.
+            return patiently(py, submit).inspect_err(|_| self.end("ended by an error"));
+        }
+        Ok(py.detach(submit))
+    }
+
+    fn would_stop_greenlets(&self, py: Python<'_>) -> PyResult<bool> {
+        Ok(self.database.get().has_slow_commits && is_greenlet(py)?)
     }
 
     fn end(&self, how: &'static str) {

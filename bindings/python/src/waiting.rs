@@ -1,17 +1,19 @@
-//! Cooperative waiting: other Python threads run meanwhile, Ctrl-C interrupts the wait, and a
-//! forked process leaves its parent's resources alone.
+//! Cooperative waiting: other Python threads and greenlets run meanwhile, Ctrl-C interrupts the
+//! wait, and a forked process leaves its parent's resources alone.
 
+use std::cell::Cell;
 use std::hint::black_box;
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{RecvTimeoutError, bounded};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use quorate::Canceller;
 
+use crate::callers::is_greenlet;
+use crate::errands::Errand;
 use crate::errors::error;
 use crate::logs;
 
@@ -65,7 +67,20 @@ pub(crate) fn limit_of(py: Python<'_>, seconds: f64) -> PyResult<Duration> {
         .map_err(|problem| error(py, "ParameterError", format!("limit is {seconds}: {problem}")))
 }
 
-/// Runs `work`, which may take long, in a thread of its own, and waits for it.
+/// The end of a timeout in seconds. A time too long for the clock means no limit.
+pub(crate) fn end_after(timeout: Option<f64>) -> Option<Instant> {
+    Instant::now().checked_add(Duration::try_from_secs_f64(timeout?.max(0.0)).ok()?)
+}
+
+/// Runs `work`, which seldom takes long, in this thread; for a greenlet, [`patiently`].
+pub(crate) fn briefly<T: Send + 'static>(
+    py: Python<'_>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> PyResult<T> {
+    if is_greenlet(py)? { patiently(py, work) } else { Ok(py.detach(work)) }
+}
+
+/// Runs `work`, which may take long, in another thread, and waits for it.
 ///
 /// # Errors
 /// A signal handler's exception, such as `KeyboardInterrupt`. The work then goes on, as a note on
@@ -84,28 +99,19 @@ pub(crate) fn until_cancelled<T: Send + 'static>(
     canceller: Option<&Canceller>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
-    let (done, wait) = bounded(1);
-    let thread = thread::Builder::new().name("quorate-waits".into());
-    thread.spawn(move || drop(done.send(work())))?;
-    loop {
-        match py.detach(|| wait.recv_timeout(PATIENCE)) {
-            Ok(result) => return Ok(result),
-            Err(RecvTimeoutError::Timeout) => {
-                let Err(interrupted) = py.check_signals() else { continue };
-                let has_ended = canceller.is_some_and(|canceller| {
-                    canceller.cancel();
-                    py.detach(|| wait.recv_timeout(LAST_WORDS).is_ok())
-                });
-                if !has_ended {
-                    interrupted.add_note(py, GOES_ON)?;
-                }
-                return Err(interrupted);
-            }
-            Err(RecvTimeoutError::Disconnected) => {
-                return Err(error(py, "Error", "the library panicked; see standard error"));
-            }
+    let mut errand = Errand::start(work)?;
+    errand.wait(py).or_else(|interrupted| {
+        let has_ended = canceller.is_some_and(|canceller| {
+            canceller.cancel();
+            let ended = errand.wait_until(py, Some(Instant::now() + LAST_WORDS));
+            let ended = ended.ok().flatten().map(Result::ok);
+            ended.map(|result| let_go(result, Process::this())).is_some()
+        });
+        if !has_ended {
+            interrupted.add_note(py, GOES_ON)?;
         }
-    }
+        Err(interrupted)
+    })?
 }
 
 /// Lets other Python threads run if they wait for the interpreter, and checks for Ctrl-C. Long
@@ -152,7 +158,15 @@ fn attached_here(packed: u64) -> u32 {
     if Process((packed >> 32) as u32).is_this() { packed as u32 } else { 0 }
 }
 
+thread_local!(static CALLBACKS: Cell<i32> = const { Cell::new(0) });
+
+/// True within [`attached`].
+pub(crate) fn is_in_callback() -> bool {
+    CALLBACKS.get() > 0
+}
+
 fn count_attached(change: i32) {
+    CALLBACKS.set(CALLBACKS.get() + change);
     let process = u64::from(Process::this().number()) << 32;
     let changed = |old| Some(process | u64::from(attached_here(old).saturating_add_signed(change)));
     let _ = ATTACHED.fetch_update(Ordering::SeqCst, Ordering::SeqCst, changed);

@@ -11,6 +11,7 @@ import quorate
 from kazoo.client import KazooClient
 from kit import LIMIT
 from quorate import zookeeper as zk
+from quorate._native import Bell, Bells
 
 SCHEMA = "declare database recipes; class Entry { int8 token; string holder; list; };"
 
@@ -77,11 +78,25 @@ class Faults:
         self._native = session._native
         self._planned: list[tuple[str, Callable[[Send], Any]]] = []
         self.ops: list[str] = []
-        self.is_suspended = False
+        self._is_suspended = False
+        self._waiters = Bells()
         session._native = self  # type: ignore[assignment]
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._native, name)
+
+    @property
+    def is_suspended(self) -> bool:
+        return self._is_suspended
+
+    @is_suspended.setter
+    def is_suspended(self, value: bool) -> None:
+        self._is_suspended = value
+        self._waiters.ring()
+
+    def ring_on_change(self, bell: Bell) -> None:
+        self._waiters.add(bell)
+        self._native.ring_on_change(bell)
 
     def status(self) -> tuple[int, float, str]:
         number, timeout, state = self._native.status()

@@ -10,8 +10,8 @@ use crate::{process, skipped, tools};
 const NEWEST: [(&str, &str); 2] =
     [("python=3.14", "python3.14"), ("python-freethreading=3.14", "python3.14t")];
 
-/// The one test dependency that has no build for a Python without a global lock.
-const ONLY_WITH_LOCK: &str = "polars";
+/// The test dependencies that are left out for a Python without a global lock.
+const ONLY_WITH_LOCK: &[&str] = &["eventlet", "gevent", "polars"];
 
 /// The tests in which the package meets a newer Python's ways, or threads that really run at once.
 const NEAR_THE_INTERPRETER: &[&str] = &[
@@ -158,8 +158,8 @@ impl Environment {
         let listed = process::root().join("bindings/python/requirements-dev.txt");
         let listed = std::fs::read_to_string(&listed)
             .map_err(|error| format!("{}: {error}", listed.display()))?;
-        let is_wanted =
-            |line: &&str| !line.starts_with('#') && (has_lock || !line.starts_with(ONLY_WITH_LOCK));
+        let needs_lock = |line: &str| ONLY_WITH_LOCK.iter().any(|name| line.starts_with(name));
+        let is_wanted = |line: &&str| !line.starts_with('#') && (has_lock || !needs_lock(line));
         let wanted: Vec<&str> = listed.lines().filter(is_wanted).collect();
         let install = ["install", "--quiet", "--disable-pip-version-check"];
         environment.run("pip", &[&install[..], &wanted].concat())?;

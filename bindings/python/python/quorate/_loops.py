@@ -1,10 +1,9 @@
-"""Lets event loops await blocking calls and changes of records.
+"""Lets event loops await blocking calls, bells and changes of records.
 
 ::
 
-    a task  -- call() -->  Threads: one for each call that blocks  --+
-                                                                     +--> call_soon_threadsafe
-    a task  -- next() -->  the thread that a database has for events --+
+    a task -- call() ----------------> Threads, one for each call --> call_soon_threadsafe
+    a task -- next(), until_rung() --> a thread of the library -----> the loop's descriptor
 
 The loop's own executor is never used: it has few threads, and the rest of the program needs them.
 """
@@ -16,6 +15,7 @@ import atexit
 import contextlib
 import contextvars
 import itertools
+import math
 import threading
 import weakref
 from collections import deque
@@ -24,7 +24,7 @@ from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 from . import _forks
-from ._native import Change, Events, ReadyQueue, Transaction
+from ._native import Bell, Change, Events, ReadyQueue, Transaction, forked
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -114,9 +114,10 @@ class Loop:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._ready = ReadyQueue(partial(_ring, weakref.ref(self)))
+        self._depth = forked()
+        self._ready = ReadyQueue()
         self._numbers = itertools.count()
-        #: Tasks that wait for a change, by their numbers.
+        #: Tasks that wait for a change or a bell, by their numbers.
         self._listening: dict[int, asyncio.Future[None]] = {}
         #: Unfinished calls, including those that no task awaits any more.
         self._underway: set[asyncio.Future[None]] = set()
@@ -163,28 +164,40 @@ class Loop:
             change = events.poll(self._ready, number)
             if change is not None or events.is_ended:
                 return change
-            rung = self._listening[number] = self._loop.create_future()
-            try:
-                await rung
-            finally:
-                del self._listening[number]
+            await self._until_ready(number, math.inf)
+
+    async def until_rung(self, bell: Bell, seconds: float) -> None:
+        """As ``bell.wait``."""
+        number = next(self._numbers)
+        bell.wake_when_ready(self._ready, number)
+        await self._until_ready(number, seconds)
+        bell.take()
+
+    async def _until_ready(self, number: int, seconds: float) -> None:
+        descriptor = self._ready.fileno()
+        if not self._listening:
+            self._loop.add_reader(descriptor, self.ring)
+        rung = self._listening[number] = self._loop.create_future()
+        timer = self._loop.call_later(seconds, self._wake, number) if seconds < math.inf else None
+        try:
+            await rung
+        finally:
+            del self._listening[number]
+            if timer is not None:
+                timer.cancel()
+            # A forked child shares the selector with its parent.
+            if not self._listening and self._depth == forked():
+                self._loop.remove_reader(descriptor)
 
     def ring(self) -> None:
-        """Makes the loop wake the tasks that have a change. Any thread may call this."""
-        with contextlib.suppress(RuntimeError):  # the loop is closed, so no task waits
-            self._loop.call_soon_threadsafe(self._wake)
-
-    def _wake(self) -> None:
+        """Wakes the tasks that are ready."""
         for number in self._ready.drain():
-            rung = self._listening.get(number)
-            if rung is not None and not rung.done():
-                rung.set_result(None)
+            self._wake(number)
 
-
-def _ring(of: weakref.ref[Loop]) -> None:
-    loop = of()
-    if loop is not None:
-        loop.ring()
+    def _wake(self, number: int) -> None:
+        rung = self._listening.get(number)
+        if rung is not None and not rung.done():
+            rung.set_result(None)
 
 
 def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:
@@ -225,6 +238,6 @@ _here = _Here()
 def here() -> Loop:
     """The shared state of the event loop that runs in this thread."""
     running = asyncio.get_running_loop()
-    if _here.loop is None or _here.loop[0] is not running:
+    if _here.loop is None or _here.loop[0] is not running or _here.loop[1]._depth != forked():
         _here.loop = running, Loop(running)
     return _here.loop[1]

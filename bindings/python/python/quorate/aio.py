@@ -15,13 +15,25 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from types import TracebackType
 from typing import Any, TypedDict, TypeVar, Unpack
 
-from . import _database, _native
+from . import _database, _native, zookeeper
+from ._aio.recipes import (
+    Barrier,
+    Counter,
+    DoubleBarrier,
+    Election,
+    Lock,
+    LockingQueue,
+    Party,
+    Queue,
+    Semaphore,
+)
+from ._aio.sessions import Session, Watch
 from ._database import Cluster
 from ._loops import Threads, here
 from ._native import Canceller, Change, Committed, Dictionary, Events, StatusServer, Transaction
@@ -36,7 +48,27 @@ from .options import (
     VisitOptions,
 )
 from .status import GuestStatus, Health, Recovery, Statistics, Status
-from .zookeeper import Server, Session
+from .zookeeper import Server
+
+__all__ = [
+    "Barrier",
+    "Counter",
+    "Database",
+    "DoubleBarrier",
+    "Election",
+    "Lock",
+    "LockingQueue",
+    "Party",
+    "Queue",
+    "Semaphore",
+    "Session",
+    "Watch",
+    "connect",
+    "open",
+    "open_node",
+    "restore",
+    "visit",
+]
 
 T = TypeVar("T")
 
@@ -184,9 +216,9 @@ class Database:
         """As ``tx.commit``. Unlike ``async with`` it takes arguments and returns the result."""
         return await here().call(_patient, tx.commit, everywhere=everywhere, limit=limit)
 
-    async def session(self, **options: Unpack[SessionOptions]) -> Session:
-        """As ``quorate.Database.session``. The session's reads do not wait; its writes and
-        ``Watch.next`` do, so run them with ``asyncio.to_thread``."""
+    async def session(self, **options: Unpack[SessionOptions]) -> zookeeper.Session:
+        """As ``quorate.Database.session``. Its calls block; ``Session(await db.session())`` has
+        them for ``await``."""
         return await here().call(_patient, self.blocking.session, **options)
 
     async def serve_zookeeper(
@@ -359,6 +391,11 @@ async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
     """As ``quorate.visit``. If it is cancelled, it no longer waits for the data."""
     canceller = options["canceller"] = options.get("canceller") or Canceller()
     return await _opened(partial(_database.visit, address, **options), canceller)
+
+
+async def connect(hosts: str | Sequence[str], **options: Unpack[SessionOptions]) -> Session:
+    """As ``quorate.zookeeper.connect``."""
+    return Session(await here().call(_patient, zookeeper.connect, hosts, **options))
 
 
 async def _open(opens: Callable[..., _database.Database], cluster: Cluster | None) -> Database:

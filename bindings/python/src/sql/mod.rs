@@ -19,12 +19,12 @@ use quorate::Connection;
 use quorate_sql::StatementKind;
 
 pub(crate) use self::running::Interrupter;
-use self::running::{Helper, Job, Watched, first_words};
+use self::running::{Job, Watched, first_words};
 use self::values::Given;
 pub(crate) use self::values::{Answer, AwaitedRow};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
-use crate::waiting::let_go;
+use crate::waiting::{briefly, let_go};
 
 /// How many sessions a pool keeps: as many as `quorate.aio` runs at once.
 const IDLE_MAX: usize = 32;
@@ -34,14 +34,13 @@ const IDLE_MAX: usize = 32;
 pub(crate) struct Sessions {
     idle: Mutex<Vec<Watched>>,
     held: Mutex<Vec<Weak<Mutex<Held>>>>,
-    helper: Mutex<Option<Helper>>,
 }
 
 impl Sessions {
     /// Ends all sessions of a closed database. Must run without the interpreter: it waits for
     /// locks, and the last session ends the node.
     pub(crate) fn end(&self) {
-        let taken = (std::mem::take(&mut *self.idle.lock()), self.helper.lock().take());
+        let taken = std::mem::take(&mut *self.idle.lock());
         let held = std::mem::take(&mut *self.held.lock());
         for place in held.iter().filter_map(Weak::upgrade) {
             let session = place.lock().session.take();
@@ -159,8 +158,15 @@ impl SqlSession {
         if let Some(rowid) = row.0.rowid() {
             return Ok(Some(rowid));
         }
-        let Some(Watched { session, .. }) = &mut self.lock(py)?.session else { return Ok(None) };
-        py.detach(move || session.rowid_of(&row.0)).map_err(|error| (error, "")).or_raise(py)
+        if self.lock(py)?.session.is_none() {
+            return Ok(None);
+        }
+        self.with_session(py, |place| {
+            let (Some(watched), row) = (place.take(), row.0.clone()) else { return Ok(None) };
+            let (rowid, watched) = briefly(py, move || (watched.session.rowid_of(&row), watched))?;
+            *place = Some(watched);
+            rowid.map_err(|error| (error, "")).or_raise(py)
+        })
     }
 
     /// Rolls back and forgets all temporary tables. A forked child leaves the session alone.
@@ -190,7 +196,15 @@ impl SqlSession {
         work: impl FnOnce(&mut Option<Watched>) -> PyResult<R>,
     ) -> PyResult<R> {
         let (database, mut held) = (self.database.get(), self.lock(py)?);
-        let token = held.token.take().map_or_else(|| database.take(py), Ok)?;
+        let token = match held.token.take() {
+            Some(token) => token,
+            None => {
+                drop(held); // a greenlet may wait for the token, while another closes the database
+                let token = database.take(py)?;
+                held = self.lock(py)?;
+                held.token.take().unwrap_or(token)
+            }
+        };
         let result = work(&mut held.session);
         if held.session.as_ref().is_some_and(|watched| watched.session.in_transaction()) {
             held.token = Some(token);

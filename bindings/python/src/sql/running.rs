@@ -2,24 +2,23 @@
 //!
 //! A statement runs in the caller's thread, without the interpreter. In the main thread, the only
 //! one that Python gives signals to, SQLite's progress callback looks for them. A commit has no
-//! such callback and may wait for seconds, so the main thread hands a statement that commits to the
-//! database's helper thread, and looks for signals while it waits.
+//! such callback and may wait for seconds, so the main thread hands a statement that commits to a
+//! helper thread, and looks for signals while it waits. A greenlet hands over every statement.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use parking_lot::Mutex;
 use pyo3::prelude::*;
 use quorate_sql::{Error, ErrorKind, Session, StatementKind};
 
 use super::values::{Answer, AwaitedRow, Given, LastId, Outcome};
+use crate::callers::{is_greenlet, is_main_thread};
 use crate::database::Database;
+use crate::errands::Errand;
 use crate::errors::{OrRaise, error};
-use crate::waiting::{PATIENCE, Process};
+use crate::waiting::PATIENCE;
 
 /// How long an interrupted caller waits for the helper, so that it can say how the statement ended.
 const GRACE: Duration = Duration::from_millis(250);
@@ -71,12 +70,17 @@ struct Watch {
     warnings: Vec<String>,
 }
 
-/// A thread that runs statements until this is dropped.
-pub(super) struct Helper(Sender<Box<dyn FnOnce() + Send>>);
+/// The statements that the caller's thread must not run.
+#[derive(Clone, Copy, PartialEq)]
+enum HandsOver {
+    Nothing,
+    Commits,
+    All,
+}
 
 enum Tried {
     Done(Outcome),
-    /// The statement was not run, as it may wait for a commit.
+    /// The statement was not run, as it may take too long for this thread.
     WantsHelper,
     /// The statement was not run, as it would leave this in a session of the pool.
     Lasts(&'static str),
@@ -88,14 +92,21 @@ pub(super) fn run<'py>(
     py: Python<'py>,
     database: &Database,
     place: &mut Option<Watched>,
-    mut job: Job<'_>,
+    job: Job<'_>,
 ) -> PyResult<Answer<'py>> {
-    let (statement, hears_signals) = (job.statement, is_main_thread(py)?);
+    let (statement, is_greenlet) = (job.statement, is_greenlet(py)?);
+    let hears_signals = !is_greenlet && is_main_thread(py)?;
     let Watched { session, watch } = Watched::at(py, database, place)?;
     *watch.lock() =
-        Watch { interrupter: job.interrupter.take(), hears_signals, ..Watch::default() };
-    let may_not_wait = hears_signals && database.has_slow_commits;
-    let tried = py.detach(|| attempt(session, &job, may_not_wait));
+        Watch { interrupter: job.interrupter.clone(), hears_signals, ..Watch::default() };
+    let hands_over = if is_greenlet {
+        HandsOver::All
+    } else if hears_signals && database.has_slow_commits {
+        HandsOver::Commits
+    } else {
+        HandsOver::Nothing
+    };
+    let tried = py.detach(|| attempt(session, &job, hands_over));
     let Watch { raised, mut warnings, .. } = std::mem::take(&mut *watch.lock());
     if let Some(raised) = raised {
         if let Err(error) = &tried {
@@ -106,7 +117,7 @@ pub(super) fn run<'py>(
     let tried_helper = matches!(tried, Ok(Tried::WantsHelper));
     let outcome = match tried.map_err(|error| (error, statement)).or_raise(py)? {
         Tried::Done(outcome) => outcome,
-        Tried::WantsHelper => by_helper(py, database, place, job)?,
+        Tried::WantsHelper => by_helper(py, place, job)?,
         Tried::Lasts(thing) => {
             let message = format!(
                 "db.sql runs each statement by itself, so it keeps no {thing}; nothing was run, \
@@ -126,7 +137,7 @@ pub(super) fn run<'py>(
     outcome.into_python(py, session.database().dictionary())
 }
 
-fn attempt(session: &mut Session, job: &Job<'_>, may_not_wait: bool) -> Result<Tried, Error> {
+fn attempt(session: &mut Session, job: &Job<'_>, hands_over: HandsOver) -> Result<Tried, Error> {
     let is_inside = session.in_transaction();
     let commits = match session.describe(job.statement)?.kind {
         StatementKind::Transaction if job.is_pooled => return Ok(Tried::Lasts("transaction")),
@@ -140,7 +151,7 @@ fn attempt(session: &mut Session, job: &Job<'_>, may_not_wait: bool) -> Result<T
         StatementKind::Write => !is_inside,
         _ => false,
     };
-    if commits && may_not_wait {
+    if hands_over == HandsOver::All || (commits && hands_over == HandsOver::Commits) {
         return Ok(Tried::WantsHelper);
     }
     execute(session, job.statement, &job.given).map(Tried::Done)
@@ -167,53 +178,36 @@ fn execute(session: &mut Session, statement: &str, given: &Given) -> Result<Outc
 }
 
 /// After an interruption the session stays with the helper if the commit is still under way.
-fn by_helper(
-    py: Python<'_>,
-    database: &Database,
-    place: &mut Option<Watched>,
-    job: Job<'_>,
-) -> PyResult<Outcome> {
-    let idle = database.sessions.helper.lock().take();
-    let helper = idle.map_or_else(Helper::start, Ok)?;
+fn by_helper(py: Python<'_>, place: &mut Option<Watched>, job: Job<'_>) -> PyResult<Outcome> {
     let mut watched = place.take().expect("the statement was compiled on it");
-    let interrupter = Interrupter::default();
+    let interrupter = job.interrupter.unwrap_or_default();
     watched.watch.lock().interrupter = Some(interrupter.clone());
-    let (statement, given, (done, wait)) = (job.statement.to_owned(), job.given, bounded(1));
-    let work = move || {
+    let (statement, given) = (job.statement.to_owned(), job.given);
+    let mut errand = Errand::start(move || {
         let result = execute(&mut watched.session, &statement, &given);
         watched.watch.lock().interrupter = None;
-        let _ = done.send((watched, result));
-    };
-    let _ = helper.0.send(Box::new(work)); // a helper that has ended shows below
-    let mut interrupted: Option<PyErr> = None;
-    let (watched, result) = loop {
-        let limit = if interrupted.is_some() { GRACE } else { PATIENCE };
-        match (py.detach(|| wait.recv_timeout(limit)), interrupted.take()) {
-            (Ok(ended), raised) => {
-                interrupted = raised;
-                break ended;
-            }
-            (Err(_), Some(raised)) => {
+        (watched, result)
+    })?;
+    let (ended, interrupted) = match errand.wait(py) {
+        Ok(ended) => (ended, None),
+        Err(raised) => {
+            interrupter.interrupt();
+            let Ok(Some(ended)) = errand.wait_until(py, Some(Instant::now() + GRACE)) else {
                 raised
                     .add_note(py, "the commit goes on, and may succeed; look for what it wrote")?;
                 return Err(raised);
-            }
-            (Err(RecvTimeoutError::Timeout), None) => {
-                interrupted = py.check_signals().inspect_err(|_| interrupter.interrupt()).err();
-            }
-            (Err(RecvTimeoutError::Disconnected), None) => {
-                return Err(error(py, "Error", "the library panicked; see standard error"));
-            }
+            };
+            (ended, Some(raised))
         }
     };
+    let (watched, result) = ended?;
     *place = Some(watched);
-    *database.sessions.helper.lock() = Some(helper);
     let Some(raised) = interrupted else {
         return result.map_err(|error| (error, job.statement)).or_raise(py);
     };
     match result {
         Ok(_) => raised.add_note(py, "the statement was completed all the same")?,
-        Err(error) if error.kind() == ErrorKind::Interrupted => {}
+        Err(error) if job.is_pooled && error.kind() == ErrorKind::Interrupted => {}
         Err(error) => raised.add_note(py, error.to_string())?,
     }
     Err(raised)
@@ -255,29 +249,6 @@ fn is_due(shared: &Mutex<Watch>) -> bool {
     let mut watch = shared.lock();
     (watch.looked, watch.raised) = (None, raised);
     watch.raised.is_some()
-}
-
-impl Helper {
-    fn start() -> PyResult<Helper> {
-        let (sender, jobs) = bounded::<Box<dyn FnOnce() + Send>>(1);
-        // SQLite's compiler recurses, so it gets as much stack as in the main thread.
-        let thread = thread::Builder::new().name("quorate-sql".into()).stack_size(8 << 20);
-        thread.spawn(move || jobs.into_iter().for_each(|job| job()))?;
-        Ok(Helper(sender))
-    }
-}
-
-fn is_main_thread(py: Python<'_>) -> PyResult<bool> {
-    // A fork makes the forking thread the main one, so the answer is kept with the process.
-    thread_local!(static KNOWN: Cell<Option<(Process, bool)>> = const { Cell::new(None) });
-    if let Some((_, is_main)) = KNOWN.get().filter(|(process, _)| process.is_this()) {
-        return Ok(is_main);
-    }
-    let threading = py.import("threading")?;
-    let main = threading.call_method0("main_thread")?.getattr("ident")?;
-    let is_main = main.eq(threading.call_method0("get_ident")?)?;
-    KNOWN.set(Some((Process::this(), is_main)));
-    Ok(is_main)
 }
 
 /// The first two words of a statement, behind any comments before it.

@@ -1,4 +1,4 @@
-//! Sessions. An operation that can wait runs in another thread, so that Ctrl-C can interrupt it.
+//! Sessions. The main thread and greenlets hand an operation that can wait to another thread.
 
 use std::sync::Arc;
 
@@ -10,16 +10,19 @@ use super::options::session_options;
 use super::requests::{self, Answer, Request};
 use super::watch::{Source, Watch, state_name};
 use super::with_attached;
+use crate::callers::{is_greenlet, is_main_thread};
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::procedures;
 use crate::waiting::{Process, let_go, patiently};
+use crate::wakeups::Bell;
 
 /// A session within the process or over TCP. It is closed when it is collected.
 #[pyclass(frozen, module = "quorate._native")]
 pub(crate) struct Session {
     /// Taken only by `drop`.
     inner: Option<Arc<tree::Session>>,
+    changes: Watch,
     is_local: bool,
     process: Process,
 }
@@ -32,7 +35,7 @@ impl Session {
         let coordination = with_attached(py, database, |it| it.coordination.clone())?;
         let inner = Arc::new(waiting(py, move || coordination.session(options))?);
         let weak = Arc::downgrade(&inner);
-        let session = Self { inner: Some(inner), is_local: true, process: Process::this() };
+        let session = Self::new(py, inner, true);
         with_attached(py, database, |attached| {
             attached.sessions.retain(|session| session.strong_count() > 0);
             attached.sessions.push(weak);
@@ -44,7 +47,7 @@ impl Session {
     fn connect(hosts: String, options: &Bound<'_, PyDict>) -> PyResult<Self> {
         let (py, options) = (options.py(), session_options(options)?);
         let inner = Arc::new(waiting(py, move || tree::Session::connect(&hosts, options))?);
-        Ok(Self { inner: Some(inner), is_local: false, process: Process::this() })
+        Ok(Self::new(py, inner, false))
     }
 
     /// Its id, its timeout in seconds, and its state.
@@ -56,6 +59,11 @@ impl Session {
     fn states(&self, py: Python<'_>) -> PyResult<Watch> {
         let session = self.get(py)?;
         Ok(Watch::new(Source::States(py.detach(|| session.states()))))
+    }
+
+    /// Rings `bell` at the next change of the state, or at once after the session's end.
+    fn ring_on_change(&self, py: Python<'_>, bell: &Bell) -> PyResult<()> {
+        self.changes.ring_at_next(py, bell)
     }
 
     fn lease(&self, py: Python<'_>) -> PyResult<Lease> {
@@ -91,6 +99,11 @@ impl Session {
 }
 
 impl Session {
+    fn new(py: Python<'_>, inner: Arc<tree::Session>, is_local: bool) -> Self {
+        let changes = Watch::new(Source::States(py.detach(|| inner.states())));
+        Self { inner: Some(inner), changes, is_local, process: Process::this() }
+    }
+
     fn get(&self, py: Python<'_>) -> PyResult<&Arc<tree::Session>> {
         self.process.check(py)?;
         Ok(self.inner.as_ref().expect("only drop takes it"))
@@ -147,5 +160,7 @@ fn waiting<T: Send + 'static>(
                        procedure; nothing was done, use `tx.tree`";
         return Err(error(py, "UsageError", message));
     }
-    patiently(py, work)?.or_raise(py)
+    let may_block = !is_main_thread(py)? && !is_greenlet(py)?;
+    let result = if may_block { py.detach(work) } else { patiently(py, work)? };
+    result.or_raise(py)
 }

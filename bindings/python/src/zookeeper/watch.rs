@@ -7,8 +7,8 @@ use pyo3::prelude::*;
 use quorate_coordination::{self as tree, Error, SessionState, WatchEvent};
 
 use crate::errors::OrRaise;
-use crate::waiting::{PATIENCE, Process, let_go, limit_of};
-use crate::wakeups::ReadyQueue;
+use crate::waiting::{Process, let_go, limit_of};
+use crate::wakeups::{Bell, Bells, ReadyQueue};
 
 pub(super) enum Source {
     Events(tree::Watch),
@@ -23,6 +23,12 @@ macro_rules! either {
             Source::States($watch) => $body,
         }
     };
+}
+
+impl Source {
+    fn take(&self) -> Result<Option<Item>, Error> {
+        Ok(either!(self, it => it.recv_timeout(Duration::ZERO)?.map(Item::from)))
+    }
 }
 
 #[derive(IntoPyObject)]
@@ -57,6 +63,7 @@ pub(super) fn state_name(state: SessionState) -> &'static str {
 pub(crate) struct Watch {
     /// Taken only by `drop`.
     source: Option<Source>,
+    waiters: Bells,
     process: Process,
 }
 
@@ -64,18 +71,31 @@ pub(crate) struct Watch {
 impl Watch {
     /// The next item, or None after `timeout` seconds.
     fn next(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Item>> {
-        let (source, began) = (self.get(py)?, Instant::now());
+        let source = self.get(py)?;
         let limit = timeout.map_or(Ok(Duration::MAX), |seconds| limit_of(py, seconds))?;
+        let end = Instant::now().checked_add(limit);
         loop {
-            let slice = limit.saturating_sub(began.elapsed()).min(PATIENCE);
-            let wait =
-                || Ok::<_, Error>(either!(source, it => it.recv_timeout(slice)?.map(Item::from)));
-            let item = py.detach(wait).or_raise(py)?;
-            if item.is_some() || slice < PATIENCE {
+            let item = source.take().or_raise(py)?;
+            if item.is_some() || limit.is_zero() {
                 return Ok(item);
             }
-            py.check_signals()?;
+            let bell = Bell::new();
+            self.ring_when_ready(py, &bell)?;
+            if !bell.sleep(py, end)? {
+                return Ok(None);
+            }
         }
+    }
+
+    /// Rings `bell` as soon as `next` would not wait. Any number of bells may wait, but not beside
+    /// `wake_when_ready`.
+    fn ring_when_ready(&self, py: Python<'_>, bell: &Bell) -> PyResult<()> {
+        let (source, all) = (self.get(py)?, self.waiters.waker());
+        self.waiters.add(bell);
+        if either!(source, it => it.poll_ready(&mut Context::from_waker(&all))).is_ready() {
+            bell.ring();
+        }
+        Ok(())
     }
 
     /// Puts `token` into `queue` once, as soon as `next` would not wait.
@@ -101,7 +121,13 @@ impl Watch {
 
 impl Watch {
     pub(super) fn new(source: Source) -> Self {
-        Self { source: Some(source), process: Process::this() }
+        Self { source: Some(source), waiters: Bells::default(), process: Process::this() }
+    }
+
+    /// Drops the items that have come, and rings `bell` at the next one.
+    pub(super) fn ring_at_next(&self, py: Python<'_>, bell: &Bell) -> PyResult<()> {
+        while let Ok(Some(_)) = self.get(py)?.take() {}
+        self.ring_when_ready(py, bell)
     }
 
     fn get(&self, py: Python<'_>) -> PyResult<&Source> {

@@ -15,6 +15,7 @@ from typing import Any
 from .. import _database, _forks
 from .._database import Database
 from .._errors import ForkedError, OpenError
+from .._green import Patchable
 
 #: A database, and the function that gives it back.
 Loan = tuple[Database, Callable[[], None]]
@@ -28,12 +29,12 @@ class _Shared:
 
 _shared: dict[Hashable, _Shared] = {}
 #: The collector may end a forgotten connection in a thread that holds this.
-_lock = threading.RLock()
+_lock = Patchable(lambda: threading.RLock())
 
 
 def _forget() -> None:
     global _lock
-    _lock = threading.RLock()
+    _lock = Patchable(lambda: threading.RLock())
     _shared.clear()
 
 
@@ -80,7 +81,7 @@ def _open_folder(path: Path, options: dict[str, Any]) -> Database:
 
 def _borrow(key: Hashable, opens: Callable[[], Database]) -> Loan:
     _forks.notice()
-    with _lock:
+    with _lock():
         while True:
             shared = _shared.get(key) or _shared.setdefault(key, _Shared(opens()))
             shared.users += 1
@@ -90,7 +91,7 @@ def _borrow(key: Hashable, opens: Callable[[], Database]) -> Loan:
 
 def _give_back(key: Hashable, shared: _Shared) -> None:
     _forks.notice()
-    with _lock, suppress(ForkedError):
+    with _lock(), suppress(ForkedError):
         shared.users -= 1
         if shared.users == 0 and _shared.get(key) is shared:
             del _shared[key]

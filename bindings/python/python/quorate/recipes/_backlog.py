@@ -63,10 +63,10 @@ class Backlog:
         self._session.sync()
         return self.first()
 
-    def wait_for_change(self, wait: Wait) -> None:
+    async def wait_for_change(self, wait: Wait) -> None:
         if self._watch is not None:
             try:
-                self._apply(wait.event(self._watch))
+                self._apply(await wait.event(self._watch))
             except (TooOldError, WatchLaggedError):
                 self._watch = None
 

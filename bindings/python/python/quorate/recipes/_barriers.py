@@ -20,6 +20,7 @@ from ..zookeeper import (
 )
 from ._claims import Claim
 from ._names import child, children, encoded, normal
+from ._steps import finish
 from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
 
 _READY = "ready"
@@ -63,14 +64,17 @@ class Barrier:
 
     def wait(self, timeout: float | None = None) -> bool:
         """Waits until the barrier is removed. False after ``timeout`` seconds."""
+        return finish(self._wait(timeout))
+
+    async def _wait(self, timeout: float | None) -> bool:
         wait = Wait(self.client, self.path, timeout)
 
-        def until_removed(session: Session) -> None:
-            wait.ask(session.sync)  # a lagging read would miss a new barrier
-            wait.until_gone(self.path)
+        async def until_removed(session: Session) -> None:
+            await wait.ask(session.sync)  # a lagging read would miss a new barrier
+            await wait.until_gone(self.path)
 
         try:
-            wait.across_sessions(until_removed)
+            await wait.across_sessions(until_removed)
         except TimedOut:
             return False
         return True
@@ -107,37 +111,42 @@ class DoubleBarrier:
     def enter(self, timeout: float | None = None) -> bool:
         """Waits until all members have entered. After ``timeout`` seconds it withdraws and returns
         False."""
+        return finish(self._join(timeout))
+
+    async def _join(self, timeout: float | None) -> bool:
         if self._member is not None and not self._member.is_given_up:
             raise UsageError(f"this member has entered {self.path!r} already; leave it first")
         lost, self._member = self._member, None
         wait = Wait(self.client, self.path, timeout)
         try:
-            wait.across_sessions(lambda session: self._enter(session, wait, lost))
+            await wait.across_sessions(lambda session: self._enter(session, wait, lost))
         except TimedOut:
             return False
         return True
 
-    def _enter(self, session: Session, wait: Wait, lost: Claim | None) -> None:
+    async def _enter(self, session: Session, wait: Wait, lost: Claim | None) -> None:
         if lost is not None:
-            lost.clear_from(session, wait)
+            await lost.clear_from(session, wait)
         member = Claim(session, self.path, self._data)
         try:
-            self._gather(member, wait)
-            member.lease.begin(wait.ask)
+            await self._gather(member, wait)
+            await member.lease.begin(wait)
             self._member = member
         finally:
             if self._member is None:
                 member.remove()
 
-    def _gather(self, member: Claim, wait: Wait) -> None:
-        member.create(wait)
+    async def _gather(self, member: Claim, wait: Wait) -> None:
+        await member.create(wait)
         # A quick member may create and delete "ready" before this one looks. The journal has it.
         since: int | None = member.fence.token
         while True:
             try:
-                with wait.ask(partial(member.session.watch, self._ready, since=since)) as watch:
-                    if not wait.ask(self._open_if_complete):
-                        while wait.event(watch).type != EventType.CREATED:
+                with await wait.ask(
+                    partial(member.session.watch, self._ready, since=since)
+                ) as watch:
+                    if not await wait.ask(self._open_if_complete):
+                        while (await wait.event(watch)).type != EventType.CREATED:
                             pass
                     return
             except (TooOldError, WatchLaggedError):
@@ -166,32 +175,41 @@ class DoubleBarrier:
     def leave(self, timeout: float | None = None) -> bool:
         """Waits until all members have left. After ``timeout`` seconds it leaves alone and returns
         False."""
+        return finish(self._leave(timeout))
+
+    async def _leave(self, timeout: float | None) -> bool:
         member = self._member
         wait = Wait(self.client if member is None else member.session, self.path, timeout)
         if member is None:
             return True
         try:
-            self._disperse(member, wait)
+            await self._disperse(member, wait)
         except TimedOut:
             return False
         finally:
-            self._member = None
-            member.remove()
+            self._withdraw()
         return True
 
-    def _disperse(self, member: Claim, wait: Wait) -> None:
+    def _withdraw(self) -> None:
+        member, self._member = self._member, None
+        if member is not None:
+            member.remove()
+
+    async def _disperse(self, member: Claim, wait: Wait) -> None:
         """The member with the lowest name goes last, because kazoo's members watch only that one.
 
         Only the members listed here are awaited, since a quick one may enter the next round.
         """
         try:
             with suppress(NoNodeError):
-                wait.ask(lambda: self.client.delete(self._ready))
-            names, stat = wait.ask(lambda: self.client.get_children(self.path, include_data=True))
+                await wait.ask(lambda: self.client.delete(self._ready))
+            names, stat = await wait.ask(
+                lambda: self.client.get_children(self.path, include_data=True)
+            )
         except NoNodeError:
             return
         others = sorted(set(names) - {_READY, member.name})
         if others and others[0] < member.name:
             member.remove()
         for name in others:
-            wait.until_gone(child(self.path, name), stat.pzxid)
+            await wait.until_gone(child(self.path, name), stat.pzxid)

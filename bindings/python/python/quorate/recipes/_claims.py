@@ -19,6 +19,7 @@ from .._errors import Error
 from ..zookeeper import NoNodeError, Session, SessionExpiredError, State
 from ._leases import Lease
 from ._names import child, children
+from ._steps import finish
 from ._waits import INTERRUPTIONS, Wait
 
 _log = logging.getLogger("quorate")
@@ -77,9 +78,9 @@ class Claim:
     def name(self) -> str:
         return self.fence.path.rpartition("/")[2]
 
-    def create(self, wait: Wait) -> None:
+    async def create(self, wait: Wait) -> None:
         """Creates exactly one znode. After any exception the caller must call ``remove``."""
-        self.fence = wait.ask(self._attempt)
+        self.fence = await wait.ask(self._attempt)
         self._stage = _Stage.CREATED
 
     def _attempt(self) -> Fence:
@@ -130,6 +131,7 @@ class Claim:
         if self._stage is _Stage.ABSENT:
             return False
         try:
+            self.lease.waiters.ring()  # the deletion may take long
             if self._stage is _Stage.CREATED and self.session.state != State.SUSPENDED:
                 self.session.delete(self.fence.path)
                 self.forget()
@@ -156,10 +158,10 @@ class Claim:
         elif not was_given_up:
             self._remove_later()
 
-    def clear_from(self, session: Session, wait: Wait) -> None:
+    async def clear_from(self, session: Session, wait: Wait) -> None:
         """Deletes the znode of a claim that was given up, so that its successor never meets it."""
         if self.is_given_up and session is self.session:
-            wait.ask(self.delete_if_found)
+            await wait.ask(self.delete_if_found)
 
     def _remove_later(self) -> None:
         may_come_late = self._stage is _Stage.WRITING
@@ -173,7 +175,7 @@ class Claim:
         # Searches are counted, not timed: a write cannot arrive while the session is suspended.
         searches = int(self.session.timeout / _SEARCH_SECONDS) if may_come_late else 0
         try:
-            while not wait.ask(self.delete_if_found) and searches > 0:
+            while not finish(wait.ask(self.delete_if_found)) and searches > 0:
                 searches -= 1
                 time.sleep(_SEARCH_SECONDS)
         except SessionExpiredError:

@@ -6,7 +6,7 @@ import threading
 from abc import ABC, abstractmethod
 from typing import Self
 
-from .._native import Transaction
+from .._native import Bells, Transaction
 from ..zookeeper import (
     CancelledError,
     ConnectionLoss,
@@ -17,6 +17,7 @@ from ..zookeeper import (
 )
 from ._claims import Claim, Fence
 from ._names import encoded, normal
+from ._steps import finish
 from ._waits import TimedOut, Wait
 
 
@@ -31,7 +32,8 @@ class Holder(ABC):
         self.client = session
         self.path = normal(path)
         self.data = encoded(identifier)
-        self.cancelled = False
+        self._is_cancelled = False
+        self._waiters = Bells()
         self._held: Claim | None = None
         self._releasing = threading.RLock()
 
@@ -45,6 +47,17 @@ class Holder(ABC):
         """Lets a waiting ``acquire`` raise ``CancelledError``. Any thread or signal handler may
         call this."""
         self.cancelled = True
+
+    @property
+    def cancelled(self) -> bool:
+        """True from ``cancel`` until an ``acquire`` has raised for it."""
+        return self._is_cancelled
+
+    @cancelled.setter
+    def cancelled(self, value: bool) -> None:
+        self._is_cancelled = value
+        if value:
+            self._waiters.ring()
 
     @property
     def is_acquired(self) -> bool:
@@ -106,12 +119,16 @@ class Holder(ABC):
         thirds of the session's timeout without a confirmation by the leader. True is final: an
         ephemeral znode is deleted even if the session recovers.
         """
+        return finish(self._wait_lost(timeout))
+
+    async def _wait_lost(self, timeout: float | None) -> bool:
         held = self._held
         if held is None:
             return True
         wait = Wait(held.session, self.path, timeout, lambda: self._expect_holding(held))
+        held.lease.waiters.add(wait.bell)
         try:
-            wait.until_gone(*held.fence, limit=held.lease.left)
+            await wait.until_gone(*held.fence, limit=held.lease.left)
         except TimedOut:
             return False
         except (SessionExpiredError, _PresumedLost):
@@ -128,12 +145,15 @@ class Holder(ABC):
     def _give_up(self, held: Claim) -> None:
         held.give_up()
 
-    def _expect_holding(self, held: Claim) -> None:
-        if self._held is not held or held.is_given_up or held.lease.left() <= 0:
+    def _expect_holding(self, held: Claim) -> float:
+        if self._held is not held or held.is_given_up or (left := held.lease.left()) <= 0:
             raise _PresumedLost
+        return left
 
     def _begin_wait(self, blocking: bool, timeout: float | None) -> Wait:
-        return Wait(self.client, self.path, timeout if blocking else 0, self._expect_wanted)
+        wait = Wait(self.client, self.path, timeout if blocking else 0, self._expect_wanted)
+        self._waiters.add(wait.bell)
+        return wait
 
     def _expect_wanted(self) -> None:
         if self.cancelled:
@@ -142,8 +162,8 @@ class Holder(ABC):
             error.path = self.path
             raise error
 
-    def _hold(self, claim: Claim, wait: Wait) -> None:
-        claim.lease.begin(wait.ask)
+    async def _hold(self, claim: Claim, wait: Wait) -> None:
+        await claim.lease.begin(wait)
         self._held = claim
 
     def _timed_out(self, timeout: float | None) -> LockTimeout:

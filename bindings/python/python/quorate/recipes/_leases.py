@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from .. import _native
 from ..zookeeper import Session
+from ._waits import Wait
 
 
 class Lease:
@@ -14,16 +13,22 @@ class Lease:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._native: _native.Lease | None = None
+        #: Rung when the holder is done.
+        self.waiters = _native.Bells()
 
-    def begin(self, ask: Callable[[Callable[[], object]], object]) -> None:
-        """``ask`` runs a request. A contender that was paused may have read its turn from a session
-        that has expired since, which that request reveals."""
+    async def begin(self, wait: Wait) -> None:
+        if not self.begin_at_once():
+            await wait.ask(self._session.sync)
+
+    def begin_at_once(self) -> bool:
+        """False if a ``sync`` must follow. A contender that was paused may have read its turn from
+        a session that has expired since, which that request reveals."""
         native = self._native = self._native or self._session._native.lease()
-        if native.is_stale():
-            ask(self._session.sync)
+        return not native.is_stale()
 
     def end(self) -> None:
         self._native = None
+        self.waiters.ring()
 
     def left(self) -> float:
         """Seconds, which end a third of the timeout before the cluster can end the session."""

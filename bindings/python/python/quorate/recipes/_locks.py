@@ -7,7 +7,6 @@ it. A session's reads include its own writes, so a contender sees every earlier 
 from __future__ import annotations
 
 import re
-import threading
 import weakref
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -18,7 +17,8 @@ from ._claims import Claim
 from ._holders import Holder
 from ._kinds import refuse_leases
 from ._names import SEQUENCE, child, children, identifiers, in_order
-from ._waits import TimedOut, Wait, repeat_in_doubt
+from ._steps import caller, finish
+from ._waits import Gate, TimedOut, Wait, repeat_in_doubt
 
 EXCLUSIVE = "__lock__"
 _SHARED = "__rlock__"
@@ -28,14 +28,14 @@ def contender_pattern(kinds: Iterable[str]) -> re.Pattern[str]:
     return re.compile(f"(?:{'|'.join(kinds)}){SEQUENCE}")
 
 
-def ahead_of(claim: Claim, pattern: re.Pattern[str], wait: Wait) -> list[str]:
+async def ahead_of(claim: Claim, pattern: re.Pattern[str], wait: Wait) -> list[str]:
     """The earlier contenders, oldest first. A claim whose znode was deleted queues again."""
     while True:
-        line = in_order(wait.ask(lambda: _listed(claim)), pattern)
+        line = in_order(await wait.ask(lambda: _listed(claim)), pattern)
         if claim.name in line:
             return line[: line.index(claim.name)]
         claim.forget()
-        claim.create(wait)
+        await claim.create(wait)
 
 
 def _listed(claim: Claim) -> list[str]:
@@ -73,10 +73,10 @@ class Lock(Holder):
         self._excluding = contender_pattern(excluding)
         self._contending = contender_pattern([self._NODE_NAME, *excluding])
         #: Taken from the start of ``acquire`` until its failure, the release or a reported loss.
-        self._turn = threading.Lock()
-        self._taker = threading.current_thread()
-        #: The threads that have lost the lock. Their ``release`` must not end another's turn.
-        self._losers = weakref.WeakSet[threading.Thread]()
+        self._turn = Gate()
+        self._taker = caller()
+        #: The callers that have lost the lock. Their ``release`` must not end another's turn.
+        self._losers = weakref.WeakSet[object]()
         self._path_stays = False
 
     @property
@@ -96,20 +96,25 @@ class Lock(Holder):
         the session, and must then be deleted by hand. Raises ``ParameterError`` if a semaphore or a
         lock of the registry uses the path.
         """
+        return finish(self._acquire(blocking, timeout, ephemeral))
+
+    async def _acquire(self, blocking: bool, timeout: float | None, ephemeral: bool) -> bool:
         wait = self._begin_wait(blocking, timeout)
         try:
-            wait.enter(self._turn)
+            await wait.enter(self._turn)
         except TimedOut:
             return False
         try:
             with self._releasing:
                 lost, self._held = self._held, None
-                self._taker = threading.current_thread()
+                self._taker = caller()
                 self._losers.discard(self._taker)
             if ephemeral:
-                wait.across_sessions(lambda session: self._take(session, wait, ephemeral, lost))
+                await wait.across_sessions(
+                    lambda session: self._take(session, wait, ephemeral, lost)
+                )
             else:  # the znode of a first attempt would outlive its session, and block the second
-                self._take(self.client._present(), wait, ephemeral, lost)
+                await self._take(self.client._present(), wait, ephemeral, lost)
             return True
         except BaseException as error:
             with self._releasing:
@@ -124,9 +129,11 @@ class Lock(Holder):
             raise self._timed_out(timeout)
         return False
 
-    def _take(self, session: Session, wait: Wait, ephemeral: bool, lost: Claim | None) -> None:
+    async def _take(
+        self, session: Session, wait: Wait, ephemeral: bool, lost: Claim | None
+    ) -> None:
         if lost is not None:
-            lost.clear_from(session, wait)
+            await lost.clear_from(session, wait)
         claim = Claim(
             session,
             self.path,
@@ -137,22 +144,22 @@ class Lock(Holder):
             folder_stays=self._path_stays,
         )
         try:
-            self._contend(claim, wait)
-            self._hold(claim, wait)
+            await self._contend(claim, wait)
+            await self._hold(claim, wait)
         except BaseException:
             claim.remove()
             raise
 
-    def _contend(self, claim: Claim, wait: Wait) -> None:
+    async def _contend(self, claim: Claim, wait: Wait) -> None:
         wait.check()
-        claim.create(wait)
+        await claim.create(wait)
         while True:
-            ahead = ahead_of(claim, self._contending, wait)
+            ahead = await ahead_of(claim, self._contending, wait)
             wait.check()
             nearest = next(filter(self._excluding.search, reversed(ahead)), None)
             if nearest is None:
                 return
-            wait.until_gone(child(self.path, nearest))
+            await wait.until_gone(child(self.path, nearest))
 
     def release(self) -> bool:
         """Gives the lock up. False if it was not held, or was lost before.
@@ -160,7 +167,7 @@ class Lock(Holder):
         While the cluster is out of reach it returns at once, and the znode is deleted later.
         """
         with self._releasing:
-            held, thread = self._held, threading.current_thread()
+            held, thread = self._held, caller()
             if held is not None and held.is_given_up:
                 self._held = None
                 self._losers.discard(self._taker)

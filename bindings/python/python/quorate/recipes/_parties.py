@@ -57,7 +57,8 @@ class _Membership:
             repeat_in_doubt(create)
         member = self._member or Claim(session, self.path, self.data)
         member.prefix = self.node
-        member.lease.begin(repeat_in_doubt)
+        if not member.lease.begin_at_once():
+            repeat_in_doubt(session.sync)
         self._member = member
 
     def leave(self) -> bool:

@@ -19,7 +19,8 @@ from ..zookeeper import (
 from ._backlog import PRIORITY_MAX, Backlog
 from ._claims import Claim, Fence
 from ._names import child, normal
-from ._waits import TimedOut, Wait, look_after, repeat_in_doubt
+from ._steps import finish
+from ._waits import Gate, TimedOut, Wait, look_after, repeat_in_doubt
 
 
 class EntryInDoubtError(WriteInDoubtError):
@@ -168,7 +169,7 @@ class LockingQueue(_Entries):
         super().__init__(session, path, "/entries")
         self._taken_path = child(self.path, "taken")
         self._backlog = Backlog(session, self.path, self._entries_path, self._taken_path)
-        self._getting = threading.Lock()
+        self._getting = Gate()
         self._held: _EntryLock | None = None
 
     @property
@@ -208,47 +209,50 @@ class LockingQueue(_Entries):
 
         While this object holds an entry, it returns that entry again.
         """
+        return finish(self._get(timeout))
+
+    async def _get(self, timeout: float | None) -> bytes | None:
         wait = Wait(self.client, self.path, timeout)
         with suppress(TimedOut):
-            wait.enter(self._getting)
+            await wait.enter(self._getting)
             try:
                 take = partial(self._take, wait=wait, may_wait=timeout != 0)
-                return wait.across_sessions(take).value
+                return (await wait.across_sessions(take)).value
             finally:
                 self._getting.release()
         return None
 
-    def _take(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
+    async def _take(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
         held = self._held
         if held is not None and held.session is session:
-            held.lease.begin(wait.ask)
-            if wait.ask(held.find):
+            await held.lease.begin(wait)
+            if await wait.ask(held.find):
                 return held
         self._held = None
-        return self._lock_next(session, wait, may_wait=may_wait)
+        return await self._lock_next(session, wait, may_wait=may_wait)
 
-    def _lock_next(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
+    async def _lock_next(self, session: Session, wait: Wait, *, may_wait: bool) -> _EntryLock:
         try:
             while True:
-                name = wait.ask(self._backlog.first_after_sync)
+                name = await wait.ask(self._backlog.first_after_sync)
                 while name is None:
-                    self._backlog.wait_for_change(wait)
-                    name = wait.ask(self._backlog.first)
-                if held := self._try_lock(session, name, wait):
+                    await self._backlog.wait_for_change(wait)
+                    name = await wait.ask(self._backlog.first)
+                if held := await self._try_lock(session, name, wait):
                     return held
                 if may_wait:
-                    wait.next_slice()  # lost races must not hold the call beyond its deadline
+                    wait.seconds_left()  # lost races must not hold the call beyond its deadline
         except BaseException as error:
             if not isinstance(error, TimedOut):
                 self._backlog.reset()
             raise
 
-    def _try_lock(self, session: Session, name: str, wait: Wait) -> _EntryLock | None:
+    async def _try_lock(self, session: Session, name: str, wait: Wait) -> _EntryLock | None:
         lock = _EntryLock(session, self._taken_path, self._entries_path, name)
         try:
-            lock.create(wait)
-            lock.value = wait.ask(lambda: self.client.get(lock.entry))[0] or b""
-            lock.lease.begin(wait.ask)
+            await lock.create(wait)
+            lock.value = (await wait.ask(lambda: self.client.get(lock.entry)))[0] or b""
+            await lock.lease.begin(wait)
             self._held = lock
         except NodeExistsError:
             self._backlog.note_taken(name)
@@ -256,7 +260,7 @@ class LockingQueue(_Entries):
             if error.path == lock.entry:
                 self._backlog.note_gone(name)
             else:
-                wait.ask(self._ensure_paths)
+                await wait.ask(self._ensure_paths)
         finally:
             if self._held is not lock:
                 lock.remove()

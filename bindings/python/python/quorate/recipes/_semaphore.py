@@ -7,7 +7,6 @@ missed. So among any holders, the last in line has counted all the others.
 
 from __future__ import annotations
 
-import threading
 from contextlib import suppress
 
 from .._errors import ParameterError
@@ -17,7 +16,8 @@ from ._holders import Holder
 from ._kinds import refuse_contenders
 from ._locks import EXCLUSIVE, ahead_of, contender_pattern
 from ._names import child, children, identifiers
-from ._waits import TimedOut, Wait
+from ._steps import finish
+from ._waits import Gate, TimedOut, Wait
 
 _CONTENDER = contender_pattern([EXCLUSIVE])
 
@@ -58,7 +58,7 @@ class Semaphore(Holder):
             raise ParameterError("the root cannot be a semaphore; give a path below it")
         self.max_leases = int(max_leases)
         self.lock_path = f"{self.path}-{EXCLUSIVE}"
-        self._acquiring = threading.Lock()
+        self._acquiring = Gate()
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
         """Waits for a lease, or raises ``LockTimeout`` after ``timeout`` seconds.
@@ -68,11 +68,14 @@ class Semaphore(Holder):
         ``ValueError``, if the path stores another ``max_leases``, or if a ``Lock`` uses it.
         """
         self.cancelled = False
+        return finish(self._acquire(blocking, timeout))
+
+    async def _acquire(self, blocking: bool, timeout: float | None) -> bool:
         wait = self._begin_wait(blocking, timeout)
         try:
-            wait.enter(self._acquiring)
+            await wait.enter(self._acquiring)
             try:
-                wait.across_sessions(lambda session: self._take(session, wait))
+                await wait.across_sessions(lambda session: self._take(session, wait))
             finally:
                 self._acquiring.release()
         except TimedOut:
@@ -81,32 +84,32 @@ class Semaphore(Holder):
             return False
         return True
 
-    def _take(self, session: Session, wait: Wait) -> None:
+    async def _take(self, session: Session, wait: Wait) -> None:
         held = self._held
         if held is not None and held.session is session:
             if not held.is_given_up:
-                held.lease.begin(wait.ask)
-                if wait.ask(lambda: session.exists(held.fence.path)) and not held.is_given_up:
+                await held.lease.begin(wait)
+                if await wait.ask(lambda: session.exists(held.fence.path)) and not held.is_given_up:
                     return
-            held.clear_from(session, wait)
+            await held.clear_from(session, wait)
         self._held = None
-        self._contend(session, wait)
+        await self._contend(session, wait)
 
-    def _contend(self, session: Session, wait: Wait) -> None:
+    async def _contend(self, session: Session, wait: Wait) -> None:
         while self._held is None:
-            wait.ask(self._agree_on_leases)
+            await wait.ask(self._agree_on_leases)
             ticket = Claim(
                 session, self.lock_path, self.data, EXCLUSIVE, sequence=True, folder_stays=False
             )
             lease = _Lease(ticket, self.path)
             try:
-                ticket.create(wait)
+                await ticket.create(wait)
                 with suppress(NoNodeError):  # the path or the ticket was deleted: begin again
-                    self._wait_for_room(ticket, wait)
-                    lease.create(wait)
+                    await self._wait_for_room(ticket, wait)
+                    await lease.create(wait)
                     ticket.forget()
-                    wait.ask(self._count_leases)  # a lock may have come since the last look
-                    self._hold(lease, wait)
+                    await wait.ask(self._count_leases)  # a lock may have come since the last look
+                    await self._hold(lease, wait)
             finally:
                 if self._held is not lease:
                     ticket.remove()
@@ -137,24 +140,26 @@ class Semaphore(Holder):
         refuse_contenders(self.path, names)
         return len(names)
 
-    def _wait_for_room(self, ticket: Claim, wait: Wait) -> None:
+    async def _wait_for_room(self, ticket: Claim, wait: Wait) -> None:
         while True:
-            ahead = ahead_of(ticket, _CONTENDER, wait)
-            leases = wait.ask(self._count_leases)
+            ahead = await ahead_of(ticket, _CONTENDER, wait)
+            leases = await wait.ask(self._count_leases)
             wait.check()
             if len(ahead) + leases < self.max_leases:
                 return
             if not ahead:
-                self._wait_for_release(wait)
-            elif ahead == ahead_of(ticket, _CONTENDER, wait):  # else one may have counted twice
-                wait.until_gone(child(self.lock_path, ahead[-1]))
+                await self._wait_for_release(wait)
+            elif ahead == await ahead_of(
+                ticket, _CONTENDER, wait
+            ):  # else one may have counted twice
+                await wait.until_gone(child(self.lock_path, ahead[-1]))
 
-    def _wait_for_release(self, wait: Wait) -> None:
+    async def _wait_for_release(self, wait: Wait) -> None:
         """Only the first contender watches the leases, so a release wakes one."""
-        (leases, _), watch = wait.ask(lambda: self.client._watched("children", self.path))
+        (leases, _), watch = await wait.ask(lambda: self.client._watched("children", self.path))
         with watch:
             if len(leases) >= self.max_leases:
-                wait.event(watch)
+                await wait.event(watch)
 
     def release(self) -> bool:
         """Gives the lease up. False if none was held, or it was lost before.

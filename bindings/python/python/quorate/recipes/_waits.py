@@ -7,12 +7,12 @@ may use a blocking recipe, and a wait that ends takes its watch with it.
 from __future__ import annotations
 
 import math
-import threading
 import time
 from collections.abc import Callable
 from typing import TypeVar
 
 from .._errors import ParameterError
+from .._native import Bell
 from ..zookeeper import (
     ConnectionLoss,
     EventType,
@@ -26,16 +26,15 @@ from ..zookeeper import (
     WriteInDoubtError,
     ZnodeStat,
 )
+from ._steps import Pause, Steps
 
 T = TypeVar("T")
 
 #: The failures after which the session may still be alive.
 INTERRUPTIONS = (ConnectionLoss, WriteInDoubtError)
 
-#: A wait looks this often for a cancellation. Setting a flag is safe in a signal handler.
-_SLICE_SECONDS = 0.05
-#: A wait looks this often whether a suspended session is back.
-_RECONNECT_SECONDS = 0.01
+#: The longest pause before another attempt in a session that is about to be lost.
+_EXPIRY_SECONDS = 0.01
 
 
 class TimedOut(Exception):
@@ -50,15 +49,43 @@ def expired(path: str) -> SessionExpiredError:
     return error
 
 
+class Gate:
+    """A lock of this process, which ``Wait.enter`` takes. A release wakes only the first waiter."""
+
+    def __init__(self) -> None:
+        #: Each operation on these is atomic, so a signal handler may release the gate.
+        self._keys = {True}
+        self.line: list[Bell] = []
+
+    def take(self) -> bool:
+        try:
+            return self._keys.pop()
+        except KeyError:
+            return False
+
+    def release(self) -> None:
+        self._keys.add(True)
+        self.call_next()
+
+    def call_next(self) -> None:
+        if self._keys:
+            for first in self.line[:1]:
+                first.ring()
+
+
 class Wait:
-    """The deadline of one call. ``check`` runs between slices, and ends the wait by raising."""
+    """The deadline of one call.
+
+    ``check`` runs before each pause, and ends the wait by raising. It may return the seconds after
+    which it must run again; whoever else changes its answer rings ``bell``.
+    """
 
     def __init__(
         self,
         session: SessionBase,
         path: str,
         timeout: float | None,
-        check: Callable[[], None] = lambda: None,
+        check: Callable[[], float | None] = lambda: None,
     ) -> None:
         if timeout is not None and math.isnan(timeout):
             raise ParameterError("timeout is not a number; give seconds or None")
@@ -66,58 +93,74 @@ class Wait:
         self._path = path
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
         self.check = check
+        self.bell = Bell()
 
-    def next_slice(self) -> float:
+    def seconds_left(self) -> float:
         """The seconds for which the caller may block now."""
-        self.check()
+        until_check = self.check() or math.inf
         left = self._deadline - time.monotonic()
         if left <= 0:
             raise TimedOut
-        return min(left, _SLICE_SECONDS)
+        return min(left, until_check)
 
-    def across_sessions(self, attempt: Callable[[Session], T]) -> T:
+    def _pause(self) -> Pause:
+        return Pause(self.bell, self.seconds_left())
+
+    async def across_sessions(self, attempt: Callable[[Session], Steps[T]]) -> T:
         """Makes an attempt in the present session. A ``Client`` begins anew in each later one."""
         while True:
             if (session := self._client._at_hand()) is not None:
                 self._session = session
                 try:
-                    return attempt(session)
+                    return await attempt(session)
                 except SessionExpiredError:
                     if not self._client._renews:
                         raise
-            time.sleep(min(self.next_slice(), _RECONNECT_SECONDS))
+            self._client._ring_on_change(self.bell)
+            if (present := self._client._at_hand()) is None:
+                await self._pause()
+            elif present is session:  # a request has heard of its end before the session
+                await Pause(self.bell, min(self.seconds_left(), _EXPIRY_SECONDS))
 
-    def connected(self) -> None:
+    async def connected(self) -> None:
         """Waits while the session is suspended, because a request would ignore the deadline."""
         while (state := self._session.state) != State.CONNECTED:
             if state == State.LOST:
                 raise expired(self._path)
-            time.sleep(min(self.next_slice(), _RECONNECT_SECONDS))
+            self._session._ring_on_change(self.bell)
+            if self._session.state == state:
+                await self._pause()
 
-    def ask(self, request: Callable[[], T]) -> T:
+    async def ask(self, request: Callable[[], T]) -> T:
         """Repeats a request until it has an answer. Doing it twice must be harmless."""
         while True:
-            self.connected()
+            await self.connected()
             try:
                 return request()
             except INTERRUPTIONS:
-                self.next_slice()
+                self.seconds_left()
 
-    def enter(self, gate: threading.Lock) -> None:
-        """Takes a lock of this process."""
-        is_taken = gate.acquire(blocking=False)
-        while not is_taken:
-            if self._client.state == State.LOST and not self._client._renews:
-                raise expired(self._path)
-            is_taken = gate.acquire(timeout=self.next_slice())
+    async def enter(self, gate: Gate) -> None:
+        if gate.take():
+            return
+        gate.line.append(self.bell)
+        try:
+            while not gate.take():
+                self._client._ring_on_change(self.bell)
+                if self._client.state == State.LOST and not self._client._renews:
+                    raise expired(self._path)
+                await self._pause()
+        finally:
+            gate.line.remove(self.bell)
+            gate.call_next()  # this waiter may have been called, and given up
 
-    def event(self, watch: Watch) -> WatchedEvent:
-        event = watch.next(0)
-        while event is None:
-            event = watch.next(self.next_slice())
+    async def event(self, watch: Watch) -> WatchedEvent:
+        while (event := watch.next(0)) is None:
+            watch._native.ring_when_ready(self.bell)
+            await self._pause()
         return event
 
-    def until_gone(
+    async def until_gone(
         self,
         path: str,
         born_by: int | None = None,
@@ -127,13 +170,15 @@ class Wait:
         one with the same name. ``limit`` gives the seconds that a request may take."""
         while True:
             try:
-                (_, stat), watch = self.ask(lambda: self._session._watched("get", path, limit()))
+                (_, stat), watch = await self.ask(
+                    lambda: self._session._watched("get", path, limit())
+                )
             except NoNodeError:
                 return
             with watch:
                 czxid = ZnodeStat(*stat).czxid
                 born_by = czxid if born_by is None else born_by
-                if czxid > born_by or self.event(watch).type == EventType.DELETED:
+                if czxid > born_by or (await self.event(watch)).type == EventType.DELETED:
                     return
 
 

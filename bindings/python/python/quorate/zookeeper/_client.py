@@ -15,20 +15,21 @@ import threading
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import TYPE_CHECKING, Any, TypeAlias, Unpack
 
 from .._errors import ClosedError, ForkedError, ParameterError, UsageError
+from .._native import Bell, Bells
 from ..options import SessionOptions
 from ._errors import ConnectionLoss, SessionExpiredError
 from ._session import Session, SessionBase, connect
 from ._values import State
-from ._watches import Callbacks
 from ._znodes import Request, Watcher
 
 if TYPE_CHECKING:
     from .._database import Database
 
 Listener = Callable[[State], object]
+_News: TypeAlias = "queue.Queue[tuple[State, list[Listener]] | None]"
 
 _log = logging.getLogger("quorate")
 
@@ -74,6 +75,7 @@ class Client(SessionBase):
         self._options = options
         self._pid = os.getpid()
         self._changed = threading.Condition()
+        self._waiters = Bells()
         self._logging_in = threading.RLock()
         self._is_over = threading.Event()
         self._session: Session | None = None
@@ -81,7 +83,7 @@ class Client(SessionBase):
         self._announced = State.SUSPENDED
         self._listeners: list[Listener] = []
         #: The states for the listeners' thread, once it runs. None ends it.
-        self._news: queue.SimpleQueue[tuple[State, list[Listener]] | None] | None = None
+        self._news: _News | None = None
         if not lazy:
             self._open_next()
             self._announced = State.CONNECTED
@@ -126,7 +128,7 @@ class Client(SessionBase):
         self._refuse_child()
         with self._changed:
             if self._news is None and not self._is_over.is_set():
-                news = queue.SimpleQueue[tuple[State, list[Listener]] | None]()
+                news: _News = queue.Queue()
                 name = "quorate-listeners"
                 threading.Thread(target=self._tell, args=[news], name=name, daemon=True).start()
                 self._news = news
@@ -156,7 +158,7 @@ class Client(SessionBase):
             return False
         with self._changed:
             self._is_over.set()
-            self._changed.notify_all()
+            self._wake_waiters()
             session = self._session
         return session is None or session.close()
 
@@ -185,6 +187,15 @@ class Client(SessionBase):
                 "nothing was changed, so try again"
             )
         return session
+
+    def _ring_on_change(self, bell: Bell) -> None:
+        self._waiters.add(bell)
+        if (session := self.session) is not None and session.state != State.LOST:
+            session._ring_on_change(bell)
+
+    def _wake_waiters(self) -> None:
+        self._changed.notify_all()
+        self._waiters.ring()
 
     def _ask(self, request: Request, watch: Watcher | None = None) -> Any:
         return self._present()._ask(request, watch)
@@ -235,7 +246,7 @@ class Client(SessionBase):
         with self._changed:
             self._failure = error
             self._is_over.set()
-            self._changed.notify_all()
+            self._wake_waiters()
 
     def _open_next(self) -> Session:
         logins = list(self._logins)
@@ -262,7 +273,7 @@ class Client(SessionBase):
                 if self._session is not None:
                     _log.info("a client has opened its next session")
                 self._session, self._failure = session, None
-                self._changed.notify_all()
+                self._wake_waiters()
 
     def _tend(self, session: Session) -> None:
         """Returns when the session is lost, or has been suspended for its whole timeout.
@@ -273,19 +284,16 @@ class Client(SessionBase):
         if session is not self._session:
             return  # the client was closed while the session opened
         self._announce(State.CONNECTED)  # so that listeners hear of the loss of each session
-        states = queue.SimpleQueue[str]()
-        # The session's own thread of callbacks may be waiting for this keeper.
-        Callbacks().add("states", session._native.states(), states.put, None, once=False)
-        try:
-            limit = None
-            while (state := State(states.get(timeout=limit))) != State.LOST:
-                self._announce(state)
-                limit = None if state == State.CONNECTED else session.timeout
-        except queue.Empty:
-            _log.warning(
-                "a client gives up its session, which was suspended for its whole timeout; the "
-                "session's locks and ephemeral znodes are lost"
-            )
+        states, limit = session._native.states(), None
+        while (name := states.next(limit)) is not None:
+            if (state := State(name)) == State.LOST:
+                return
+            self._announce(state)
+            limit = None if state == State.CONNECTED else session.timeout
+        _log.warning(
+            "a client gives up its session, which was suspended for its whole timeout; the "
+            "session's locks and ephemeral znodes are lost"
+        )
 
     def _announce(self, state: State) -> None:
         self._on_state(state)
@@ -297,7 +305,7 @@ class Client(SessionBase):
             self._news.put((state, list(self._listeners)))
         self._announced = state
 
-    def _tell(self, news: queue.SimpleQueue[tuple[State, list[Listener]] | None]) -> None:
+    def _tell(self, news: _News) -> None:
         for state, listeners in iter(news.get, None):
             for listener in listeners:
                 try:

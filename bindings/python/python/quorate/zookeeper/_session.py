@@ -69,6 +69,10 @@ class SessionBase(Znodes, Factories):
         """The session for a call. Waits for the next one as a request waits."""
 
     @abstractmethod
+    def _ring_on_change(self, bell: _native.Bell) -> None:
+        """Rings at the next change of the state or of the session. Look at them after this call."""
+
+    @abstractmethod
     def _remove_watcher(self, path: str, watch: Watcher, is_of_children: bool) -> None: ...
 
     @property
@@ -135,6 +139,9 @@ class Session(SessionBase):
 
     def _present(self) -> Session:
         return self
+
+    def _ring_on_change(self, bell: _native.Bell) -> None:
+        self._native.ring_on_change(bell)
 
     def _ask(self, request: Request, watch: Watcher | None = None) -> Any:
         if request.mode[0] or request.op == "delete":

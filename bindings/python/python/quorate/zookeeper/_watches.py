@@ -110,7 +110,8 @@ class Callbacks:
 
     def _run(self) -> None:
         while True:
-            self._serve(self._ready.wait())
+            for number in self._ready.wait():
+                self._serve(number)
             with self._lock:
                 if not self._entries:
                     self._is_running = False

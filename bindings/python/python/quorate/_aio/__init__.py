@@ -1,0 +1,1 @@
+"""The sessions and recipes of ``quorate.aio``."""

@@ -1,0 +1,116 @@
+//! Threads that make blocking calls for a caller who must stay responsive.
+//!
+//! No call is queued, as calls may wait for each other. A thread stays a moment for the next call,
+//! because starting one takes as long as a commit.
+
+use std::mem::ManuallyDrop;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+use pyo3::prelude::*;
+
+use crate::errors::error;
+use crate::waiting::{Process, let_go};
+use crate::wakeups::Bell;
+
+/// How long an idle thread stays, and how many do.
+const REST: Duration = Duration::from_millis(100);
+const IDLE_MAX: usize = 32;
+
+/// SQLite's compiler recurses, so it gets as much stack as in the main thread.
+const STACK_BYTES: usize = 8 << 20;
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// A call that runs in another thread. It goes on if this is dropped.
+pub(crate) struct Errand<T: Send> {
+    /// `None` once the result is taken.
+    result: Option<Receiver<thread::Result<T>>>,
+    done: Bell,
+    process: Process,
+}
+
+impl<T: Send + 'static> Errand<T> {
+    pub(crate) fn start(work: impl FnOnce() -> T + Send + 'static) -> PyResult<Self> {
+        let ((give, result), done) = (bounded(1), Bell::new());
+        let waker = done.waker();
+        let job: Job = Box::new(move || {
+            drop(give.send(catch_unwind(AssertUnwindSafe(work))));
+            waker.wake();
+        });
+        let pool = Pool::here();
+        if let Err(unwanted) = pool.give.try_send(job) {
+            let thread = thread::Builder::new().name("quorate-waits".into());
+            thread.stack_size(STACK_BYTES).spawn(move || pool.serve(unwanted.into_inner()))?;
+        }
+        Ok(Self { result: Some(result), done, process: Process::this() })
+    }
+
+    /// The result, or `None` once `end` has passed. The outer error is that of [`Bell::until`], and
+    /// the inner one tells of a panic.
+    pub(crate) fn wait_until(
+        &mut self,
+        py: Python<'_>,
+        end: Option<Instant>,
+    ) -> PyResult<Option<PyResult<T>>> {
+        let Some(result) = &self.result else { return Ok(None) };
+        let ended =
+            self.done.until(py, end, |_| result.try_recv().map_or(Poll::Pending, Poll::Ready))?;
+        Ok(ended.map(|ended| {
+            self.result = None;
+            ended.map_err(|_| error(py, "Error", "the library panicked; see standard error"))
+        }))
+    }
+
+    /// As [`Errand::wait_until`], without a limit.
+    pub(crate) fn wait(&mut self, py: Python<'_>) -> PyResult<PyResult<T>> {
+        Ok(self.wait_until(py, None)?.expect("the result is taken once"))
+    }
+}
+
+impl<T: Send> Drop for Errand<T> {
+    fn drop(&mut self) {
+        if let Some(unread) = self.result.take() {
+            let_go(unread, self.process);
+        }
+    }
+}
+
+struct Pool {
+    /// Has no capacity, so it takes a job only while a thread is idle.
+    give: Sender<Job>,
+    jobs: Receiver<Job>,
+    idle: AtomicUsize,
+    process: Process,
+}
+
+impl Pool {
+    fn new() -> Arc<Self> {
+        let (give, jobs) = bounded(0);
+        Arc::new(Self { give, jobs, idle: AtomicUsize::new(0), process: Process::this() })
+    }
+
+    /// A forked child neither drops its parent's pool nor waits for a lock that the parent held.
+    fn here() -> Arc<Self> {
+        static POOL: Mutex<Option<ManuallyDrop<Arc<Pool>>>> = Mutex::new(None);
+        let Ok(mut pool) = POOL.try_lock() else { return Self::new() };
+        pool.take_if(|pool| !pool.process.is_this());
+        Arc::clone(pool.get_or_insert_with(|| ManuallyDrop::new(Self::new())))
+    }
+
+    fn serve(&self, first: Job) {
+        let mut next = Some(first);
+        while let Some(job) = next.take() {
+            job();
+            if self.idle.fetch_add(1, Ordering::Relaxed) < IDLE_MAX {
+                next = self.jobs.recv_timeout(REST).ok();
+            }
+            self.idle.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
