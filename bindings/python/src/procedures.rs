@@ -7,6 +7,7 @@
 #![allow(unsafe_code, reason = "the slot's macro, and the thread state that outlives a call")]
 
 use std::cell::{Cell, OnceCell};
+use std::mem::ManuallyDrop;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
@@ -143,5 +144,9 @@ fn call(
     let lent = Transaction::lend(py, database.clone().unbind(), tx, context.time_ms())?;
     let lent = Loan(Bound::new(py, lent)?);
     let run = database.get().procedures.get().expect("it is kept before a name is registered");
-    run.bind(py).call1((name, &lent.0, PyBytes::new(py, arguments)))?.extract()
+    // An interpreter that ends may unwind this thread, which must then free none of its objects.
+    let given = ManuallyDrop::new((name, &lent.0, PyBytes::new(py, arguments)).into_pyobject(py)?);
+    let answer = run.bind(py).call1(&*given);
+    drop(ManuallyDrop::into_inner(given));
+    answer?.extract()
 }
