@@ -194,8 +194,8 @@ def main() -> None:
         print(f"| {title} | {ours:.0f} | {theirs:.0f} | {ratio:.1f} |")
     ours, theirs = (median(idle for idle, _ in side) for side in zip(*crowds, strict=True))
     print(
-        f"\nWhile those threads wait, their process uses {ours / 1e4:.1f}% of a core with Quorate's "
-        f"node in it, and {theirs / 1e4:.1f}% with kazoo."
+        f"\nWhile those threads wait, their process uses {ours / 1e4:.1f}% of a core with "
+        f"Quorate's node in it, and {theirs / 1e4:.1f}% with kazoo."
     )
 
 

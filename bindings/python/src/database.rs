@@ -8,19 +8,21 @@ use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use quorate::{
-    Access, CallError, CallOptions, Connection, FreshError, Freshness, Index, Interest, Isolation,
-    Lookup, OpenError, Options, TransactionId,
+    Access, CallError, CallOptions, ConnectError, Connection, FreshError, Freshness, Index,
+    Interest, Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
 
+use crate::callers::is_greenlet;
 use crate::errors::{OrRaise, error};
 use crate::events::{Events, Kinds};
 use crate::hindrances::{HeldUp, Probe};
 use crate::row::View;
 use crate::schema::Dictionary;
 use crate::transaction::Transaction;
+use crate::vacancies::Vacancies;
 use crate::waiting::{
-    PATIENCE, Process, PyCanceller, let_go, limit_of, patiently, until_cancelled,
+    PATIENCE, Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled,
 };
 use crate::zookeeper::{self, Attached, tree_options};
 use crate::{backups, guests, nodes, options, procedures, sql, status};
@@ -45,6 +47,7 @@ pub(crate) struct Database {
     pub(crate) sessions: sql::Sessions,
     /// True if a commit waits for a disk or for other nodes.
     pub(crate) has_slow_commits: bool,
+    vacancies: Vacancies,
     name: String,
 }
 
@@ -161,7 +164,7 @@ impl Database {
                 (connection, fresh)
             };
             let mut fresh;
-            (connection, fresh) = py.detach(move || ask(connection, Some(PATIENCE)));
+            (connection, fresh) = briefly(py, move || ask(connection, Some(PATIENCE)))?;
             if matches!(fresh, Err(FreshError::TimedOut { .. } | FreshError::NoQuorum { .. })) {
                 // Wait on in a thread, so that Ctrl-C works. An interrupt drops the connection.
                 (connection, fresh) = patiently(py, move || ask(connection, None))?;
@@ -218,8 +221,7 @@ impl Database {
         let monitors = status::take_monitors(&self.monitors);
         py.detach(|| self.sessions.end());
         let node = py.detach(|| self.node.lock().take());
-        let_go((monitors, tree, node, last), self.process);
-        Ok(())
+        briefly(py, move || drop((monitors, tree, node, last)))
     }
 
     /// The outcome of the transaction with this id: "committed" with its log index, "not
@@ -423,6 +425,7 @@ impl Database {
             node: Mutex::default(),
             sessions: sql::Sessions::default(),
             has_slow_commits,
+            vacancies: Vacancies::default(),
         }
     }
 
@@ -479,13 +482,18 @@ impl Database {
         Ok(answer)
     }
 
-    /// An idle connection, or a new one.
+    /// An idle connection, or a new one. A greenlet waits while all are in use.
     pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Connection> {
         self.process.check(py)?;
-        let idle = self.idle.lock().pop();
-        match idle {
-            Some(connection) => Ok(connection),
-            None => self.ask(py, quorate::Database::connect)?.or_raise(py),
+        let take = || {
+            let idle = self.idle.lock().pop();
+            idle.map_or_else(|| self.ask(py, quorate::Database::connect), |idle| Ok(Ok(idle)))
+        };
+        match take()? {
+            Err(full @ ConnectError::ConnectionLimit { .. }) if is_greenlet(py)? => {
+                self.vacancies.wait(py, || take().map(Result::ok))?.ok_or(full).or_raise(py)
+            }
+            taken => taken.or_raise(py),
         }
     }
 
@@ -494,6 +502,7 @@ impl Database {
             return let_go(connection, self.process);
         }
         self.idle.lock().push(connection);
+        self.vacancies.announce();
     }
 
     pub(crate) fn lookup(&self, py: Python<'_>, class: &str, index: &str) -> PyResult<Lookup> {

@@ -36,6 +36,7 @@ mod sql;
 mod status;
 mod table;
 mod transaction;
+mod vacancies;
 mod values;
 mod waiting;
 mod wakeups;

@@ -125,6 +125,8 @@ handler.addFilter(lambda record: bool(logged.append(record)))  # type: ignore[fu
 logging.basicConfig(level=logging.INFO, handlers=[handler])
 for connection in in_parallel(lambda _: dbapi.connect(folder=FOLDER), range(2)):
     connection.close()
+with quorate.open("few", SCHEMA, durable=f"{FOLDER}-few", max_connections=3) as few:
+    in_parallel(write, [few] * 20)
 with LocalCluster(2, SCHEMA, coordination=True, procedures=[answer]) as cluster:
     node = cluster[1]
     records(node)

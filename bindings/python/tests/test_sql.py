@@ -246,12 +246,12 @@ def test_ctrl_c_ends_a_long_statement(tmp_path: Path, is_durable: bool) -> None:
         assert db.sql("INSERT INTO Count VALUES (1, 1)").changes == 1
 
 
-def test_all_commits_of_the_main_thread_share_one_helper_thread(tmp_path: Path) -> None:
+def test_commits_of_the_main_thread_share_helper_threads(tmp_path: Path) -> None:
     def helpers() -> set[str]:
         found = set()
         for task in Path("/proc/self/task").iterdir():
             try:
-                if (task / "comm").read_text() == "quorate-sql\n":
+                if (task / "comm").read_text() == "quorate-waits\n":
                     found.add(task.name)
             except OSError:
                 pass  # a thread of an earlier test has just ended
@@ -262,7 +262,7 @@ def test_all_commits_of_the_main_thread_share_one_helper_thread(tmp_path: Path) 
         for key in range(10):
             db.sql("INSERT INTO Count VALUES (?, 0)", [key])
             seen |= helpers() - before
-    assert len(seen) == 1
+    assert len(seen) < 10
 
 
 def test_ctrl_c_is_heard_while_a_commit_waits() -> None:

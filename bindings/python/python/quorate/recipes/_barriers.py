@@ -142,9 +142,8 @@ class DoubleBarrier:
         since: int | None = member.fence.token
         while True:
             try:
-                with await wait.ask(
-                    partial(member.session.watch, self._ready, since=since)
-                ) as watch:
+                watch = await wait.ask(partial(member.session.watch, self._ready, since=since))
+                with watch:
                     if not await wait.ask(self._open_if_complete):
                         while (await wait.event(watch)).type != EventType.CREATED:
                             pass

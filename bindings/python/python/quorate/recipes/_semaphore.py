@@ -149,9 +149,8 @@ class Semaphore(Holder):
                 return
             if not ahead:
                 await self._wait_for_release(wait)
-            elif ahead == await ahead_of(
-                ticket, _CONTENDER, wait
-            ):  # else one may have counted twice
+            # In a line that has changed, one may have counted twice.
+            elif ahead == await ahead_of(ticket, _CONTENDER, wait):
                 await wait.until_gone(child(self.lock_path, ahead[-1]))
 
     async def _wait_for_release(self, wait: Wait) -> None:
