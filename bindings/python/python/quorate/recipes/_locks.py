@@ -153,13 +153,18 @@ class Lock(Holder):
     async def _contend(self, claim: Claim, wait: Wait) -> None:
         wait.check()
         await claim.create(wait)
+        ahead = await ahead_of(claim, self._contending, wait)
         while True:
-            ahead = await ahead_of(claim, self._contending, wait)
             wait.check()
             nearest = next(filter(self._excluding.search, reversed(ahead)), None)
             if nearest is None:
                 return
             await wait.until_gone(child(self.path, nearest))
+            names = set(await wait.ask(lambda: _listed(claim)))
+            if claim.name in names:  # nobody joins a line in front, so it needs no sorting again
+                ahead = [name for name in ahead if name in names]
+            else:
+                ahead = await ahead_of(claim, self._contending, wait)
 
     def release(self) -> bool:
         """Gives the lock up. False if it was not held, or was lost before.
