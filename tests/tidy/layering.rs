@@ -53,7 +53,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "engine/store/",
-        ours: &["quorate-planted"],
+        ours: &["quorate-forks", "quorate-planted"],
         foreign: Some(&["loom", "nix", "xxhash-rust", "zerocopy"]),
         words: &[
             ("Dictionary", NO_MEANING),
@@ -108,7 +108,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "engine/",
-        ours: &["quorate-planted", "quorate-schema", "quorate-store"],
+        ours: &["quorate-forks", "quorate-planted", "quorate-schema", "quorate-store"],
         foreign: None,
         words: &[
             ("quorate_cluster", NO_CLUSTER),

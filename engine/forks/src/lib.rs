@@ -24,6 +24,8 @@
 
 #![allow(unsafe_code)] // handlers of forks are registered with the C library, which calls them
 
+mod memory;
+mod passing;
 mod sending;
 
 use std::io;
@@ -34,6 +36,8 @@ use std::thread;
 
 use nix::libc;
 
+pub use self::memory::UnsharedMemory;
+pub use self::passing::{Descriptor, receive_descriptors, send_descriptors};
 pub use self::sending::{Sending, send};
 
 /// This slot of the table is unused.
@@ -159,6 +163,7 @@ extern "C" fn is_over() {
 extern "C" fn in_child() {
     DEPTH.fetch_add(1, Ordering::Relaxed);
     OVER.store(BEGUN.load(Ordering::SeqCst), Ordering::SeqCst);
+    memory::replace_all();
     let mut nothing = open_nothing();
     let mut is_spare = true;
     let mut table = Some(&TABLE);

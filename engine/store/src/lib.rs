@@ -16,6 +16,7 @@
 
 mod entries;
 mod machine;
+mod mapping;
 mod pages;
 mod pins;
 #[cfg(feature = "planted-bugs")]
@@ -36,7 +37,7 @@ mod version;
 pub use entries::Entries;
 pub use machine::{memory_bytes, resident_bytes};
 pub use pages::{address_limit_bytes, has_addresses};
-pub use pins::{Head, Held, Paused, Pinned, Publisher, Session};
+pub use pins::{Head, Held, Paused, Pinned, Publisher, Session, Slot};
 #[cfg(feature = "planted-bugs")]
 pub use planted::Bug;
 pub use reader::{Ids, Reader};
@@ -44,6 +45,7 @@ pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
 pub use rows::Stored;
 pub use segment::opened_bytes;
 pub use space::Memory;
+pub use version::sharing::{MetaWords, Mirror, SESSIONS_MAX, WorkerPins, layout};
 pub use version::{
     HeldSnapshot, OldVersions, PausedSnapshot, REGIONS, Reading, Snapshot, Version, Versions,
     Writer,

@@ -99,6 +99,12 @@ fn unescaped(path: &str) -> String {
         .fold(path.to_owned(), |path, (written, meant)| path.replace(written, meant))
 }
 
+/// True if the system promises no more memory than it has.
+#[cfg(target_os = "linux")]
+pub(crate) fn never_overcommits() -> bool {
+    fs::read_to_string("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.trim() == "2")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,6 +22,9 @@
 //! slot. The version stays, but the writer may empty such a slot. Resuming and emptying both
 //! compare and exchange the slot, so only one of them succeeds.
 //!
+//! Readers in other processes take the same steps with slots in shared memory. There a *word* names
+//! a version, in place of its address: see `version::sharing`.
+//!
 //! Only the [`Head`] makes and frees versions, and there is one. Invariant: a version that is the
 //! newest, or in a slot whose owner looked twice, is not freed.
 #![allow(unsafe_code)]
@@ -59,11 +62,74 @@ fn version_in<V>(slot: *mut V) -> *mut V {
 }
 
 /// One reader's slot, apart from the others: two cache lines, because processors fetch pairs.
-#[repr(align(128))]
-struct Slot<V> {
+#[repr(C, align(128))]
+pub struct Slot<V> {
     /// The version that the slot's reader reads or is about to check; null while it reads nothing.
     pinned: AtomicPtr<V>,
     is_taken: AtomicBool,
+}
+
+impl<V> Default for Slot<V> {
+    fn default() -> Slot<V> {
+        Slot { pinned: AtomicPtr::new(null_mut()), is_taken: AtomicBool::new(false) }
+    }
+}
+
+impl<V> Slot<V> {
+    /// True if the slot was free, and is the caller's now.
+    pub(crate) fn take(&self) -> bool {
+        self.is_taken.compare_exchange(false, true, Ordering::Acquire, Ordering::Relaxed).is_ok()
+    }
+
+    /// The reader's steps in the module's picture.
+    #[inline]
+    fn pin(&self, newest: &AtomicPtr<V>) -> *mut V {
+        loop {
+            let seen = newest.load(Ordering::Acquire);
+            // A release, because it may overwrite the null of the previous pin: a writer that sees
+            // this store must know that the reads under that pin are over.
+            self.pinned.store(seen, Ordering::Release);
+            fence(Ordering::SeqCst);
+            // The address may be that of a newer version by now, so only this pointer is followed.
+            let again = newest.load(Ordering::Acquire);
+            if again == seen {
+                return again;
+            }
+            #[cfg(loom)]
+            loom::thread::yield_now();
+        }
+    }
+
+    /// Pins the word that the writer has stored in `newest`, and returns it.
+    #[inline]
+    pub fn pin_word(&self, newest: &Slot<V>) -> usize {
+        self.pin(&newest.pinned).addr()
+    }
+
+    /// Stores an even word, after all that it names was written; 0 names nothing.
+    #[inline]
+    pub fn set_word(&self, word: usize) {
+        self.pinned.store(std::ptr::without_provenance_mut(word), Ordering::Release);
+    }
+
+    /// The word in the slot, whether its reader has paused or not.
+    #[inline]
+    pub fn word(&self) -> usize {
+        self.pinned.load(Ordering::Acquire).addr() & !PAUSED
+    }
+
+    /// Empties the slot if its reader has paused at this word.
+    pub(crate) fn release_paused(&self, word: usize) {
+        let paused = std::ptr::without_provenance_mut(word | PAUSED);
+        let _ =
+            self.pinned.compare_exchange(paused, null_mut(), Ordering::AcqRel, Ordering::Relaxed);
+    }
+}
+
+/// A session's way to the versions of another process.
+pub(crate) trait Remote<V>: Send + Sync {
+    /// Pins the newest version in `slot`. The result can be read while the slot holds it.
+    fn pin(&mut self, slot: &Slot<V>) -> &V;
 }
 
 // SAFETY: versions are read by many threads (`Sync`) and freed by another than made them (`Send`).
@@ -73,18 +139,11 @@ unsafe impl<V: Send + Sync> Sync for Publisher<V> {}
 
 impl<V> Slots<V> {
     fn new() -> Slots<V> {
-        let slot =
-            |_| Slot { pinned: AtomicPtr::new(null_mut()), is_taken: AtomicBool::new(false) };
-        Slots { slots: std::array::from_fn(slot), more: OnceLock::new() }
+        Slots { slots: std::array::from_fn(|_| Slot::default()), more: OnceLock::new() }
     }
 
     fn take(&self) -> &Slot<V> {
-        let is_free = |slot: &&Slot<V>| {
-            let free =
-                slot.is_taken.compare_exchange(false, true, Ordering::Acquire, Ordering::Relaxed);
-            free.is_ok()
-        };
-        match self.slots.iter().find(is_free) {
+        match self.slots.iter().find(|slot| slot.take()) {
             Some(slot) => slot,
             None => self.more.get_or_init(|| Box::new(Slots::new())).take(),
         }
@@ -115,7 +174,7 @@ impl<V> Publisher<V> {
     /// A reader's place. Never blocks.
     pub fn session(self: &Arc<Self>) -> Session<V> {
         let slot = NonNull::from(self.slots.take());
-        Session { publisher: Arc::clone(self), slot }
+        Session { source: Source::Own(Arc::clone(self)), slot }
     }
 }
 
@@ -132,9 +191,16 @@ impl<V> Drop for Publisher<V> {
 
 /// One reader. It reads one version at a time.
 pub struct Session<V> {
-    publisher: Arc<Publisher<V>>,
-    /// In the publisher, which never moves its slots.
+    source: Source<V>,
+    /// In memory of the source, which never moves its slots.
     slot: NonNull<Slot<V>>,
+}
+
+enum Source<V> {
+    Own(Arc<Publisher<V>>),
+    /// Made by `Box`, and freed with the session. It is no `Box` here, since a held version points
+    /// into it while the session moves.
+    Remote(NonNull<dyn Remote<V>>),
 }
 
 // SAFETY: a reader may move to another thread: the version that it pins is `Send` and `Sync`.
@@ -143,32 +209,31 @@ unsafe impl<V: Send + Sync> Send for Session<V> {}
 unsafe impl<V: Send + Sync> Sync for Session<V> {}
 
 impl<V> Session<V> {
+    /// # Safety
+    ///
+    /// The caller has taken the slot, and `remote` keeps its memory.
+    pub(crate) unsafe fn remote(remote: Box<dyn Remote<V>>, slot: &Slot<V>) -> Session<V> {
+        let remote = NonNull::new(Box::into_raw(remote)).expect("a box is not null");
+        Session { source: Source::Remote(remote), slot: slot.into() }
+    }
+
     fn slot(&self) -> &Slot<V> {
-        // SAFETY: the publisher lives as long as the session.
+        // SAFETY: the source lives as long as the session.
         unsafe { self.slot.as_ref() }
     }
 
     /// The newest version, which stays as it is while the pin lives. Never waits for the writer.
     #[inline]
     pub fn pin(&mut self) -> Pinned<'_, V> {
-        let newest = &self.publisher.newest;
         let slot = self.slot();
-        loop {
-            let seen = newest.load(Ordering::Acquire);
-            // A release, because it may overwrite the null of the previous pin: a writer that sees
-            // this store must know that the reads under that pin are over.
-            slot.pinned.store(seen, Ordering::Release);
-            fence(Ordering::SeqCst);
-            // The address may be that of a newer version by now, so only this pointer is followed.
-            let again = newest.load(Ordering::Acquire);
-            if again == seen {
-                // SAFETY: it was the newest after the slot said so, so the head does not free it
-                // before the slot says something else, which the pin's end does.
-                return Pinned { slot, version: unsafe { &*again } };
-            }
-            #[cfg(loom)]
-            loom::thread::yield_now();
-        }
+        let version = match &self.source {
+            // SAFETY: it was the newest after the slot said so, so the head does not free it
+            // before the slot says something else, which the pin's end does.
+            Source::Own(publisher) => unsafe { &*slot.pin(&publisher.newest) },
+            // SAFETY: only this session uses it, and the pin borrows the session.
+            Source::Remote(remote) => unsafe { &mut *remote.as_ptr() }.pin(slot),
+        };
+        Pinned { slot, version }
     }
 
     /// As [`Session::pin`], for as long as the version is wanted, by any thread.
@@ -183,6 +248,10 @@ impl<V> Drop for Session<V> {
     fn drop(&mut self) {
         self.slot().pinned.store(null_mut(), Ordering::Release);
         self.slot().is_taken.store(false, Ordering::Release);
+        if let Source::Remote(remote) = self.source {
+            // SAFETY: made by `Box`, and its pins have ended.
+            drop(unsafe { Box::from_raw(remote.as_ptr()) });
+        }
     }
 }
 
@@ -218,28 +287,34 @@ impl<'s, V> Pinned<'s, V> {
     /// Keeps the version, but lets the writer take it away: see [`Head::release_paused`].
     #[inline]
     pub fn pause(self) -> Paused<'s, V> {
-        let slot = ManuallyDrop::new(self).slot;
+        let Pinned { slot, version } = *ManuallyDrop::new(self);
         let paused = slot.pinned.load(Ordering::Relaxed).map_addr(|address| address | PAUSED);
         // All reads are over before the writer can see this.
         slot.pinned.store(paused, Ordering::Release);
-        Paused { slot }
+        Paused { slot, version: version.into() }
     }
 }
 
 /// A version that a session may want to read again.
 pub struct Paused<'s, V> {
     slot: &'s Slot<V>,
+    version: NonNull<V>,
 }
+
+// SAFETY: it gives at most a shared reference to the version.
+unsafe impl<V: Sync> Send for Paused<'_, V> {}
+// SAFETY: through a shared reference it gives nothing.
+unsafe impl<V> Sync for Paused<'_, V> {}
 
 impl<'s, V> Paused<'s, V> {
     /// Pins the same version again; none if the writer has taken it away.
     #[inline]
     pub fn resume(self) -> Option<Pinned<'s, V>> {
-        let slot = ManuallyDrop::new(self).slot;
+        let Paused { slot, version } = *ManuallyDrop::new(self);
         let paused = slot.pinned.load(Ordering::Relaxed);
-        let version = NonNull::new(version_in(paused))?;
+        let resumed = NonNull::new(version_in(paused))?;
         let (won, lost) = (Ordering::AcqRel, Ordering::Relaxed);
-        slot.pinned.compare_exchange(paused, version.as_ptr(), won, lost).ok()?;
+        slot.pinned.compare_exchange(paused, resumed.as_ptr(), won, lost).ok()?;
         // SAFETY: the slot has held the version without a break since it was pinned, and the head
         // cannot empty it any more.
         Some(Pinned { slot, version: unsafe { version.as_ref() } })
@@ -361,24 +436,51 @@ impl<V> Head<V> {
     /// Frees the versions that no reader has pinned or can still pin; gives the numbers of the
     /// others in ascending order.
     pub fn reclaim(&mut self) -> Vec<u64> {
+        self.reclaim_beside(|_| {})
+    }
+
+    /// As [`Head::reclaim`]. `foreign` looks at the slots of other processes, and appends the
+    /// numbers of the versions that it finds there.
+    pub fn reclaim_beside(&mut self, foreign: impl FnOnce(&mut Vec<u64>)) -> Vec<u64> {
         let mut live = Vec::new();
-        self.reclaim_into(&mut live, &mut Vec::new());
+        self.reclaim_into(&mut live, &mut Vec::new(), foreign);
         live
     }
 
-    /// As [`Head::reclaim`], but appends those versions to `over`. All are off the list before the
-    /// first one ends: that runs the user's code, which may panic.
-    pub(crate) fn reclaim_into(&mut self, live: &mut Vec<u64>, over: &mut Vec<Box<V>>) {
-        // The planted bug that loom must find. Pins have no settings, so the build chooses it.
-        #[cfg(not(all(loom, feature = "planted-bugs")))]
-        fence(Ordering::SeqCst);
+    /// The numbers of the newest version and of those that this process has pinned, ascending.
+    pub(crate) fn needed_here(&self) -> Vec<u64> {
+        let needed = self.needed();
+        let here = self.versions.iter().filter(|(_, version)| needed.contains(&version.as_ptr()));
+        here.map(|(number, _)| *number).collect()
+    }
+
+    fn needed(&self) -> Vec<*mut V> {
         let mut needed = vec![self.publisher.newest.load(Ordering::Relaxed)];
         self.publisher.slots.for_each(&mut |_, pinned| {
             if !pinned.is_null() {
                 needed.push(version_in(pinned));
             }
         });
-        let is_over = |(_, version): &mut (u64, NonNull<V>)| !needed.contains(&version.as_ptr());
+        needed
+    }
+
+    /// As [`Head::reclaim_beside`], but appends those versions to `over`. All are off the list before the
+    /// first one ends: that runs the user's code, which may panic.
+    pub(crate) fn reclaim_into(
+        &mut self,
+        live: &mut Vec<u64>,
+        over: &mut Vec<Box<V>>,
+        foreign: impl FnOnce(&mut Vec<u64>),
+    ) {
+        // The planted bug that loom must find. Pins have no settings, so the build chooses it.
+        #[cfg(not(all(loom, feature = "planted-bugs")))]
+        fence(Ordering::SeqCst);
+        let needed = self.needed();
+        live.clear();
+        foreign(live);
+        let is_over = |(number, version): &mut (u64, NonNull<V>)| {
+            !needed.contains(&version.as_ptr()) && !live.contains(number)
+        };
         // SAFETY: made by `Box`; no slot has it, and a reader that is about to write it into one
         // will see that it is not the newest.
         let to_box = |(_, version): (u64, NonNull<V>)| unsafe { Box::from_raw(version.as_ptr()) };

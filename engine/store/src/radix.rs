@@ -22,6 +22,7 @@ const KEY_MAX: u64 = u32::MAX as u64;
 
 /// See the module. A copy is as good as the original until one of them changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Radix {
     root: Address,
     levels: u32,

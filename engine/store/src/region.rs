@@ -27,6 +27,7 @@ mod drafts;
 
 use std::io;
 use std::mem::take;
+use std::num::NonZeroU32;
 use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -45,6 +46,7 @@ pub use drafts::Drafts;
 
 /// The kind of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(C)]
 pub struct IndexShape {
     /// The index can be walked in the order of its keys; else it finds equal keys only.
     pub is_ordered: bool,
@@ -54,6 +56,7 @@ pub struct IndexShape {
 
 /// A table, as the root of a version holds it.
 #[derive(Clone, Copy, Debug)]
+#[repr(C)]
 pub(crate) struct Table {
     pub(crate) records: Rows,
     pub(crate) live: u64,
@@ -75,6 +78,7 @@ impl Table {
 
 /// An index, as the root of a version holds it.
 #[derive(Clone, Copy, Debug)]
+#[repr(C)]
 pub(crate) struct Index {
     pub(crate) shape: IndexShape,
     pub(crate) tree: Tree,
@@ -82,8 +86,8 @@ pub(crate) struct Index {
     pub(crate) entries: u64,
     /// The length of the keys of all entries.
     pub(crate) key_bytes: u64,
-    /// Its table, if the records stand in the order of this index.
-    pub(crate) clusters: Option<u32>,
+    /// One more than the number of its table, if the records stand in the order of this index.
+    pub(crate) clusters: Option<NonZeroU32>,
 }
 
 impl Index {
@@ -184,8 +188,21 @@ impl Region {
     ///
     /// If the system gives no addresses.
     pub fn new(tables: &[Vec<IndexShape>], bytes: u64, seed: u64) -> io::Result<Region> {
+        Ok(Region::in_space(tables, Space::new(bytes, false)?, seed))
+    }
+
+    /// As [`Region::new`], in memory that workers can map: see [`Writer::share`](crate::Writer::share).
+    ///
+    /// # Errors
+    ///
+    /// If the system gives no addresses or no shared memory.
+    pub fn shared(tables: &[Vec<IndexShape>], bytes: u64, seed: u64) -> io::Result<Region> {
+        Ok(Region::in_space(tables, Space::new(bytes, true)?, seed))
+    }
+
+    fn in_space(tables: &[Vec<IndexShape>], space: Space, seed: u64) -> Region {
         let mut region = Region {
-            space: Space::new(bytes)?,
+            space,
             tables: Vec::new(),
             indexes: Vec::new(),
             occupied: Vec::new(),
@@ -202,7 +219,7 @@ impl Region {
             push_table(&mut region.tables, &mut region.indexes, shapes);
         }
         region.set_vacant(|_| false);
-        Ok(region)
+        region
     }
 
     /// Says which tables stay empty until the next [`Region::assemble`]. Publishing passes over
@@ -550,7 +567,7 @@ impl Region {
         if done {
             index.count(key, is_new);
             if let Some(table) = index.clusters {
-                self.follow_entry(number, table as usize, value, is_new);
+                self.follow_entry(number, table.get() as usize - 1, value, is_new);
             }
         }
         done

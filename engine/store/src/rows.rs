@@ -69,6 +69,7 @@ pub struct Stored<'s> {
 
 /// See the module. A copy is as good as the original until one of them changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Rows {
     /// By number: the ids divided by [`PLACES`].
     pages: Radix,

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
+use crate::mapping::{HUGE_BYTES, Mapping, Others};
 use crate::pages::Pages;
 
 /// The unit of addresses and sizes, bytes.
@@ -64,7 +65,13 @@ pub(crate) struct Segment {
     /// How much of it can be used.
     opened_bytes: AtomicU64,
     /// Owns the memory behind `base`.
-    pages: Pages,
+    backing: Backing,
+}
+
+#[derive(Debug)]
+enum Backing {
+    Private(Pages),
+    Shared(Mapping),
 }
 
 // SAFETY: the segment alone owns this memory. The contracts of its methods say when each part may
@@ -76,11 +83,32 @@ unsafe impl Sync for Segment {}
 impl Segment {
     /// Reserves `bytes` of addresses, at most [`SEGMENT_MAX_BYTES`]. There is nothing behind them
     /// before [`Segment::grow`].
-    pub(crate) fn reserve(bytes: u64) -> io::Result<Segment> {
+    pub(crate) fn reserve(bytes: u64, is_shared: bool) -> io::Result<Segment> {
         let units = bytes.min(SEGMENT_MAX_BYTES) / UNIT_BYTES as u64;
         let units = u32::try_from(units).expect("limited to what addresses can name");
+        if is_shared {
+            return Mapping::create(units as usize * UNIT_BYTES, Others::Read).map(Segment::of);
+        }
         let pages = Pages::reserve(units as usize * UNIT_BYTES)?;
-        Ok(Segment { base: pages.start(), units, opened_bytes: AtomicU64::new(0), pages })
+        let (base, backing) = (pages.start(), Backing::Private(pages));
+        Ok(Segment { base, units, opened_bytes: AtomicU64::new(0), backing })
+    }
+
+    /// A segment in shared memory, of this process or another.
+    pub(crate) fn of(mapping: Mapping) -> Segment {
+        let units = u32::try_from(mapping.bytes() / UNIT_BYTES).unwrap_or(u32::MAX);
+        let (base, backing) = (mapping.start(), Backing::Shared(mapping));
+        Segment { base, units, opened_bytes: AtomicU64::new(0), backing }
+    }
+
+    /// # Panics
+    ///
+    /// If the segment is private.
+    pub(crate) fn mapping(&self) -> &Mapping {
+        match &self.backing {
+            Backing::Shared(mapping) => mapping,
+            Backing::Private(_) => panic!("a private segment cannot be shared"),
+        }
     }
 
     /// How much of it can be used.
@@ -96,10 +124,18 @@ impl Segment {
         let before = opened as usize * UNIT_BYTES;
         let spare = (before / 8).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
         let open = |wanted: u32| {
-            let end = self.pages.good_end(wanted as usize * UNIT_BYTES);
-            let end = end.min(self.units as usize * UNIT_BYTES);
-            let opened = self.pages.open(before, end, spare);
-            opened.ok().map(|()| (end / UNIT_BYTES) as u32)
+            let (wanted, most) = (wanted as usize * UNIT_BYTES, self.units as usize * UNIT_BYTES);
+            let opened = match &self.backing {
+                Backing::Private(pages) => {
+                    let end = pages.good_end(wanted).min(most);
+                    pages.open(before, end, spare).map(|()| end)
+                }
+                Backing::Shared(mapping) => {
+                    let end = wanted.next_multiple_of(HUGE_BYTES).min(most);
+                    mapping.promise(before..end).map(|()| end)
+                }
+            };
+            opened.ok().map(|end| (end / UNIT_BYTES) as u32)
         };
         // By an eighth if that can be had, so that the system is seldom asked.
         let ample = opened.saturating_add(opened / 8).clamp(wanted, self.units);
@@ -114,6 +150,9 @@ impl Segment {
     /// Asks the system for the memory of these opened bytes now. No byte changes.
     pub(crate) fn populate(&self, bytes: std::ops::Range<usize>) {
         assert!(bytes.end as u64 <= self.opened_bytes(), "{bytes:?} are not opened");
+        if let Backing::Shared(mapping) = &self.backing {
+            mapping.make_huge(bytes.start.max(HUGE_BYTES)..bytes.end);
+        }
         #[cfg(all(target_os = "linux", not(miri)))]
         {
             use nix::sys::mman::{MmapAdvise, madvise};
@@ -161,7 +200,7 @@ impl Segment {
     }
 
     #[inline]
-    fn at(&self, at: Address, bytes: usize) -> *mut u8 {
+    pub(crate) fn at(&self, at: Address, bytes: usize) -> *mut u8 {
         debug_assert!(!at.is_none(), "the address of no object");
         let rest = (self.units as usize * UNIT_BYTES).checked_sub(at.0 as usize * UNIT_BYTES);
         debug_assert!(rest.is_some_and(|rest| bytes <= rest), "{bytes} bytes at {at:?}");

@@ -30,6 +30,7 @@ use std::sync::Arc;
 
 use quorate_planted::plant;
 
+use crate::mapping::HUGE_BYTES;
 use crate::segment::{Address, Object, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
 use crate::slab::{Slab, taken_by};
 
@@ -58,6 +59,8 @@ struct Dead {
 pub(crate) struct Space {
     segment: Arc<Segment>,
     slab: Slab,
+    /// In shared memory, objects that end beyond this unit need more huge pages first.
+    huge_units: u32,
     /// The version that is being made.
     version: u64,
     /// No snapshot before this version can see the space.
@@ -79,11 +82,12 @@ pub(crate) struct Space {
 
 impl Space {
     /// An empty one of at most `bytes`; less if the system gives less.
-    pub(crate) fn new(bytes: u64) -> io::Result<Space> {
+    pub(crate) fn new(bytes: u64, is_shared: bool) -> io::Result<Space> {
         let mut bytes = bytes.min(SEGMENT_MAX_BYTES);
         let segment = loop {
-            match Segment::reserve(bytes) {
+            match Segment::reserve(bytes, is_shared) {
                 Ok(segment) => break segment,
+                Err(error) if error.kind() == io::ErrorKind::FileTooLarge => return Err(error),
                 Err(_) if bytes > 1 << 20 => bytes /= 2,
                 Err(error) => return Err(error),
             }
@@ -91,6 +95,7 @@ impl Space {
         Ok(Space {
             slab: Slab::new(segment.units()),
             segment: Arc::new(segment),
+            huge_units: if is_shared { (HUGE_BYTES / UNIT_BYTES) as u32 } else { u32::MAX },
             version: 1,
             floor: 0,
             writer: 0,
@@ -194,7 +199,7 @@ impl Space {
 
     /// Room for `count` objects of this size, one behind the other: see [`Slab::take_run`].
     pub(crate) fn cut_run(&mut self, units: u32, count: u32) -> Option<Address> {
-        self.slab.take_run(units, count).inspect(|at| self.segment.open(*at, units * count))
+        self.slab.take_run(units, count).inspect(|at| self.open(*at, units * count))
     }
 
     /// Makes an unused place of a run an object, born now.
@@ -207,8 +212,31 @@ impl Space {
     /// If [`Space::ensure`] did not promise it and there is none.
     fn take(&mut self, units: u32) -> Address {
         let at = self.slab.take(units).unwrap_or_else(|| self.take_unpromised(units));
-        self.segment.open(at, units);
+        self.open(at, units);
         at
+    }
+
+    #[inline]
+    fn open(&mut self, at: Address, units: u32) {
+        if at.0 + units > self.huge_units {
+            self.add_huge_pages(at.0 + units);
+        }
+        self.segment.open(at, units);
+    }
+
+    #[cold]
+    fn add_huge_pages(&mut self, units: u32) {
+        let end = (units as usize * UNIT_BYTES).next_multiple_of(HUGE_BYTES);
+        self.segment.mapping().make_huge(self.huge_units as usize * UNIT_BYTES..end);
+        self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
+    }
+
+    /// Goes on in a copy of its shared memory, and leaves the old one to other processes.
+    pub(crate) fn leave_memory(&mut self) -> io::Result<()> {
+        let opened = self.segment.opened_bytes() as usize;
+        let used = opened.min(self.huge_units as usize * UNIT_BYTES);
+        // SAFETY: only the owner of the space writes, and no object ends beyond `huge_units`.
+        unsafe { self.segment.mapping().leave(used, opened) }
     }
 
     #[cold]

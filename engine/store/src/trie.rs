@@ -41,6 +41,7 @@ pub(crate) const BUCKET_MAX: usize = 62;
 
 /// See the module. A copy is as good as the original until one of them changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Trie {
     root: Address,
     /// How many inner nodes and buckets there are.

@@ -10,7 +10,9 @@
 //! ever, because only that one knows which snapshots see it.
 
 mod old;
+pub(crate) mod sharing;
 
+use std::borrow::Cow;
 use std::mem::needs_drop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,6 +23,7 @@ use crate::region::{Index, Region, Table};
 use crate::segment::Segment;
 use crate::space::Memory;
 use old::Replaced;
+use sharing::Exhibit;
 
 pub use old::OldVersions;
 
@@ -30,8 +33,9 @@ pub const REGIONS: usize = 2;
 /// A region at one version.
 struct Frozen {
     segment: Arc<Segment>,
-    tables: Box<[Table]>,
-    indexes: Box<[Index]>,
+    /// A worker borrows these from the owner's memory, for as long as the version is pinned.
+    tables: Cow<'static, [Table]>,
+    indexes: Cow<'static, [Index]>,
     seed: u64,
     /// The number of the version in which the region last changed.
     changed: u64,
@@ -43,7 +47,7 @@ impl Frozen {
         let (tables, indexes) = region.roots();
         let (segment, seed) = (Arc::clone(region.space().segment()), region.seed());
         let tables = tables.iter().map(|table| Table::empty(table.first_index)).collect();
-        let (indexes, arrangement) = (indexes.into(), region.arrangement());
+        let (indexes, arrangement) = (indexes.to_vec().into(), region.arrangement());
         let mut frozen = Frozen { segment, tables, indexes, seed, changed, arrangement };
         frozen.copy_tables(region);
         frozen
@@ -53,7 +57,7 @@ impl Frozen {
     fn copy_tables(&mut self, region: &Region) {
         let (tables, _) = region.roots();
         for range in region.occupied() {
-            self.tables[range.clone()].copy_from_slice(&tables[range.clone()]);
+            self.tables.to_mut()[range.clone()].copy_from_slice(&tables[range.clone()]);
         }
     }
 
@@ -68,7 +72,7 @@ impl Frozen {
         }
         if self.arrangement == region.arrangement() {
             self.copy_tables(region);
-            self.indexes.copy_from_slice(region.roots().1);
+            self.indexes.to_mut().copy_from_slice(region.roots().1);
         } else {
             *self = Frozen::of(region, changed);
         }
@@ -138,6 +142,8 @@ pub struct Writer<M> {
     published: u64,
     /// The replaced regions that old versions still show, the last replaced at the end.
     replaced: Vec<Replaced>,
+    /// Shows the published versions to workers.
+    exhibit: Option<Box<Exhibit<M>>>,
 }
 
 /// With more versions than this, publishing checks which are still needed.
@@ -171,6 +177,7 @@ impl<M> Writer<M> {
             number: 1,
             published: 1,
             replaced: Vec::new(),
+            exhibit: None,
         };
         writer.go_on();
         writer
@@ -202,7 +209,11 @@ impl<M> Writer<M> {
     /// Shows the current state to readers that pin from now on.
     pub fn publish(&mut self, meta: M) {
         let version = self.freeze(meta);
+        let word = self.exhibit.as_mut().map(|exhibit| exhibit.add(self.number, &version));
         self.head.publish_box(self.number, version);
+        if let Some((exhibit, word)) = self.exhibit.as_mut().zip(word) {
+            exhibit.show(word);
+        }
         self.published = self.number;
         self.go_on();
     }
@@ -265,7 +276,11 @@ impl<M> Writer<M> {
 
     fn reclaim_up_to(&mut self, objects: usize) {
         self.assert_own_regions();
-        self.head.reclaim_into(&mut self.live, &mut self.spare);
+        let foreign = |live: &mut Vec<u64>| self.exhibit.iter().for_each(|it| it.pinned(live));
+        self.head.reclaim_into(&mut self.live, &mut self.spare, foreign);
+        if let Some(exhibit) = &mut self.exhibit {
+            exhibit.keep_only(&self.live);
+        }
         // A spare version must keep nothing alive: no replaced region, nothing of the user's.
         let is_current = |version: &Version<M>| {
             version.regions.iter().zip(&self.regions).all(|(frozen, now)| frozen.is_of(now))
@@ -283,9 +298,13 @@ impl<M> Writer<M> {
     ///
     /// # Panics
     ///
-    /// If the region belonged to a writer before, this one or another.
+    /// If the region belonged to a writer before, this one or another; if this writer is
+    /// shared, and the region is not.
     pub fn replace(&mut self, region: usize, mut with: Region) -> Region {
         with.space_mut().adopt(self.id, self.number);
+        if let Some(exhibit) = &mut self.exhibit {
+            exhibit.has_new_segment = true;
+        }
         self.changed[region] = self.number;
         self.spare.clear();
         self.replaced.push(Replaced::new(&self.regions[region], self.number));

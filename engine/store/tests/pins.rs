@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use loom::cell::UnsafeCell;
 use loom::thread;
-use quorate_store::{Head, Publisher, Session};
+use quorate_store::{Head, Publisher, Session, Slot};
 
 const VERSIONS: usize = 5;
 
@@ -93,6 +93,41 @@ fn one_reader(times: usize, versions: usize, preemptions: Option<usize>) {
 #[cfg_attr(feature = "planted-bugs", should_panic)]
 fn a_pinned_version_is_not_freed() {
     one_reader(1, 1, None);
+}
+
+/// A worker pins words in a slot of its own, and finds the version by a block that the owner uses
+/// again once no version has it.
+#[test]
+#[cfg_attr(feature = "planted-bugs", should_panic)]
+fn a_version_that_a_worker_has_pinned_is_not_freed() {
+    check(Some(3), || {
+        let (mut head, fates) = start();
+        let blocks: Arc<[UnsafeCell<usize>; 3]> = Arc::new([1, 0, 0].map(UnsafeCell::new));
+        let slots: Arc<[Slot<()>; 2]> = Arc::default();
+        let ([board, slot], word) = (&*slots, |block: usize| 2 * (block + 1));
+        board.set_word(word(0));
+        let seen = (Arc::clone(&slots), Arc::clone(&blocks), Arc::clone(&fates));
+        let worker = thread::spawn(move || {
+            let ([board, slot], blocks, fates) = (&*seen.0, seen.1, seen.2);
+            // SAFETY: loom checks whether these reads are ordered with the owner's writes.
+            let is_gone = |number: *const usize| unsafe { fates[*number].with(|gone| *gone) };
+            assert!(!blocks[slot.pin_word(board) / 2 - 1].with(is_gone));
+            slot.set_word(0);
+        });
+        let (mut numbers, mut live) = ([1, 0, 0], vec![1]);
+        for number in 2..4 {
+            let block = numbers.iter().position(|number| !live.contains(number)).unwrap();
+            numbers[block] = number;
+            // SAFETY: as above.
+            blocks[block].with_mut(|block| unsafe { *block = number as usize });
+            head.publish(number, Version::new(number as usize, &fates));
+            board.set_word(word(block));
+            live = head.reclaim_beside(|pinned| {
+                pinned.extend((slot.word() / 2).checked_sub(1).map(|block| numbers[block]));
+            });
+        }
+        worker.join().unwrap();
+    });
 }
 
 #[cfg(not(feature = "planted-bugs"))]

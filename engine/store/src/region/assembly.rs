@@ -62,7 +62,8 @@ impl Region {
                 let is_clustering = index.clusters.is_some();
                 assert!(!is_clustering || *origin == assembly.records, "{origin:?} is clustered");
                 is_clustered |= is_clustering;
-                indexes.push(Index { clusters: is_clustering.then_some(number), ..index });
+                let clusters = std::num::NonZeroU32::new(number + 1).filter(|_| is_clustering);
+                indexes.push(Index { clusters, ..index });
             }
             assert_eq!(is_clustered, records.bundles.are_used(), "clustering of table {number}");
         }

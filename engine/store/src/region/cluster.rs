@@ -2,6 +2,8 @@
 //!
 //! Clustering must never change an id, a record or an entry.
 
+use std::num::NonZeroU32;
+
 use super::Region;
 use crate::tree::Cursor;
 
@@ -20,7 +22,7 @@ impl Region {
         assert!(is_empty && !self.is_clustered(table), "table {table} is in use already");
         let index = self.index_of(table, position);
         assert!(self.indexes[index].shape.is_ordered, "an index by hash has no order");
-        self.indexes[index].clusters = Some(table as u32);
+        self.indexes[index].clusters = NonZeroU32::new(table as u32 + 1);
         self.tables[table].records.bundles.limit_rows(self.workshop.entries_max);
     }
 

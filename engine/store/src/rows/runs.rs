@@ -22,6 +22,7 @@ const FIRST_PAGE: u32 = 16 * RUN_PAGES;
 ///
 /// Invariant: if `next` is an address, the pages from `end` to the end of its run have room there.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(super) struct Runs {
     /// By the number of a page divided by [`RUN_PAGES`]: the address of the first page of the run.
     starts: Radix,

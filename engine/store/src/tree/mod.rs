@@ -41,15 +41,16 @@ const JOINED_BYTES: usize = 768;
 
 /// See the module. A copy is as good as the original until one of them changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Tree {
     root: Address,
     levels: u32,
     nodes: u32,
+    /// The newest key is the greatest: so is the next one, if they come in their order.
+    is_appended_to: bool,
     /// Bytes of the keys that have objects of their own, and the most that one of them had.
     long_bytes: u64,
     longest_bytes: u64,
-    /// The newest key is the greatest: so is the next one, if they come in their order.
-    is_appended_to: bool,
 }
 
 /// The buffers in which the writer takes nodes apart, and the most entries of a node, which tests

@@ -578,7 +578,7 @@ mod tests {
             let Some(count) = (1..=keys.len()).rfind(fits) else { return Ok(()) };
             let mut node = Node::new(level);
             node.pack(&scratch, 0..count);
-            let segment = Segment::reserve(1 << 16).expect("few addresses");
+            let segment = Segment::reserve(1 << 16, false).expect("few addresses");
             let first = node.first();
             let near = others.iter().map(with_prefix);
             for key in keys.iter().chain(&others).cloned().chain(near) {

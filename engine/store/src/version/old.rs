@@ -77,13 +77,18 @@ impl<M> Writer<M> {
         self.reclaim();
         let held = self.head.all().filter(|(number, one)| one.is_held || *number == self.published);
         let held: Vec<u64> = held.map(|(number, _)| number).collect();
+        self.old_versions_beside(&held)
+    }
+
+    /// As [`Writer::old_versions`] after its reclaim, if the versions `held` stay.
+    pub(super) fn old_versions_beside(&self, held: &[u64]) -> OldVersions {
         let objects = self.regions.iter().flat_map(|region| region.space().waiting());
         let regions = self.replaced.iter().filter_map(|replaced| {
             Some((replaced.newest_of(&self.live)?, replaced.birth, replaced.bytes))
         });
         let mut old = OldVersions::default();
         for (newest, birth, bytes) in objects.chain(regions) {
-            if newest_up_to(&held, newest).is_some_and(|held| held >= birth) {
+            if newest_up_to(held, newest).is_some_and(|held| held >= birth) {
                 old.held_bytes += bytes;
             } else {
                 *old.read_bytes.entry(newest).or_default() += bytes;

@@ -40,6 +40,7 @@ const FIRST: u32 = 1;
 
 /// See the module. A copy is as good as the original until one of them changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[repr(C)]
 pub(crate) struct Bundles {
     /// By id: see [`Home`].
     homes: Radix,

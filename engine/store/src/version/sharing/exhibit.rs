@@ -1,0 +1,304 @@
+//! The owner's side: it shows each published version to workers, and keeps those that they pin.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixDatagram;
+use std::sync::atomic::Ordering;
+
+use quorate_forks::{Descriptor, send_descriptors};
+
+use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
+use super::layout::{Block, MetaWords, Note, ROOTS_BYTES, Slots, era_of, word};
+use crate::mapping::{Others, is_mapped_for_writing};
+use crate::pins::Slot;
+use crate::space::Space;
+
+const NOT_SHARED: &str = "the writer is shared";
+
+/// As when an allocation fails, there is no way on: workers would read old data as the newest.
+const NO_BUFFER: &str = "the system has a buffer for one short message";
+
+/// See the module.
+pub(crate) struct Exhibit<M> {
+    board: Slots,
+    roots: Space,
+    era: u32,
+    chutes: [Chute; 2],
+    /// The next version begins an era.
+    pub(crate) has_new_segment: bool,
+    /// The published versions that were not freed, in ascending order.
+    shown: Vec<Shown>,
+    spare: Vec<Block>,
+    note: Note,
+    /// Earlier notes, each with the first version that does not have it.
+    old_notes: Vec<(u64, Note)>,
+    workers: Vec<Worker>,
+    /// The memory that was left to workers: the words that they had pinned, and its bytes.
+    left: Vec<(Vec<usize>, u64)>,
+    words: fn(&M) -> MetaWords,
+}
+
+struct Chute {
+    entry: Descriptor,
+    exit: Descriptor,
+}
+
+struct Shown {
+    number: u64,
+    word: usize,
+    block: Block,
+}
+
+struct Worker {
+    process: u32,
+    slots: Slots,
+    life: Descriptor,
+}
+
+/// A worker that may still read.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct WorkerPins<'w, M> {
+    /// As it was given to [`Writer::admit`].
+    pub process: u32,
+    /// The metadata of the oldest version that it keeps from being freed.
+    pub oldest: Option<&'w M>,
+}
+
+impl Chute {
+    fn new() -> io::Result<Chute> {
+        let (entry, exit) = UnixDatagram::pair()?;
+        exit.set_nonblocking(true)?;
+        Ok(Chute { entry: Descriptor::new(entry), exit: Descriptor::new(exit) })
+    }
+}
+
+impl<M> Exhibit<M> {
+    /// Writes the block of a version, and returns the word for [`Exhibit::show`].
+    #[inline]
+    pub(crate) fn add(&mut self, number: u64, version: &Version<M>) -> usize {
+        if std::mem::take(&mut self.has_new_segment) {
+            self.begin_era(&version.regions).expect(NO_BUFFER);
+        }
+        let head = (number, (self.words)(&version.meta), self.note);
+        let block = Block::write(&mut self.roots, self.spare.pop(), head, &version.regions);
+        let word = word(self.era, block.at);
+        self.shown.push(Shown { number, word, block });
+        word
+    }
+
+    #[cold]
+    fn begin_era(&mut self, [first, second]: &[Frozen; REGIONS]) -> io::Result<()> {
+        self.era = self.era.wrapping_add(1);
+        let files = [self.roots.segment(), &first.segment, &second.segment];
+        let files = files.map(|segment| segment.mapping().file());
+        let entry = &self.chutes[self.era as usize % 2].entry;
+        send_descriptors(entry, self.era, &files.each_ref().map(|file| file.as_fd()))
+    }
+
+    #[inline]
+    pub(crate) fn show(&mut self, word: usize) {
+        let newest = &self.board.all::<()>()[0];
+        let before = newest.word();
+        newest.set_word(word);
+        if era_of(before) != self.era {
+            // Reading closes the descriptors. Before the first era the chute is empty.
+            let _ = nix::unistd::read(&self.chutes[!self.era as usize % 2].exit, &mut [0; 4]);
+        }
+    }
+
+    fn slots(&self) -> impl Iterator<Item = &Slot<()>> {
+        self.workers.iter().flat_map(|worker| worker.slots.used())
+    }
+
+    fn number_of(&self, word: usize) -> Option<u64> {
+        if word == 0 {
+            return None;
+        }
+        self.shown.iter().rfind(|shown| shown.word == word).map(|shown| shown.number)
+    }
+
+    /// Appends the numbers of the versions that workers have pinned.
+    pub(crate) fn pinned(&self, numbers: &mut Vec<u64>) {
+        numbers.extend(self.slots().filter_map(|slot| self.number_of(slot.word())));
+    }
+
+    /// Frees the blocks and notes that none of the `live` versions, in ascending order, has.
+    pub(crate) fn keep_only(&mut self, live: &[u64]) {
+        for over in self.shown.extract_if(.., |shown| live.binary_search(&shown.number).is_err()) {
+            if self.spare.len() <= VERSIONS_MAX {
+                self.spare.push(over.block);
+            } else {
+                over.block.free(&mut self.roots);
+            }
+        }
+        let mut from = 0;
+        self.old_notes.retain(|(until, note)| {
+            let numbers = std::mem::replace(&mut from, *until)..*until;
+            let is_needed = live.iter().any(|number| numbers.contains(number));
+            if !is_needed {
+                note.free(&mut self.roots);
+            }
+            is_needed
+        });
+    }
+}
+
+impl<M> Writer<M> {
+    /// Shows the newest version and all later ones to workers. Each version has `words` of its
+    /// metadata, and the newest note. `random` keeps this writer's words apart from those that a
+    /// worker still pins of an earlier owner.
+    ///
+    /// # Errors
+    ///
+    /// If the system gives no descriptors or no shared memory.
+    ///
+    /// # Panics
+    ///
+    /// If a region is not [shared](crate::Region::shared), or the writer is shared already.
+    pub fn share(
+        &mut self,
+        words: fn(&M) -> MetaWords,
+        note: &[u8],
+        random: u32,
+    ) -> io::Result<()> {
+        assert!(self.exhibit.is_none(), "the writer is shared already");
+        let mut roots = Space::new(ROOTS_BYTES, true)?;
+        let mut exhibit = Exhibit {
+            board: Slots::create(1, Others::Read)?,
+            note: Note::new(&mut roots, note),
+            roots,
+            era: random,
+            chutes: [Chute::new()?, Chute::new()?],
+            has_new_segment: false,
+            shown: Vec::new(),
+            spare: Vec::new(),
+            old_notes: Vec::new(),
+            workers: Vec::new(),
+            left: Vec::new(),
+            words,
+        };
+        let newest = self.version(self.published);
+        exhibit.begin_era(&newest.regions)?;
+        let word = exhibit.add(self.published, newest);
+        exhibit.show(word);
+        exhibit.has_new_segment = self.replaced.last().is_some_and(|it| it.death > self.published);
+        self.exhibit = Some(Box::new(exhibit));
+        Ok(())
+    }
+
+    fn version(&self, number: u64) -> &Version<M> {
+        let found = self.head.all().find(|(other, _)| *other == number);
+        found.expect("the version was not freed").1
+    }
+
+    /// Gives the versions from the next one on another note. Does nothing unless it is shared.
+    pub fn set_note(&mut self, note: impl FnOnce() -> Vec<u8>) {
+        if let Some(exhibit) = &mut self.exhibit {
+            let new = Note::new(&mut exhibit.roots, &note());
+            exhibit.old_notes.push((self.number, std::mem::replace(&mut exhibit.note, new)));
+        }
+    }
+
+    /// Keeps the versions that a worker pins from now on. `files` are its
+    /// [`Mirror::files`](super::Mirror::files), and the result is for
+    /// [`Mirror::follow`](super::Mirror::follow).
+    ///
+    /// # Errors
+    ///
+    /// If the files are of another kind, or the system gives no descriptors or addresses.
+    ///
+    /// # Panics
+    ///
+    /// If the writer is not shared.
+    pub fn admit(&mut self, process: u32, files: Vec<Descriptor>) -> io::Result<Vec<Descriptor>> {
+        let exhibit = self.exhibit.as_mut().expect(NOT_SHARED);
+        let [slots, life] = files.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
+        let inode = |file: &Descriptor| nix::sys::stat::fstat(file).map(|stat| stat.st_ino);
+        let (slots, own) = (Slots::open(&slots, Others::Write)?, inode(&life)?);
+        let is_back = |known: &Worker| known.process == process && inode(&known.life) == Ok(own);
+        if !exhibit.workers.iter().any(is_back) {
+            exhibit.workers.push(Worker { process, slots, life });
+        }
+        let [first, second] = &exhibit.chutes;
+        Ok(vec![exhibit.board.file()?, first.exit.try_clone()?, second.exit.try_clone()?])
+    }
+
+    /// Forgets the workers that can read no more, and lists the others.
+    pub fn workers(&mut self) -> Vec<WorkerPins<'_, M>> {
+        let Some(exhibit) = &mut self.exhibit else { return Vec::new() };
+        exhibit.workers.retain(|worker| is_mapped_for_writing(&worker.life));
+        let exhibit = self.exhibit.as_ref().expect(NOT_SHARED);
+        let pins = |Worker { process, slots, .. }: &Worker| {
+            let oldest =
+                slots.used().iter().filter_map(|slot| exhibit.number_of(slot.word())).min();
+            WorkerPins {
+                process: *process,
+                oldest: oldest.map(|number| &self.version(number).meta),
+            }
+        };
+        exhibit.workers.iter().map(pins).collect()
+    }
+
+    /// True if the [`Mirror::writers`](super::Mirror::writers) of some worker is not 0.
+    #[inline]
+    pub fn has_writing_workers(&self) -> bool {
+        let writes = |worker: &Worker| worker.slots.counters().writers.load(Ordering::Acquire) > 0;
+        self.exhibit.as_ref().is_some_and(|exhibit| exhibit.workers.iter().any(writes))
+    }
+
+    /// Gets the memory of old versions back from workers, so that all old versions take
+    /// `limit_bytes` at most, if the workers keep a good part of it.
+    ///
+    /// Their oldest paused readers lose their versions. If that is not enough, the writer goes on in
+    /// a copy of its memory, which takes time linear in the data. It does so only if all its copies
+    /// fit into `copies_bytes`.
+    pub fn shake_off_workers(&mut self, limit_bytes: u64, copies_bytes: impl FnOnce() -> u64) {
+        let Some(last) = self.last_for_workers(limit_bytes) else { return };
+        let exhibit = self.exhibit.as_ref().expect(NOT_SHARED);
+        for slot in exhibit.slots() {
+            let word = slot.word();
+            if exhibit.number_of(word).is_some_and(|number| number <= last) {
+                slot.release_paused(word);
+            }
+        }
+        if self.last_for_workers(limit_bytes).is_some() {
+            self.leave_memory(copies_bytes());
+            self.reclaim();
+        }
+    }
+
+    /// The last of the versions that workers should give up, if any.
+    fn last_for_workers(&mut self, limit_bytes: u64) -> Option<u64> {
+        let (exhibit, mut pinned) = (self.exhibit.as_mut()?, Vec::new());
+        exhibit.workers.retain(|worker| is_mapped_for_writing(&worker.life));
+        exhibit.pinned(&mut pinned);
+        self.reclaim();
+        if self.old_bytes() <= limit_bytes || pinned.iter().all(|number| *number == self.published)
+        {
+            return None;
+        }
+        let old = self.old_versions_beside(&self.head.needed_here());
+        old.last_to_end(limit_bytes.saturating_sub(old.held_bytes).max(old.held_bytes / 4))
+    }
+
+    fn leave_memory(&mut self, copies_bytes: u64) {
+        let bytes = self.memory().touched_bytes;
+        let exhibit = self.exhibit.as_mut().expect(NOT_SHARED);
+        let pinned: Vec<usize> =
+            exhibit.slots().map(Slot::word).filter(|word| *word != 0).collect();
+        exhibit.left.retain(|(words, _)| words.iter().any(|word| pinned.contains(word)));
+        if exhibit.left.iter().map(|(_, bytes)| bytes).sum::<u64>() + 2 * bytes > copies_bytes {
+            return;
+        }
+        let spaces = self.regions.iter_mut().map(|region| region.space_mut());
+        exhibit.has_new_segment = true;
+        if spaces.chain([&mut exhibit.roots]).try_for_each(Space::leave_memory).is_err() {
+            return; // some of the old files still change, so the pins go on counting
+        }
+        let own = pinned.into_iter().filter(|word| exhibit.number_of(*word).is_some()).collect();
+        exhibit.left.push((own, bytes));
+        // Workers read all these versions in the old files, the newest too until there is another.
+        exhibit.shown.iter_mut().for_each(|shown| shown.word = 0);
+    }
+}

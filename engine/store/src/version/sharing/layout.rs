@@ -1,0 +1,268 @@
+//! The bytes that an owner and its workers agree on. They are no stored format.
+#![allow(unsafe_code)]
+
+use std::borrow::Cow;
+use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quorate_forks::Descriptor;
+use zerocopy::{FromBytes, FromZeros, Immutable, IntoBytes};
+
+use super::super::{Frozen, REGIONS};
+use crate::mapping::{Mapping, Others};
+use crate::pins::Slot;
+use crate::region::{Index, Table};
+use crate::segment::{Address, Object, Segment, UNIT_BYTES};
+use crate::space::Space;
+
+/// Count this up with any change of an object in a segment, of a root, or of this module.
+const REVISION: u32 = 1;
+
+/// The most sessions that one worker can have at a time.
+pub const SESSIONS_MAX: usize = (1 << 16) - 1;
+
+/// The addresses for blocks and notes.
+pub(super) const ROOTS_BYTES: u64 = 1 << 30;
+
+/// The user's metadata of a version, as plain numbers.
+pub type MetaWords = [u64; 5];
+
+/// Describes this build's memory. A worker may follow only an owner with the same text.
+pub fn layout() -> String {
+    let (table, index) = (size_of::<Table>(), size_of::<Index>());
+    format!("{REVISION}.{table}.{index}.{}", std::env::consts::ARCH)
+}
+
+pub(super) fn word(era: u32, block: Address) -> usize {
+    (u64::from(era) << 32 | u64::from(block.0) << 1) as usize
+}
+
+#[inline]
+pub(super) fn era_of(word: usize) -> u32 {
+    (word as u64 >> 32) as u32
+}
+
+/// Shared memory with a line of counters, and slots behind it.
+pub(super) struct Slots(Mapping);
+
+#[repr(C, align(128))]
+pub(super) struct Counters {
+    /// No slot from this one on was ever taken.
+    used: AtomicUsize,
+    /// The open transactions that may write.
+    pub(super) writers: AtomicUsize,
+}
+
+impl Slots {
+    pub(super) fn create(count: usize, others: Others) -> io::Result<Slots> {
+        if usize::BITS < 64 {
+            return Err(io::Error::other("sharing memory needs a 64-bit process"));
+        }
+        let mapping =
+            Mapping::create(size_of::<Counters>() + count * size_of::<Slot<()>>(), others)?;
+        mapping.promise(0..mapping.bytes())?;
+        Ok(Slots(mapping))
+    }
+
+    /// With `Others::Read`, the caller only loads from the result.
+    pub(super) fn open(file: &Descriptor, others: Others) -> io::Result<Slots> {
+        let mapping = Mapping::open(file, others)?;
+        if mapping.bytes() < size_of::<Counters>() + size_of::<Slot<()>>() {
+            return Err(io::Error::other("shared memory without a slot"));
+        }
+        Ok(Slots(mapping))
+    }
+
+    pub(super) fn file(&self) -> io::Result<Descriptor> {
+        self.0.file().try_clone()
+    }
+
+    #[inline]
+    pub(super) fn counters(&self) -> &Counters {
+        // SAFETY: the mapping begins at a page and is long enough. All processes use atomics.
+        unsafe { self.0.start().cast().as_ref() }
+    }
+
+    #[inline]
+    pub(super) fn all<V>(&self) -> &[Slot<V>] {
+        let count = (self.0.bytes() - size_of::<Counters>()) / size_of::<Slot<V>>();
+        // SAFETY: as in `counters`. A word in a slot is never followed as a pointer.
+        unsafe {
+            let first = self.0.start().add(size_of::<Counters>());
+            std::slice::from_raw_parts(first.cast().as_ptr(), count)
+        }
+    }
+
+    /// The slots that may hold a word. A reader counts its slot before the fence of its first pin.
+    pub(super) fn used(&self) -> &[Slot<()>] {
+        let (all, used) = (self.all(), self.counters().used.load(Ordering::Acquire));
+        &all[..used.min(all.len()).min(SESSIONS_MAX)]
+    }
+
+    pub(super) fn take<V>(&self) -> Option<&Slot<V>> {
+        let position = self.all::<V>().iter().position(Slot::take)?;
+        self.counters().used.fetch_max(position + 1, Ordering::AcqRel);
+        Some(&self.all()[position])
+    }
+}
+
+/// The start of a block. The tables and then the indexes of each region follow it.
+#[derive(FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+pub(super) struct Header {
+    birth: u64,
+    pub(super) number: u64,
+    pub(super) meta: MetaWords,
+    note: Note,
+    regions: [Part; REGIONS],
+}
+
+impl Object for Header {}
+
+#[derive(Clone, Copy, PartialEq, Eq, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+struct Part {
+    seed: u64,
+    changed: u64,
+    tables: u32,
+    indexes: u32,
+}
+
+impl Part {
+    #[inline]
+    fn of(Frozen { seed, changed, tables, indexes, .. }: &Frozen) -> Part {
+        let (tables, indexes) = (tables.len() as u32, indexes.len() as u32);
+        Part { seed: *seed, changed: *changed, tables, indexes }
+    }
+
+    #[inline]
+    fn bytes(self) -> usize {
+        const { assert!(align_of::<Table>() == 8 && align_of::<Index>() == 8) };
+        self.tables as usize * size_of::<Table>() + self.indexes as usize * size_of::<Index>()
+    }
+}
+
+/// Bytes of the user that belong to many versions. They stand behind the birth of their object.
+#[derive(Clone, Copy, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+pub(super) struct Note {
+    at: Address,
+    bytes: u32,
+}
+
+impl Note {
+    pub(super) fn new(roots: &mut Space, bytes: &[u8]) -> Note {
+        let length = u32::try_from(bytes.len()).expect("a note is smaller than its segment");
+        Note { at: roots.create_from([&[0; 8], bytes]), bytes: length }
+    }
+
+    pub(super) fn free(self, roots: &mut Space) {
+        roots.retire(self.at, (8 + self.bytes).div_ceil(UNIT_BYTES as u32));
+    }
+}
+
+/// The roots of one version. The space of roots stays in its first version, so a block is changed
+/// in place and freed at once: its owner does either only while no worker can read it.
+pub(super) struct Block {
+    pub(super) at: Address,
+    /// The sizes of its regions' parts.
+    bytes: [usize; REGIONS],
+}
+
+impl Block {
+    /// Fills a spare block if that has the right size, else a new one.
+    #[inline]
+    pub(super) fn write(
+        roots: &mut Space,
+        spare: Option<Block>,
+        (number, meta, note): (u64, MetaWords, Note),
+        regions: &[Frozen; REGIONS],
+    ) -> Block {
+        let parts = regions.each_ref().map(Part::of);
+        let block = match spare {
+            Some(spare) if spare.bytes == parts.map(Part::bytes) => spare,
+            other => Block::anew(roots, other, parts.map(Part::bytes)),
+        };
+        // SAFETY: a block begins with a header, and was made in this version.
+        let header = unsafe { roots.edit::<Header>(block.at) };
+        (header.number, header.meta, header.note) = (number, meta, note);
+        let before = std::mem::replace(&mut header.regions, parts);
+        let start = roots.segment().at(block.at, block.units() as usize * UNIT_BYTES);
+        let mut offset = size_of::<Header>();
+        for (region, Frozen { tables, indexes, .. }) in regions.iter().enumerate() {
+            if before[region] != parts[region] {
+                // SAFETY: the part has room for exactly these, at a multiple of 8 bytes.
+                unsafe {
+                    let to = start.add(offset).cast::<Table>();
+                    to.copy_from_nonoverlapping(tables.as_ptr(), tables.len());
+                    let to = to.add(tables.len()).cast::<Index>();
+                    to.copy_from_nonoverlapping(indexes.as_ptr(), indexes.len());
+                }
+            }
+            offset += block.bytes[region];
+        }
+        block
+    }
+
+    #[cold]
+    fn anew(roots: &mut Space, unfit: Option<Block>, bytes: [usize; REGIONS]) -> Block {
+        if let Some(unfit) = unfit {
+            unfit.free(roots);
+        }
+        let mut block = Block { at: Address::NONE, bytes };
+        block.at = roots.create_bytes(block.units());
+        // SAFETY: it was made just now, with room for a header.
+        unsafe { roots.edit::<Header>(block.at) }.regions.zero();
+        block
+    }
+
+    fn units(&self) -> u32 {
+        (size_of::<Header>() + self.bytes.iter().sum::<usize>()).div_ceil(UNIT_BYTES) as u32
+    }
+
+    pub(super) fn free(self, roots: &mut Space) {
+        roots.retire(self.at, self.units());
+    }
+}
+
+/// A block as a worker reads it.
+pub(super) struct PinnedBlock<'r> {
+    roots: &'r Segment,
+    at: Address,
+    pub(super) header: &'r Header,
+}
+
+impl<'r> PinnedBlock<'r> {
+    /// # Safety
+    ///
+    /// `roots` are those of the word's era. The word stays pinned while the result, or a region
+    /// that it has filled, is read.
+    #[inline]
+    pub(super) unsafe fn new(roots: &'r Segment, word: usize) -> PinnedBlock<'r> {
+        let at = Address(word as u32 >> 1);
+        // SAFETY: the owner wrote the block before it published the word, and the pin keeps it.
+        PinnedBlock { roots, at, header: unsafe { roots.get(at) } }
+    }
+
+    pub(super) fn note(&self) -> &'r [u8] {
+        // SAFETY: the owner keeps a note as long as any block names it.
+        unsafe { self.roots.bytes(self.header.note.at, 8, self.header.note.bytes as usize) }
+    }
+
+    pub(super) fn fill(&self, regions: &mut [Frozen; REGIONS]) {
+        let mut offset = size_of::<Header>();
+        for (frozen, part) in regions.iter_mut().zip(self.header.regions) {
+            let (tables, indexes) = (part.tables as usize, part.indexes as usize);
+            // SAFETY: `Block::write` put them there, in a build with the same layout.
+            unsafe {
+                let from =
+                    self.roots.at(self.at, offset + part.bytes()).add(offset).cast::<Table>();
+                frozen.tables = Cow::Borrowed(std::slice::from_raw_parts(from, tables));
+                let from = from.add(tables).cast::<Index>();
+                frozen.indexes = Cow::Borrowed(std::slice::from_raw_parts(from, indexes));
+            }
+            frozen.seed = part.seed;
+            offset += part.bytes();
+        }
+    }
+}
