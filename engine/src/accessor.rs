@@ -49,7 +49,7 @@ impl Database {
         class: &str,
         field: &str,
     ) -> Result<Accessor<T, K>, Error> {
-        let dictionary = &self.shared.dictionaries.visible().dictionary;
+        let dictionary = &self.shared.visible_dictionary().dictionary;
         let class = self.shared.class_named(dictionary, class)?;
         let place = Accessor::<T, K>::find(dictionary, class, field)?;
         let class = FoundClass::new(dictionary, class);
@@ -58,7 +58,7 @@ impl Database {
 
     /// Documented as `quorate::Database::viewer`.
     pub fn viewer<V: View>(&self) -> Result<Viewer<V>, Error> {
-        let dictionary = &self.shared.dictionaries.visible().dictionary;
+        let dictionary = &self.shared.visible_dictionary().dictionary;
         let class = self.shared.class_named(dictionary, V::CLASS)?;
         let places = V::places(dictionary, class)?;
         Ok(Viewer { class: FoundClass::new(dictionary, class), places })

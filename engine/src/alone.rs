@@ -16,7 +16,7 @@ use crate::write_set::WriteSet;
 use crate::{Index, Outcome, ReadSet, Refusal, TransactionId};
 
 /// The origin of all transactions of a standalone database.
-const ORIGIN: u128 = 0;
+pub(crate) const ORIGIN: u128 = 0;
 
 /// The outcome of a transaction, given that the log is known up to `visible`.
 pub(crate) fn outcome(id: TransactionId, visible: Index) -> Outcome {

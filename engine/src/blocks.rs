@@ -33,8 +33,8 @@ const FRESH: Duration = Duration::from_secs(1);
 pub(crate) struct Owner {
     pub(crate) class: ClassId,
     pub(crate) dictionary: DictionaryId,
-    /// The log index of the newest installed image.
-    pub(crate) installed: u64,
+    /// See `Root::lineage`.
+    pub(crate) lineage: u64,
 }
 
 /// See the module.

@@ -49,8 +49,12 @@ pub trait CommitPath: Send + Sync + 'static {
     }
 
     /// The id for the next commit, and the low water mark to advertise: all sequences below it are
-    /// settled. Each id is passed to [`CommitPath::submit`] exactly once, right after this.
+    /// settled. Each id is passed to [`CommitPath::submit`] or to
+    /// [`CommitPath::give_back`] exactly once, right after this.
     fn next_id(&self) -> (TransactionId, u64);
+
+    /// Settles an id whose commit will not be submitted, because its worker is gone.
+    fn give_back(&self, _id: TransactionId) {}
 
     /// True if no other node ever certifies this database's transactions. Certification may then be
     /// more exact than the form that all releases share.

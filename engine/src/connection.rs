@@ -38,7 +38,7 @@ pub(crate) enum User {
 
 impl Connection {
     pub(crate) fn new(database: Database, user: User) -> Connection {
-        let reading = database.shared.versions.session();
+        let reading = database.shared.session();
         Connection { database, reading, user, not_sync: PhantomData }
     }
 
@@ -57,6 +57,9 @@ impl Connection {
     ) -> Result<Transaction<'_>, BeginError> {
         if self.user == User::Library && self.database.shared.is_closed() {
             return Err(BeginError::Closed);
+        }
+        if self.database.shared.is_inherited() {
+            return Err(BeginError::Forked);
         }
         if self.user != User::Library {
             self.database.admit_snapshot()?;

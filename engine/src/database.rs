@@ -7,11 +7,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
-use quorate_store::Versions;
+use quorate_store::{Reading, Versions};
 
 use crate::blocks::Blocks;
 use crate::connection::User;
-use crate::dictionaries::Dictionaries;
+use crate::dictionaries::{Dictionaries, Known};
 use crate::digest::KeyPoints;
 use crate::events::Delivery;
 use crate::guest::Chosen;
@@ -22,6 +22,7 @@ use crate::statistics::Counters;
 use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
 use crate::tasks::Pool;
 use crate::transact;
+use crate::workers::Attached;
 use crate::write_set::changed_records;
 use crate::writer::Writer;
 use crate::{
@@ -40,7 +41,7 @@ pub struct Database {
 /// The state that all connections of one database share.
 pub(crate) struct Shared {
     pub(crate) name: String,
-    pub(crate) dictionaries: Dictionaries,
+    pub(crate) dictionaries: Arc<Dictionaries>,
     pub(crate) chosen: Chosen,
     pub(crate) params: DatabaseParams,
     /// The address space reserved for a copy of the replicated classes.
@@ -48,7 +49,11 @@ pub(crate) struct Shared {
     /// How large the segment may become.
     pub(crate) segment_bytes: u64,
     /// The published versions, from which snapshots are taken.
-    pub(crate) versions: Arc<Versions<Root>>,
+    versions: Arc<Versions<Root>>,
+    /// Set in a worker. It reads its owner's versions, and its own writer only feeds subscribers.
+    pub(crate) attached: Option<Attached>,
+    /// The depth of forks at which it was opened, if it has shared memory: a child lacks that.
+    pub(crate) fork_depth: Option<u32>,
     /// The log index of the newest published version.
     pub(crate) visible: AtomicU64,
     pub(crate) writer: Mutex<Writer>,
@@ -95,7 +100,7 @@ impl Database {
         dictionary: Dictionary,
         params: DatabaseParams,
     ) -> Result<Database, OpenError> {
-        Database::open_shared(name, dictionary, params, None)
+        Shared::new(name, dictionary, params, None).map(Database::of)
     }
 
     /// Opens an empty database that lets `commit_path` order the commits of replicated classes. The
@@ -107,49 +112,11 @@ impl Database {
         params: DatabaseParams,
         commit_path: Arc<dyn CommitPath>,
     ) -> Result<Database, OpenError> {
-        Database::open_shared(name, dictionary, params, Some(commit_path))
+        Shared::new(name, dictionary, params, Some(commit_path)).map(Database::of)
     }
 
-    fn open_shared(
-        name: &str,
-        dictionary: Dictionary,
-        params: DatabaseParams,
-        commit_path: Option<Arc<dyn CommitPath>>,
-    ) -> Result<Database, OpenError> {
-        params.validate()?;
-        let dictionary = Arc::new(dictionary);
-        let room = Room::new(&params);
-        let (reserved_bytes, segment_bytes) = (room.reserved_bytes(), room.segment_bytes());
-        let is_alone = commit_path.as_ref().is_none_or(|path| path.is_alone());
-        let writer = Writer::new(&dictionary, params.clone(), room, is_alone);
-        let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
-        let key_points = if is_alone { KeyPoints::Apart } else { KeyPoints::Frozen };
-        let shared = Shared {
-            name: name.to_owned(),
-            versions: Arc::clone(writer.versions()),
-            delivery: Arc::clone(writer.feed.delivery()),
-            visible: AtomicU64::new(0),
-            writer: Mutex::new(writer),
-            is_crowded: Crowded::default(),
-            unhashed: Mutex::default(),
-            dictionaries: Dictionaries::new(dictionary),
-            chosen: Chosen::default(),
-            pool: Pool::new(params.max_connections),
-            params,
-            reserved_bytes,
-            segment_bytes,
-            commit_path,
-            key_points,
-            open_writers: is_alone.then(OpenWriters::default),
-            pending: Pending::default(),
-            autoids: Arc::default(),
-            counters: Counters::default(),
-            installed: AtomicU64::new(0),
-            serials: AtomicU64::new(1),
-            series: AtomicU64::new(1),
-            connections: AtomicU64::new(0),
-        };
-        Ok(Database { shared: Arc::new(shared) })
+    pub(crate) fn of(shared: Shared) -> Database {
+        Database { shared: Arc::new(shared) }
     }
 
     /// The name it was opened with.
@@ -159,7 +126,7 @@ impl Database {
 
     /// Documented as `quorate::Database::dictionary`.
     pub fn dictionary(&self) -> &Dictionary {
-        &self.shared.dictionaries.visible().dictionary
+        &self.shared.visible_dictionary().dictionary
     }
 
     /// The parameters it was opened with.
@@ -233,7 +200,10 @@ impl Database {
 
     /// The log index that a transaction sees if it begins now.
     pub fn visible_index(&self) -> Index {
-        Index(self.shared.visible.load(Ordering::Acquire))
+        match &self.shared.attached {
+            None => Index(self.shared.visible.load(Ordering::Acquire)),
+            Some(attached) => attached.newest_root().index,
+        }
     }
 
     /// Documented as `quorate::Database::state_hash`.
@@ -270,13 +240,23 @@ impl Database {
         drop(writer);
         let version = self.shared.newest();
         let dictionary = &dictionaries.of(version.meta.dictionary).dictionary;
-        counters.statistics(dictionary, allowed, &version, (memory, oldest), feed)
+        let mut statistics =
+            counters.statistics(dictionary, allowed, &version, (memory, oldest), feed);
+        drop(version);
+        if let Some(attached) = &self.shared.attached {
+            attached.complete(&mut statistics);
+        }
+        statistics
     }
 
     /// Documented as `quorate::Database::check`.
     pub fn check(&self) -> Result<(), Damage> {
         let (version, root) = self.shared.newest_with_digest();
-        store::check(&version, &root, &self.shared.dictionaries.of(root.dictionary).dictionary)
+        let dictionary = &self.shared.dictionaries.of(root.dictionary).dictionary;
+        if self.shared.attached.is_none() {
+            store::assert_clustering(&version, dictionary); // only the owner's program declares it
+        }
+        store::check(&version, &root, dictionary)
     }
 
     /// Documented as `quorate::Database::close`.
@@ -304,6 +284,49 @@ impl Database {
 }
 
 impl Shared {
+    pub(crate) fn new(
+        name: &str,
+        dictionary: Dictionary,
+        params: DatabaseParams,
+        commit_path: Option<Arc<dyn CommitPath>>,
+    ) -> Result<Shared, OpenError> {
+        params.validate()?;
+        let dictionary = Arc::new(dictionary);
+        let room = Room::new(&params);
+        let (reserved_bytes, segment_bytes) = (room.reserved_bytes(), room.segment_bytes());
+        let is_alone = commit_path.as_ref().is_none_or(|path| path.is_alone());
+        let writer = Writer::new(&dictionary, params.clone(), room, is_alone);
+        let writer = writer.map_err(|error| OpenError::Memory { problem: error.to_string() })?;
+        let key_points = if is_alone { KeyPoints::Apart } else { KeyPoints::Frozen };
+        Ok(Shared {
+            name: name.to_owned(),
+            versions: Arc::clone(writer.versions()),
+            delivery: Arc::clone(writer.feed.delivery()),
+            visible: AtomicU64::new(0),
+            writer: Mutex::new(writer),
+            is_crowded: Crowded::default(),
+            unhashed: Mutex::default(),
+            dictionaries: Arc::new(Dictionaries::new(dictionary)),
+            attached: None,
+            fork_depth: params.is_shared.then(quorate_forks::depth),
+            chosen: Chosen::default(),
+            pool: Pool::new(params.max_connections),
+            params,
+            reserved_bytes,
+            segment_bytes,
+            commit_path,
+            key_points,
+            open_writers: is_alone.then(OpenWriters::default),
+            pending: Pending::default(),
+            autoids: Arc::default(),
+            counters: Counters::default(),
+            installed: AtomicU64::new(0),
+            serials: AtomicU64::new(1),
+            series: AtomicU64::new(1),
+            connections: AtomicU64::new(0),
+        })
+    }
+
     /// Publishes the working state of `writer`, which is this database's writer.
     pub(crate) fn publish(&self, writer: &mut Writer) {
         let index = match writer.large.take_news() {
@@ -384,7 +407,10 @@ impl Shared {
     /// Counts a read-write transaction that is about to pin its snapshot.
     #[inline]
     pub(crate) fn open_writer(&self) -> Option<OpenWriter<'_>> {
-        self.open_writers.as_ref().map(OpenWriters::enter)
+        match &self.attached {
+            None => self.open_writers.as_ref().map(OpenWriters::enter),
+            Some(attached) => Some(OpenWriter::new(attached.mirror.writers())),
+        }
     }
 
     /// Forgets the history if no transaction can need it and `is_idle` reports that no submission
@@ -397,6 +423,7 @@ impl Shared {
         let is_published = writer.root().index.0 == self.visible.load(Ordering::Acquire);
         let is_unneeded = is_published
             && self.open_writers.as_ref().is_some_and(|open| open.are_none())
+            && !writer.has_writing_workers()
             && is_idle();
         plant!(self.params, HistoryDroppedEarly, is_unneeded = true);
         if is_unneeded {
@@ -416,6 +443,13 @@ impl Shared {
 
     /// The newest version, and its root with the digests of all records.
     fn newest_with_digest(&self) -> (HeldSnapshot, Root) {
+        if self.attached.is_some() {
+            // Only the owner knows which large records are missing from the root's digest.
+            let version = self.newest();
+            let dictionary = &self.dictionaries.of(version.meta.dictionary).dictionary;
+            let root = Root { digest: store::whole_digest(&version, dictionary), ..version.meta };
+            return (version, root);
+        }
         let unhashed = self.unhashed.lock();
         let (version, records) = (self.newest(), unhashed.clone());
         drop(unhashed);
@@ -428,7 +462,28 @@ impl Shared {
 
     /// The newest version, pinned until the result is dropped.
     pub(crate) fn newest(&self) -> HeldSnapshot {
-        self.versions.session().hold()
+        self.session().hold()
+    }
+
+    pub(crate) fn session(&self) -> Reading<Root> {
+        match &self.attached {
+            Some(attached) if !self.is_inherited() => attached.mirror.session(),
+            _ => self.versions.session(),
+        }
+    }
+
+    /// The dictionary of the newest state that transactions can read.
+    pub(crate) fn visible_dictionary(&self) -> &Known {
+        match &self.attached {
+            None => self.dictionaries.visible(),
+            Some(attached) => self.dictionaries.of(attached.newest_root().dictionary),
+        }
+    }
+
+    /// True in a forked child, if the data is in shared memory.
+    #[inline]
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.fork_depth.is_some_and(|depth| depth != quorate_forks::depth())
     }
 }
 

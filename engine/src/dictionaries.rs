@@ -92,6 +92,15 @@ impl Dictionaries {
         self.search(digest).ok().map(|id| self.of(id))
     }
 
+    /// The id of the dictionary with this digest. A worker adds its owner's dictionaries this way,
+    /// from any thread.
+    pub(crate) fn learn(&self, digest: u128, parse: impl FnOnce() -> Dictionary) -> DictionaryId {
+        self.search(digest).unwrap_or_else(|_| {
+            let _one_at_a_time = self.changing.lock();
+            self.keep(&Arc::new(parse()))
+        })
+    }
+
     /// The id of the dictionary with this digest, or the empty link that would lead to it.
     fn search(&self, digest: u128) -> Result<DictionaryId, &AtomicU32> {
         let (mut id, mut bits) = (DictionaryId(0), digest);
@@ -109,7 +118,7 @@ impl Dictionaries {
     }
 
     /// Adds a dictionary with the program's names, unless it is known, and returns its id. Only
-    /// under the writer's lock.
+    /// under the writer's lock, or by [`Dictionaries::learn`].
     pub(crate) fn keep(&self, dictionary: &Arc<Dictionary>) -> DictionaryId {
         self.search(dictionary_digest(dictionary)).unwrap_or_else(|link| {
             let id = self.count.fetch_add(1, Ordering::Relaxed) + 1;

@@ -89,6 +89,9 @@ pub enum BeginError {
          segment_size_bytes"
     )]
     OldSnapshots,
+    /// A forked child used its parent's shared or attached database.
+    #[error("the database belongs to the parent process; nothing was begun, attach to it here")]
+    Forked,
 }
 
 /// Why a transaction did not commit.

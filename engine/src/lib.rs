@@ -53,6 +53,7 @@ mod store;
 mod tasks;
 mod transact;
 mod transaction;
+mod workers;
 mod write_set;
 mod writer;
 
@@ -70,7 +71,7 @@ pub use error::{
 };
 pub use events::{
     DeliveryError, Event, EventKind, EventStream, Interest, Lagged, Observer, ObserverPanicked,
-    Subscription,
+    Relay, Subscription,
 };
 pub use guest::{Tap, TapEnd, Tapped};
 pub use hashing::MultiplyHasher;
@@ -89,4 +90,5 @@ pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Position, Record, Rows, Savepoint, Scan,
     Transaction, panic_message,
 };
+pub use workers::{Attachment, Handed, Owner, WorkerInfo, Workers, memory_layout};
 pub use write_set::{MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};

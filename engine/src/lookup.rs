@@ -78,7 +78,7 @@ impl Lookup {
 impl Database {
     /// Documented as `quorate::Database::lookup`.
     pub fn lookup(&self, class: &str, index: &str) -> Result<Lookup, Error> {
-        let known = self.shared.dictionaries.visible();
+        let known = self.shared.visible_dictionary();
         let class = self.shared.class_named(&known.dictionary, class)?;
         let index = class.index(index).ok_or_else(|| unknown_index(class, index))?;
         Ok(Lookup::new(known, index))

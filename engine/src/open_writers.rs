@@ -20,14 +20,13 @@ pub(crate) struct OpenWriters(AtomicUsize);
 
 /// Counts one transaction until it is dropped.
 #[derive(Debug)]
-pub(crate) struct OpenWriter<'w>(&'w OpenWriters);
+pub(crate) struct OpenWriter<'w>(&'w AtomicUsize);
 
 impl OpenWriters {
     /// Counts a transaction that has not pinned its snapshot yet.
     #[inline]
     pub(crate) fn enter(&self) -> OpenWriter<'_> {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        OpenWriter(self)
+        OpenWriter::new(&self.0)
     }
 
     /// False if a transaction may read a version older than the one just published.
@@ -38,11 +37,19 @@ impl OpenWriters {
     }
 }
 
+impl OpenWriter<'_> {
+    /// A worker's counter stands in memory that its owner reads.
+    #[inline]
+    pub(crate) fn new(counter: &AtomicUsize) -> OpenWriter<'_> {
+        counter.fetch_add(1, Ordering::Relaxed);
+        OpenWriter(counter)
+    }
+}
+
 impl Drop for OpenWriter<'_> {
     #[inline]
     fn drop(&mut self) {
         // Released, so that a writer that sees this also sees the submission made before.
-        let before = self.0.0.fetch_sub(1, Ordering::Release);
-        debug_assert!(before > 0, "a writer left that was not counted");
+        self.0.fetch_sub(1, Ordering::Release);
     }
 }

@@ -17,6 +17,8 @@ pub struct DatabaseParams {
     pub segment_size_bytes: u64,
     /// The machine's memory limits the segment, not `segment_size_bytes`.
     pub(crate) takes_half_of_memory: bool,
+    /// The data stands in memory that workers can map.
+    pub(crate) is_shared: bool,
     /// Memory for the history that finds conflicts, in bytes; at least 64 KiB. The default is
     /// 64 MiB, or a sixteenth of the memory in a machine or container with less than 1 GiB.
     ///
@@ -53,6 +55,7 @@ impl Default for DatabaseParams {
         DatabaseParams {
             segment_size_bytes: LEAST_BYTES,
             takes_half_of_memory: false,
+            is_shared: false,
             history_bytes: MemoryBudget::of_machine().buffer_bytes(),
             max_connections: 10,
             transaction_limit_ms: 60_000,
@@ -133,6 +136,14 @@ impl DatabaseParams {
     #[must_use]
     pub fn with_transact_attempts(mut self, transact_attempts: u32) -> Self {
         self.transact_attempts = transact_attempts;
+        self
+    }
+
+    /// Set by `quorate::Options::shared`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_shared_memory(mut self, is_shared: bool) -> Self {
+        self.is_shared = is_shared;
         self
     }
 

@@ -277,8 +277,7 @@ impl CommitPath for Path {
             }
         };
         if let Some(reason) = refusal {
-            self.ids.lock().open.remove(&sequence);
-            self.has_answered.notify_all();
+            self.give_back(submission.id);
             return Err(CommitError::NotStored { reason });
         }
         self.ids.lock().open.insert(sequence, Some(Arc::clone(&ticket)));
@@ -298,6 +297,11 @@ impl CommitPath for Path {
         let open = ids.open.first_key_value().map_or(sequence, |(first, _)| *first);
         let low_water = ids.in_doubt.first().map_or(open, |first| open.min(*first));
         (TransactionId { origin: self.origin, sequence }, low_water)
+    }
+
+    fn give_back(&self, id: TransactionId) {
+        self.ids.lock().open.remove(&id.sequence);
+        self.has_answered.notify_all();
     }
 
     fn is_alone(&self) -> bool {

@@ -10,8 +10,7 @@ use crate::certify::Request;
 use crate::outcome::FENCES_MAX;
 use crate::write_set::WriteSet;
 use crate::{
-    CommitError, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Reservations, Submission,
-    Tail, TransactionId,
+    CommitError, Footprint, Index, Outcome, Refusal, Reservations, Submission, Tail, TransactionId,
 };
 
 impl Applier {
@@ -202,15 +201,9 @@ impl Applier {
                 if !Arc::ptr_eq(dictionary, self.dictionary()) {
                     return Err(CommitError::SnapshotTooOld { floor: writer.floor() });
                 }
-                let (snapshot, reads) = (submission.snapshot, ReadSet::default());
-                let decided =
-                    writer.decide_at_once(snapshot, Isolation::Snapshot, &footprint, &reads);
-                match decided.and_then(|()| writer.make_room(&write_set)) {
-                    Ok(()) => Ok(writer.try_out(dictionary, &write_set)),
-                    // The leader finds the same conflict, and has to count it for its reservations.
-                    Err(Refusal::Conflict) => Ok(Ok(())),
-                    Err(refusal) => Err(refusal.into_commit_error()),
-                }
+                writer
+                    .try_out(dictionary, &write_set, &footprint)
+                    .map_err(Refusal::into_commit_error)
             })?
             .map_err(rejected)?;
         drop(write_set);

@@ -138,6 +138,11 @@ impl Delivery {
         }
     }
 
+    /// A worker's next owner may count log indexes from the start.
+    pub(super) fn start_over(&self) {
+        self.state.lock().published = Index(0);
+    }
+
     /// Wakes the thread to look at the observers' queues and to wake these tasks.
     pub(super) fn wake(&self, mut to_wake: Vec<Waker>) {
         let mut state = self.state.lock();

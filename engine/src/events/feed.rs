@@ -4,6 +4,8 @@
 //! The writer owns it, so it is used under the writer's lock. Invariant: staged changes are applied
 //! but not published, and each is wanted by its subscriber.
 
+mod relayed;
+
 use std::sync::Arc;
 
 use quorate_planted::plant;
@@ -30,6 +32,7 @@ pub(crate) struct Feed {
     delivery: Arc<Delivery>,
     /// How often a subscriber was notified of a lag.
     lags: u64,
+    relayed: relayed::Progress,
     #[cfg(feature = "planted-bugs")]
     pub(crate) bug: Option<crate::Bug>,
 }
@@ -44,6 +47,9 @@ struct Sink {
     staged_bytes: usize,
     /// The first log index missed, after the staged events outgrew the queue or the order broke.
     lost: Option<Index>,
+    /// The log index and local index of the last snapshot that it was given. In a worker, changes
+    /// that this snapshot has may arrive later.
+    seen: (Index, Index),
 }
 
 /// The position at which a write set is applied.
@@ -74,6 +80,7 @@ impl Feed {
             most_bytes: 0,
             delivery,
             lags: 0,
+            relayed: relayed::Progress::default(),
             #[cfg(feature = "planted-bugs")]
             bug: None,
         }
@@ -130,8 +137,8 @@ impl Feed {
     }
 
     pub(super) fn add(&mut self, interest: Interest, wanted: Wanted, queue: Arc<Queue>) {
-        let (staged, staged_bytes, lost) = (Vec::new(), 0, None);
-        self.sinks.push(Sink { interest, wanted, queue, staged, staged_bytes, lost });
+        let (staged, staged_bytes, lost, seen) = Default::default();
+        self.sinks.push(Sink { interest, wanted, queue, staged, staged_bytes, lost, seen });
         self.sum_up();
     }
 
@@ -141,6 +148,7 @@ impl Feed {
     }
 
     fn sum_up(&mut self) {
+        self.relayed.is_wish_new = true;
         self.wanted = Wanted::default();
         self.sinks.iter().for_each(|sink| self.wanted.unite(&sink.wanted));
         self.most_bytes = self.sinks.iter().map(|sink| sink.queue.limits.bytes).max().unwrap_or(0);
@@ -256,7 +264,7 @@ impl Feed {
         );
         let change = Arc::new(change);
         for sink in &mut self.sinks {
-            if sink.lost.is_none() && sink.wanted.has(&change) {
+            if sink.lost.is_none() && !sink.has_seen(&change) && sink.wanted.has(&change) {
                 sink.stage(&change);
             }
         }
@@ -337,6 +345,10 @@ impl Sink {
         }
         self.staged_bytes = bytes;
         self.staged.push(Queued { change: Arc::clone(change), is_last: false });
+    }
+
+    fn has_seen(&self, change: &Change) -> bool {
+        change.local_index.map_or(change.index <= self.seen.0, |local| local <= self.seen.1)
     }
 
     fn end_transaction(&mut self) {

@@ -126,6 +126,10 @@ impl Interest {
         self.classes.iter().filter_map(|interest| interest.class.as_deref())
     }
 
+    pub(super) fn has_all_classes(&self) -> bool {
+        self.classes.iter().any(|interest| interest.class.is_none())
+    }
+
     pub(super) fn is_snapshot_first(&self) -> bool {
         self.is_snapshot_first
     }

@@ -17,26 +17,33 @@
 //! - a subscriber gets every event it wants exactly once, or a [`Lagged`] that covers the event;
 //! - locks are taken in the order writer, delivery, queue; no callback runs under any of them.
 //!
-//! This module neither interprets events nor forwards them.
+//! A worker applies nothing: its feed gets the changes from a `relay` in its owner.
 
 mod delivery;
 mod event;
 mod feed;
 mod interest;
 mod queue;
+mod relay;
 mod subscription;
 
 use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::MutexGuard;
 
 pub(crate) use delivery::Delivery;
 pub use delivery::{DeliveryError, Observer, ObserverPanicked};
 pub use event::{Event, EventKind};
 pub(crate) use feed::{At, Feed};
 pub use interest::Interest;
+pub use relay::Relay;
 pub use subscription::{EventStream, Lagged, Subscription};
 
-use crate::{ConnectError, Database, Error, Index};
+use crate::database::Shared;
+use crate::store::HeldSnapshot;
+use crate::writer::Writer;
+use crate::{ConnectError, Database, Error, Index, clock};
 use queue::Queue;
 use subscription::Source;
 
@@ -58,7 +65,15 @@ impl Database {
 
     /// Documented as `quorate::Database::wait_delivered`.
     pub fn wait_delivered(&self, index: Index, timeout: Duration) -> Result<(), DeliveryError> {
-        self.shared.delivery.wait(index, timeout)
+        let Some(attached) = &self.shared.attached else {
+            return self.shared.delivery.wait(index, timeout);
+        };
+        let start = clock::now();
+        let has_subscribers = self.shared.writer.lock().feed.subscribers() > 0;
+        if has_subscribers && attached.owner.catch_up(index, Some(timeout)) {
+            self.shared.writer.lock().feed.reach(index);
+        }
+        self.shared.delivery.wait(index, timeout.saturating_sub(clock::now() - start))
     }
 
     /// A queue that gets all wanted events from now on.
@@ -67,17 +82,37 @@ impl Database {
         named.try_for_each(|class| self.shared.chosen.expect(class))?;
         let queue = Arc::new(Queue::new(interest.limits(), is_observed));
         let mut writer = self.shared.writer.lock();
+        self.shared.meet_schema(&mut writer.feed);
         let wanted = writer.feed.look_up(interest)?;
         if self.shared.is_closed() {
             return Err(ConnectError::Closed.into());
         }
         writer.feed.add(interest.clone(), wanted, Arc::clone(&queue));
-        // Changes that are already applied were not staged for this queue, so they must be in the
-        // first snapshot that the subscriber can read.
-        self.shared.publish(&mut writer);
+        if let Some(attached) = &self.shared.attached {
+            writer.feed.hold_back(&queue);
+            if !MutexGuard::unlocked(&mut writer, || attached.owner.catch_up(Index(0), None)) {
+                writer.feed.ask_for_gap();
+            }
+        }
+        let first = self.shared.restart(&mut writer, &queue).meta.index;
         if interest.is_snapshot_first() {
-            queue.lose(Index(0), self.visible_index());
+            queue.lose(Index(0), first);
         }
         Ok(Source { queue, database: Arc::downgrade(&self.shared) })
+    }
+}
+
+impl Shared {
+    /// Empties a queue, and returns the snapshot that its next event follows.
+    fn restart(&self, writer: &mut Writer, queue: &Arc<Queue>) -> HeldSnapshot {
+        if self.attached.is_none() {
+            // Changes that are applied must be in the snapshot, and none may arrive later.
+            self.publish(writer);
+        }
+        self.meet_schema(&mut writer.feed);
+        let snapshot = self.newest();
+        writer.feed.go_on_from(queue, &snapshot.meta);
+        queue.clear();
+        snapshot
     }
 }

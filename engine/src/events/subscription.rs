@@ -164,12 +164,8 @@ impl Lagged {
     ///
     /// It needs no connection, and holds its snapshot as long as it lives. Never blocks for long.
     pub fn resynchronise(&self) -> Transaction<'_> {
-        let mut writer = self.shared.writer.lock();
-        // Publish first, so that the snapshot contains all applied changes and none arrives later.
-        self.shared.publish(&mut writer);
-        self.queue.clear();
-        let snapshot = Pinned::Held(self.shared.newest());
-        drop(writer);
+        let snapshot =
+            Pinned::Held(self.shared.restart(&mut self.shared.writer.lock(), &self.queue));
         Transaction::new(&self.shared, || snapshot, Access::ReadOnly, Isolation::Snapshot)
     }
 }

@@ -32,11 +32,29 @@ pub(crate) fn check(
         check_places(class, view)?;
         sum_records(dictionary, class, view, sums)?;
         (0..class.indexes.len()).try_for_each(|at| check_index(dictionary, class, view, at))?;
-        check_order(dictionary, class, version)?;
+        check_order(class, version)?;
     }
     compare("digest", root.digest, replicated.digest)?;
     compare("bytes used", root.used_bytes.into(), replicated.bytes.into())?;
     compare("local bytes used", root.used_local_bytes.into(), local.bytes.into())
+}
+
+/// A class that is not clustered as declared is slower, but not damaged.
+pub(crate) fn assert_clustering(version: &Version<Root>, dictionary: &Dictionary) {
+    for class in dictionary.classes() {
+        let position = clustering_position(version.reader(region_of(class)), class);
+        let declared = dictionary.clustered_by(class.id).map(|index| index.id);
+        debug_assert_eq!(position.map(|at| class.indexes[at].id), declared, "{}", class.name);
+    }
+}
+
+/// The digest of all replicated records and free lists, from the records up.
+pub(crate) fn whole_digest(version: &Version<Root>, dictionary: &Dictionary) -> u128 {
+    let mut sums = Sums::default();
+    for class in dictionary.classes().iter().filter(|class| !class.local) {
+        let _ = sum_records(dictionary, class, class_in(version, class), &mut sums); // `check` tells
+    }
+    sums.digest
 }
 
 fn compare(what: &'static str, kept: u128, found: u128) -> Result<(), Damage> {
@@ -127,16 +145,9 @@ fn check_index(
 }
 
 /// The records of a clustered class stand in the order of their index.
-fn check_order(
-    dictionary: &Dictionary,
-    class: &ClassDef,
-    version: &Version<Root>,
-) -> Result<(), Damage> {
+fn check_order(class: &ClassDef, version: &Version<Root>) -> Result<(), Damage> {
     let reader = version.reader(region_of(class));
     let position = clustering_position(reader, class);
-    // A class that is not clustered as declared is slower, but not damaged.
-    let declared = dictionary.clustered_by(class.id).map(|index| index.id);
-    debug_assert_eq!(position.map(|at| class.indexes[at].id), declared, "{}", class.name);
     match position.and_then(|position| reader.misplaced(class.id.0 as usize, position)) {
         Some(id) => Err(damaged(class, id, "it does not stand where its clustered index says")),
         None => Ok(()),

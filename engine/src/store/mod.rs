@@ -41,7 +41,7 @@ use crate::Index;
 use crate::dictionaries::DictionaryId;
 
 pub(crate) use apply::{Given, Step, look_ahead};
-pub(crate) use check::check;
+pub(crate) use check::{assert_clustering, check, whole_digest};
 pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;
 pub(crate) use large::{LargeDigests, RecordId, digest_of};
@@ -66,6 +66,9 @@ pub(crate) struct Root {
     pub(crate) digest: u128,
     /// The dictionary of its tables.
     pub(crate) dictionary: DictionaryId,
+    /// Changes when the state does not follow from the one before: with an image, a new epoch, and
+    /// for a worker with another owner.
+    pub(crate) lineage: u64,
 }
 
 /// A version that a connection has pinned.
@@ -88,10 +91,15 @@ pub(crate) fn class_in<'s>(version: &'s Version<Root>, class: &ClassDef) -> Clas
 }
 
 /// Empty tables for all classes of a dictionary, in at most `reserved_bytes` of address space.
-pub(crate) fn empty_region(dictionary: &Dictionary, reserved_bytes: u64) -> io::Result<Region> {
+pub(crate) fn empty_region(
+    dictionary: &Dictionary,
+    reserved_bytes: u64,
+    is_shared: bool,
+) -> io::Result<Region> {
     let shapes = |class: &ClassDef| index_shapes(dictionary, class);
     let tables: Vec<Vec<IndexShape>> = dictionary.classes().iter().map(shapes).collect();
-    let mut region = Region::new(&tables, reserved_bytes, hash_seed())?;
+    let new = if is_shared { Region::shared } else { Region::new };
+    let mut region = new(&tables, reserved_bytes, random())?;
     for index in dictionary.classes().iter().filter_map(|class| dictionary.clustered_by(class.id)) {
         region.cluster(index.class.0 as usize, crate::keys::position(dictionary, index));
     }
@@ -121,11 +129,11 @@ pub(crate) fn clustering_position(
     (0..class.indexes.len()).find(|position| reader.is_clustered_by(class.id.0 as usize, *position))
 }
 
-/// A secret seed, which decides which keys collide in a hash index. Nothing else depends on it, so
-/// nodes need not agree on it.
-fn hash_seed() -> u64 {
+/// A secret number, as for the seed that decides which keys collide in a hash index. The replicated
+/// state must not depend on it.
+pub(crate) fn random() -> u64 {
     use std::hash::{BuildHasher, RandomState};
-    RandomState::new().hash_one(0)
+    RandomState::new().hash_one(std::process::id()) // forked children inherit the state
 }
 
 /// The 128-bit hash of the replicated state: records, free lists and counters.

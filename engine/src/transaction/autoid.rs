@@ -18,7 +18,6 @@
 
 use std::ops::{Bound, Range};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use quorate_schema::{ClassDef, ClassId, FieldId, IndexDef, PatchWhat, RecordRef, Value};
 
@@ -390,8 +389,8 @@ impl<'c> Transaction<'c> {
     }
 
     fn owner(&self, class: &ClassDef) -> Owner {
-        let installed = self.shared.installed.load(Ordering::Acquire);
-        Owner { class: class.id, dictionary: self.snapshot.meta.dictionary, installed }
+        let root = &self.snapshot.meta;
+        Owner { class: class.id, dictionary: root.dictionary, lineage: root.lineage }
     }
 
     fn expect_new_nodes(&self, class: &ClassDef) -> Result<(), Error> {

@@ -11,6 +11,7 @@ use crate::certify::RESERVE_ATTEMPTS;
 use crate::clock::Age;
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::Given;
+use crate::workers::{Parcel, hand_over};
 use crate::write_set::{
     Addition, Counter, Draft, DraftChange, Insert, Kind, MAX_READS_BYTES, MAX_WRITE_SET_BYTES,
     RemovedKey, kept, stamp,
@@ -24,11 +25,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The node number of a standalone database.
-const ALONE: u32 = 0;
+pub(crate) const ALONE: u32 = 0;
 
 /// A transaction with more changes and reads than this is not certified before it is sent: that
 /// would keep the writer's lock for long, and its node's listener waiting.
 const EARLY_USES_MAX: usize = 1 << 15;
+
+const FORKED: &str = "the transaction belongs to the parent process; attach to its database here";
 
 const NOT_ALONE: &str = "a standalone database uses `commit_alone`";
 
@@ -45,8 +48,8 @@ pub struct Committed {
     /// database is node 0.
     pub applied_by: Option<Vec<u32>>,
     /// The provisional numbers of the inserted records, in the order they were given places.
-    pub(super) numbers: Vec<u64>,
-    pub(super) given: Option<Vec<Given>>,
+    pub(crate) numbers: Vec<u64>,
+    pub(crate) given: Option<Vec<Given>>,
 }
 
 impl Committed {
@@ -137,6 +140,9 @@ impl Transaction<'_> {
             "reads that are not certified"
         );
         self.age.map_or(Ok(()), Age::check)?;
+        if self.shared.is_inherited() {
+            return Err(CommitError::Denied { reason: FORKED.to_owned() });
+        }
         self.resume()?;
         let installed = Index(self.shared.installed.load(Ordering::Acquire));
         if self.snapshot() < installed {
@@ -150,6 +156,9 @@ impl Transaction<'_> {
         let reads_bytes = state.reads.encoded_bytes() + state.local_reads.encoded_bytes();
         expect_at_most(draft.written_bytes(), MAX_WRITE_SET_BYTES)?;
         expect_at_most(reads_bytes, MAX_READS_BYTES)?;
+        if self.shared.attached.is_some() {
+            return self.hand_to_owner(&state, &draft, options);
+        }
         match draft.kind {
             Kind::Replicated if self.shared.commit_path.is_none() => {
                 self.commit_alone(&state, &draft, options).map(CommitHandle::done)
@@ -160,6 +169,27 @@ impl Transaction<'_> {
             }
             Kind::Local => self.commit_local(&state, &draft).map(CommitHandle::done),
         }
+    }
+
+    /// The snapshot stays pinned meanwhile, so the owner keeps the history for it.
+    #[inline(never)]
+    fn hand_to_owner(
+        &self,
+        state: &State,
+        draft: &Draft<'_>,
+        options: CommitOptions,
+    ) -> Result<CommitHandle, CommitError> {
+        let parcel = Parcel {
+            kind: draft.kind,
+            lineage: self.snapshot.meta.lineage,
+            dictionary: self.known.digest,
+            local_index: self.snapshot.meta.local_index,
+            retries: self.retries,
+            reads: Cow::Borrowed(&state.reads),
+            local_reads: Cow::Borrowed(&state.local_reads),
+            write_set: &draft.encode(),
+        };
+        hand_over(self.shared, (&parcel, draft), numbers(&state.overlay), options)
     }
 
     /// Certifies the reads of local classes for a transaction on replicated classes.
@@ -351,7 +381,9 @@ impl Transaction<'_> {
         let bytes = kept::bytes(self.dictionary(), class, &change.kept, old);
         draft.byte_delta += bytes as i64;
         let path = self.shared.commit_path.as_ref();
-        if class.local || path.is_none_or(|path| path.may_send_patches()) {
+        // A worker does not know the releases of its owner's cluster.
+        let is_alone = self.shared.open_writers.is_some();
+        if class.local || path.map_or(is_alone, |path| path.may_send_patches()) {
             draft.kept_bytes += bytes;
         } else if let Some(image) = &mut change.image {
             let fields = std::mem::take(&mut change.kept);

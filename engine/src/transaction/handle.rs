@@ -31,24 +31,24 @@ enum Progress {
 }
 
 /// Invariant: the id is expected in `shared.pending` as long as this lives.
-pub(super) struct Underway {
-    pub(super) shared: Arc<Shared>,
-    pub(super) ticket: Arc<dyn CommitTicket>,
-    pub(super) id: TransactionId,
+pub(crate) struct Underway {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) ticket: Arc<dyn CommitTicket>,
+    pub(crate) id: TransactionId,
     /// As in [`Committed`].
-    pub(super) numbers: Vec<u64>,
+    pub(crate) numbers: Vec<u64>,
 }
 
 impl CommitHandle {
-    pub(super) fn done(committed: Committed) -> CommitHandle {
+    pub(crate) fn done(committed: Committed) -> CommitHandle {
         CommitHandle { progress: Progress::Done(Ok(committed)) }
     }
 
-    pub(super) fn underway(underway: Underway) -> CommitHandle {
+    pub(crate) fn underway(underway: Underway) -> CommitHandle {
         CommitHandle { progress: Progress::Underway(underway) }
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         matches!(self.progress, Progress::Done(_))
     }
 

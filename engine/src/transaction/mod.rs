@@ -54,9 +54,11 @@ use quorate_store::Version;
 
 pub(crate) use autoid::OLDER_NODE;
 pub use batch::{Batch, Failed, panic_message};
+pub(crate) use commit::ALONE;
 pub use commit::Committed;
 pub use cursor::{Cursor, Position, Rows};
 pub use handle::CommitHandle;
+pub(crate) use handle::Underway;
 pub use read::Scan;
 pub use record::Record;
 pub use savepoint::Savepoint;

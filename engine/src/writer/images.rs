@@ -82,6 +82,7 @@ impl Writer {
         assert_eq!(tallies.total(), sums, "the classes' shares are not the image's sums");
         self.break_off(root.index, history);
         (self.root.used_bytes, self.root.digest) = (root.used_bytes, root.digest);
+        self.root.lineage = self.root.lineage.wrapping_add(1);
         self.tallies[REPLICATED] = tallies;
         self.exactly_once = exactly_once;
         drop(self.store.replace(REPLICATED, region));

@@ -47,7 +47,7 @@ impl Writer {
     ) -> Result<Vec<Given>, Refusal> {
         self.expect_dictionary(&submission.read)?;
         let write_set = WriteSet::decode_local(&submission.write_set, dictionary)
-            .expect("this process encoded the write set a moment ago");
+            .expect("this process has encoded or checked the write set");
         debug_assert_eq!(write_set.isolation, submission.isolation, "the header disagrees");
         debug_assert_eq!(write_set.snapshot, submission.read.index, "the header disagrees");
         let footprint = write_set.footprint_in(dictionary, points);
@@ -85,7 +85,8 @@ impl Writer {
         let outdated = self.outdated(LOCAL, write_set);
         let region = self.store.region_mut(LOCAL);
         let mut step = Step::new(region, dictionary, local_index.0);
-        let given = step.run(write_set).expect(fits);
+        // Only a broken worker sends one that does not fit, and nothing of it stays.
+        let given = step.run(write_set).map_err(|_| Refusal::Conflict)?;
         step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);
         self.feed.stage(at, write_set, noted, &given, region);

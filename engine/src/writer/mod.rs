@@ -11,6 +11,7 @@ mod images;
 mod local;
 mod readers;
 mod renewal;
+mod workers;
 
 use std::io;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::outcome::ExactlyOnce;
 use crate::renewal::Preparation;
 use crate::room::Room;
 use crate::store::{self, Given, LargeDigests, REPLICATED, Root, Step, Tallies};
+use crate::workers::{note_of, words_of};
 use crate::write_set::WriteSet;
 use crate::{
     DatabaseParams, Footprint, Index, Isolation, Outcome, ReadSet, Refusal, Settled, Submission,
@@ -77,11 +79,15 @@ impl Writer {
         room: Room,
         is_alone: bool,
     ) -> io::Result<Writer> {
-        let mut replicated = store::empty_region(dictionary, room.reserved_bytes())?;
+        let mut replicated =
+            store::empty_region(dictionary, room.reserved_bytes(), params.is_shared)?;
         store::pass_over_local(&mut replicated, dictionary);
-        let local = store::empty_region(dictionary, room.reserved_local_bytes())?;
-        let root = Root::default();
-        let store = quorate_store::Writer::new([replicated, local], root);
+        let local = store::empty_region(dictionary, room.reserved_local_bytes(), params.is_shared)?;
+        let root = Root { lineage: store::random(), ..Root::default() };
+        let mut store = quorate_store::Writer::new([replicated, local], root);
+        if params.is_shared {
+            store.share(words_of, &note_of(dictionary), root.lineage as u32)?;
+        }
         let base = Base::new(params.history_bytes).within(crate::MemoryBudget::of_machine());
         let exactly_once = ExactlyOnce::default();
         let (local_base, feed) = (base.clone(), Feed::new(Arc::clone(dictionary)));
@@ -325,6 +331,7 @@ impl Writer {
         {
             return Ok(());
         }
+        self.shake_off_workers(old_bytes_max);
         self.release_idle_readers(old_bytes_max);
         let memory = self.store.memory();
         if fits(memory) {
@@ -414,9 +421,18 @@ impl Writer {
         index: Index,
         write_set: &WriteSet<'_>,
     ) -> Result<Vec<Given>, Malformed> {
+        self.apply_as(write_set.is_own, dictionary, index, write_set)
+    }
+
+    /// With `is_alone` the id is neither checked nor kept: see `alone`.
+    pub(crate) fn apply_as(
+        &mut self,
+        is_alone: bool,
+        dictionary: &Dictionary,
+        index: Index,
+        write_set: &WriteSet<'_>,
+    ) -> Result<Vec<Given>, Malformed> {
         assert_eq!(index, self.root.index.next(), "applied out of order");
-        // A standalone database never gets an id twice: see `alone`.
-        let is_alone = write_set.is_own;
         if !is_alone && self.exactly_once.outcome(write_set.id) != Outcome::Unknown {
             return Err(refused("a transaction that was applied before"));
         }
@@ -452,17 +468,24 @@ impl Writer {
         Ok(given)
     }
 
-    /// Whether a write set that was certified against the working state fits that state.
+    /// Whether another process's write set fits the working state, if it is admitted.
     pub(crate) fn try_out(
         &mut self,
         dictionary: &Dictionary,
         write_set: &WriteSet<'_>,
-    ) -> Result<(), Malformed> {
+        footprint: &Footprint,
+    ) -> Result<Result<(), Malformed>, Refusal> {
         debug_assert!(!write_set.is_own, "own write set {} needs no trial", write_set.id);
+        let (snapshot, reads) = (write_set.snapshot, ReadSet::default());
+        match self.decide_at_once(snapshot, Isolation::Snapshot, footprint, &reads) {
+            // The leader finds the same conflict, and has to count it for its reservations.
+            Err(Refusal::Conflict) => return Ok(Ok(())),
+            decided => decided.and_then(|()| self.make_room(write_set))?,
+        }
         let (region, index) = (self.store.region_mut(REPLICATED), self.root.index.next());
         let mut step = Step::new(region, dictionary, index.0);
         step.large = Some(&self.large);
-        step.try_out(write_set)
+        Ok(step.try_out(write_set))
     }
 
     /// The growth of the bytes used here by the part of a write set that a guest chose.
@@ -542,6 +565,7 @@ impl Writer {
         self.feed.break_off(self.root.index.next());
         self.taps.replaced();
         self.base.restart(index);
+        self.root.lineage = self.root.lineage.wrapping_add(1);
         self.root.index = index;
         self.assert_invariants();
         index

@@ -87,6 +87,7 @@ impl Writer {
     }
 
     fn weigh_readers(&mut self, limit_bytes: u64) -> Weighed {
+        self.shake_off_workers(limit_bytes);
         let old = self.store.old_versions();
         let left_bytes = limit_bytes.saturating_sub(old.held_bytes).max(limit_bytes / 8);
         let is_over = old.read_bytes() > left_bytes;
@@ -100,9 +101,16 @@ impl Writer {
 
     /// Ends the readers of all old versions, as the last means to apply a logged write set.
     pub(crate) fn end_all_readers(&mut self) {
+        self.shake_off_workers(0);
         if let Some(last) = self.store.old_versions().last_to_end(0) {
             self.end_readers(last);
         }
+    }
+
+    /// A worker may be frozen, so it cannot be asked to end, and nobody may have to wait for it.
+    pub(super) fn shake_off_workers(&mut self, limit_bytes: u64) {
+        let copies_bytes = || quorate_store::memory_bytes().map_or(u64::MAX, |all| all / 4 * 3);
+        self.store.shake_off_workers(with_margin(limit_bytes), copies_bytes);
     }
 
     fn end_readers(&mut self, last: u64) {

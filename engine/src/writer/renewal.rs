@@ -199,6 +199,7 @@ impl Writer {
             self.local_base = self.local_base.restored(History::none(self.root.local_index));
             self.renewed = self.root.index;
             self.feed.renew(dictionary);
+            self.store.set_note(|| crate::workers::note_of(dictionary));
             all.apply(id);
         }
         self.store.clear_rubble(CLEARED_AT_SWITCH);

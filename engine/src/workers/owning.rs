@@ -1,0 +1,237 @@
+//! The owner's side: it admits workers, and commits their transactions as its own.
+//!
+//! A worker has the owner's rights. But its memory may be damaged, so each write set is checked and
+//! tried out as a guest's is.
+
+use std::io;
+use std::sync::Arc;
+
+use quorate_forks::Descriptor;
+use quorate_schema::Dictionary;
+use quorate_schema::bytes::Malformed;
+
+use super::owners_figures;
+use super::parcel::{Parcel, encode_given};
+use crate::store::Root;
+use crate::transaction::{ALONE, OLDER_NODE, Underway};
+use crate::write_set::{Kind, WriteSet, stamp};
+use crate::writer::{LocalSubmission, Writer};
+use crate::{
+    Acknowledge, CommitError, CommitHandle, CommitOptions, CommitPath, Committed, Database, Index,
+    Isolation, ReadSet, Refusal, Submission, TransactionId, alone,
+};
+
+/// A process that is attached to this database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WorkerInfo {
+    /// Its process id as the owner sees it; 0 if it is in a namespace that the owner cannot see.
+    pub process: u32,
+    /// The log index of its oldest open transaction, whose version the owner keeps.
+    pub oldest_snapshot: Option<Index>,
+}
+
+/// The interface for the code that serves the workers of a shared database.
+#[derive(Clone, Debug)]
+pub struct Workers {
+    pub(crate) database: Database,
+}
+
+/// A parcel with its write set, decoded under the dictionary of its snapshot.
+struct Opened<'a> {
+    parcel: Parcel<'a>,
+    dictionary: &'a Dictionary,
+    write_set: WriteSet<'a>,
+}
+
+impl Workers {
+    /// None unless the database was opened with shared memory.
+    pub fn of(database: &Database) -> Option<Workers> {
+        database.params().is_shared.then(|| Workers { database: database.clone() })
+    }
+
+    /// See [`Attachment::follow`](super::Attachment::follow).
+    ///
+    /// # Errors
+    ///
+    /// If the files are not a worker's, or the system gives no more descriptors.
+    pub fn admit(&self, process: u32, files: Vec<Descriptor>) -> io::Result<Vec<Descriptor>> {
+        self.database.shared.writer.lock().admit(process, files)
+    }
+
+    /// Frees the snapshots of the workers that have ended, and lists the others.
+    pub fn list(&self) -> Vec<WorkerInfo> {
+        self.database.shared.writer.lock().workers()
+    }
+
+    /// The part of the statistics that only the owner knows.
+    pub fn figures(&self) -> Vec<u64> {
+        owners_figures(&mut self.database.statistics()).map(|figure| *figure).into()
+    }
+
+    /// The ids and autoids of a commit's new records, for its worker.
+    pub fn numbers(committed: &Committed) -> Vec<u8> {
+        encode_given(committed.given.as_deref().unwrap_or_default())
+    }
+
+    /// Commits the parcel of a process. A commit that goes to a disk or a cluster first calls `tell`
+    /// with its id, and is submitted only if that returns true. Any other is done on return.
+    ///
+    /// # Errors
+    ///
+    /// The error with which the worker's commit ends.
+    pub fn commit(
+        &self,
+        (parcel, process): (&[u8], u32),
+        options: CommitOptions,
+        tell: impl FnOnce(TransactionId) -> bool,
+    ) -> Result<CommitHandle, CommitError> {
+        let shared = &self.database.shared;
+        let result = self.open(parcel).and_then(|opened| match &shared.commit_path {
+            _ if opened.parcel.kind == Kind::Local => self.commit_local(&opened),
+            None => self.commit_alone(opened, options),
+            Some(path) => self.submit(&**path, (opened, process), options, tell),
+        });
+        if result.as_ref().map_or(true, CommitHandle::is_done) {
+            shared.counters.count(&result);
+        }
+        result
+    }
+
+    fn open<'a>(&'a self, bytes: &'a [u8]) -> Result<Opened<'a>, CommitError> {
+        let parcel = Parcel::decode(bytes).map_err(rejected)?;
+        let known = self.database.shared.dictionaries.with_digest(parcel.dictionary);
+        let floor = self.database.visible_index();
+        let dictionary = &known.ok_or(CommitError::SnapshotTooOld { floor })?.dictionary;
+        let write_set = match parcel.kind {
+            Kind::Replicated => WriteSet::decode(parcel.write_set, dictionary),
+            Kind::Local => WriteSet::decode_local(parcel.write_set, dictionary),
+        };
+        let write_set = write_set.map_err(rejected)?;
+        if write_set.isolation == Isolation::Snapshot && !parcel.reads.is_empty() {
+            return Err(rejected(Malformed { what: "reads that are not certified", offset: 0 }));
+        }
+        Ok(Opened { parcel, dictionary, write_set })
+    }
+
+    /// The root of the parcel's snapshot, as far as certification needs it, if the working state
+    /// follows from that snapshot and has the same local records that it read.
+    fn snapshot(&self, writer: &Writer, opened: &Opened<'_>) -> Result<Root, CommitError> {
+        let (shared, root, parcel) = (&self.database.shared, writer.root(), &opened.parcel);
+        if shared.is_closed() {
+            return Err(CommitError::NoQuorum {
+                reason: "the owner has closed the database".into(),
+            });
+        }
+        let (index, local_index) = (opened.write_set.snapshot, parcel.local_index);
+        if (parcel.lineage, parcel.dictionary)
+            != (root.lineage, shared.dictionaries.applied().digest)
+            || index > root.index
+            || local_index > root.local_index
+        {
+            return Err(CommitError::SnapshotTooOld { floor: root.index });
+        }
+        let read = Root { index, local_index, ..*root };
+        if parcel.kind == Kind::Replicated && !parcel.local_reads.is_empty() {
+            writer
+                .check_local_reads(&read, &parcel.local_reads)
+                .map_err(Refusal::into_commit_error)?;
+        }
+        Ok(read)
+    }
+
+    fn commit_local(&self, opened: &Opened<'_>) -> Result<CommitHandle, CommitError> {
+        let (shared, parcel) = (&self.database.shared, &opened.parcel);
+        shared.keep_writer(parcel.write_set, |writer| {
+            let submission = LocalSubmission {
+                write_set: parcel.write_set.into(),
+                read: self.snapshot(writer, opened)?,
+                isolation: opened.write_set.isolation,
+                reads: ReadSet::clone(&parcel.reads),
+                local_reads: ReadSet::clone(&parcel.local_reads),
+            };
+            let applied = writer.commit_local(opened.dictionary, &submission, shared.key_points);
+            shared.publish(writer);
+            let (index, given) =
+                (writer.root().index, Some(applied.map_err(Refusal::into_commit_error)?));
+            Ok(CommitHandle::done(Committed {
+                index,
+                id: None,
+                applied_by: None,
+                numbers: Vec::new(),
+                given,
+            }))
+        })
+    }
+
+    fn commit_alone(
+        &self,
+        opened: Opened<'_>,
+        options: CommitOptions,
+    ) -> Result<CommitHandle, CommitError> {
+        let shared = &self.database.shared;
+        let footprint = opened.write_set.footprint_in(opened.dictionary, shared.key_points);
+        let mut writer = shared.writer.lock();
+        let read = self.snapshot(&writer, &opened)?;
+        let Opened { parcel, dictionary, write_set } = opened;
+        let decided =
+            writer.decide_at_once(read.index, write_set.isolation, &footprint, &parcel.reads);
+        decided.and_then(|()| writer.make_room(&write_set)).map_err(Refusal::into_commit_error)?;
+        let index = writer.root().index.next();
+        let given = Some(writer.apply_as(true, dictionary, index, &write_set).map_err(rejected)?);
+        shared.publish(&mut writer);
+        writer.observe_alone(&footprint);
+        let id = Some(TransactionId { origin: alone::ORIGIN, sequence: index.0 });
+        let applied_by = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
+        Ok(CommitHandle::done(Committed { index, id, applied_by, numbers: Vec::new(), given }))
+    }
+
+    fn submit(
+        &self,
+        path: &dyn CommitPath,
+        (opened, process): (Opened<'_>, u32),
+        options: CommitOptions,
+        tell: impl FnOnce(TransactionId) -> bool,
+    ) -> Result<CommitHandle, CommitError> {
+        let (shared, Opened { parcel, dictionary, write_set }) = (&self.database.shared, &opened);
+        if !write_set.counters.is_empty() && !path.may_send_autoids() {
+            return Err(CommitError::Rejected { reason: OLDER_NODE.to_owned() });
+        }
+        let footprint = write_set.footprint_in(dictionary, shared.key_points);
+        shared.keep_writer(parcel.write_set, |writer| {
+            self.snapshot(writer, &opened)?;
+            let tried = writer.try_out(dictionary, write_set, &footprint);
+            tried.map_err(Refusal::into_commit_error)?.map_err(rejected)
+        })?;
+        let (mut bytes, (id, low_water)) = (Arc::<[u8]>::from(parcel.write_set), path.next_id());
+        if !tell(id) {
+            path.give_back(id);
+            return Err(CommitError::NoQuorum { reason: "the worker waits no longer".to_owned() });
+        }
+        stamp(Arc::make_mut(&mut bytes), id, low_water);
+        // Reservations of keys go by origin and series, and the origin is the owner's.
+        let series = parcel.retries.series & 0xffff_ffff;
+        let submission = Submission {
+            id,
+            low_water,
+            snapshot: write_set.snapshot,
+            isolation: write_set.isolation,
+            write_set: bytes,
+            reads: ReadSet::clone(&parcel.reads),
+            attempts: parcel.retries.attempts,
+            series: if series == 0 { 0 } else { 1 << 62 | u64::from(process) << 32 | series },
+        };
+        shared.pending.expect(id);
+        let ticket = path.submit(submission, options).unwrap_or_else(|error| Arc::new(Err(error)));
+        Ok(CommitHandle::underway(Underway {
+            shared: Arc::clone(shared),
+            ticket,
+            id,
+            numbers: Vec::new(),
+        }))
+    }
+}
+
+fn rejected(malformed: Malformed) -> CommitError {
+    CommitError::Rejected { reason: format!("the worker sent {}", malformed.what) }
+}

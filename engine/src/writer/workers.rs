@@ -1,0 +1,33 @@
+//! The writer's list of workers. The store keeps it, with their pins.
+
+use std::io;
+
+use quorate_forks::Descriptor;
+
+use super::Writer;
+use crate::WorkerInfo;
+
+impl Writer {
+    pub(crate) fn admit(
+        &mut self,
+        process: u32,
+        files: Vec<Descriptor>,
+    ) -> io::Result<Vec<Descriptor>> {
+        self.store.admit(process, files)
+    }
+
+    pub(crate) fn workers(&mut self) -> Vec<WorkerInfo> {
+        let pins = self.store.workers().into_iter();
+        pins.map(|it| WorkerInfo {
+            process: it.process,
+            oldest_snapshot: it.oldest.map(|root| root.index),
+        })
+        .collect()
+    }
+
+    /// As `OpenWriters::are_none`, and after its fence.
+    #[inline]
+    pub(crate) fn has_writing_workers(&self) -> bool {
+        self.store.has_writing_workers()
+    }
+}
