@@ -160,22 +160,26 @@ pub use quorate_engine::{
     DeliveryError, Error, Event, EventKind, EventStream, EvolveError, Handle, ImageError, Index,
     IndexStatistics, Interest, Isolation, Lagged, Lookup, Observer, ObserverPanicked,
     OpenError as EngineOpenError, Outcome, Position, Record, Rows, Savepoint, Scan,
-    SchemaChangeError, Statistics, Subscription, Transaction, TransactionId, Viewer,
+    SchemaChangeError, Statistics, Subscription, Transaction, TransactionId, Viewer, WorkerInfo,
 };
 
+#[doc(hidden)]
+pub use quorate_cluster::Channel;
+
 pub use quorate_cluster::{
-    AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, Backup, BackupError,
-    BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallContext, CallError, CallHandle,
-    CallOptions, CallResult, Canceller, CertificateError, CertificateInfo, Checked, Cluster,
-    ClusterBackup, ClusterError, ClusterEvent, ClusterMember, ClusterNodeParams, ClusterParams,
-    ClusterStatus, Connection, Counters, Credentials, Database, Denied, Durability, DurabilityMode,
-    DurableError, Epoch, Expiry, FreshError, Freshness, GuestError, GuestInfo, GuestOptions,
-    GuestStatus, Hindrance, Hindrances, Latency, ListenerHandle, LogError, MpiError, NetworkType,
-    NewFile, NodeHealth, NodeId, NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep,
-    Options, OutcomeError, ParamsError, Phase, Problem, ProblemKind, Progress, QueueOptions,
-    QuorumCallback, QuorumReason, REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError,
-    RestoreError, Revoked, Role, StoppedNode, StorageState, TlsParams, UnknownRole, UserRole,
-    VerifyMode, WaitingFor, user_secret,
+    AdminAnswer, AdminClient, AdminClientError, AdminError, AdminRequest, AttachError,
+    AttachOptions, Backup, BackupError, BackupInfo, CALL_BYTES_CEILING, CALL_BYTES_MAX,
+    CallContext, CallError, CallHandle, CallOptions, CallResult, Canceller, CertificateError,
+    CertificateInfo, Checked, Cluster, ClusterBackup, ClusterError, ClusterEvent, ClusterMember,
+    ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters, Credentials, Database,
+    Denied, Durability, DurabilityMode, DurableError, Epoch, Expiry, FreshError, Freshness,
+    GuestError, GuestInfo, GuestOptions, GuestStatus, Hindrance, Hindrances, Latency,
+    ListenerHandle, LogError, MpiError, NetworkType, NewFile, NodeHealth, NodeId, NodeInfo,
+    NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError, ParamsError, Phase,
+    Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason, REVOKED_CLASS,
+    RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role, ShareError,
+    StoppedNode, StorageState, TlsParams, UnknownRole, UserRole, VerifyMode, WaitingFor,
+    user_secret,
 };
 
 // For the crates that are built on this one.

@@ -587,4 +587,11 @@ pub enum ClusterError {
         /// How it failed.
         kind: io::ErrorKind,
     },
+    /// A worker's owner has not stopped its node, or has not said so.
+    #[error("the owner may not have stopped its node: {why}")]
+    #[non_exhaustive]
+    Owner {
+        /// The owner's error, or why it did not answer.
+        why: String,
+    },
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   database       the public API: Database, Connection, Cluster
-//!   guest          a copy that follows a node, and is not a member
+//!   guest          a copy that follows a node, or a worker that maps its memory; no member
 //!   runtime        one readiness loop: owns sockets, time and the replica
 //!   params         ClusterParams, and their validation
 //!   transport      links to the other nodes      storage   the node's disk, if it has one
@@ -36,6 +36,7 @@ mod health;
 mod limits;
 mod params;
 mod phase;
+mod place;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod problems;
@@ -68,13 +69,14 @@ pub use error::{ClusterError, MpiError, OutcomeError, ParamsError, RejectReason,
 pub use event::{ClusterEvent, NodeInfo, NotifyCallback, QuorumCallback};
 pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
-pub use guest::{ClusterBackup, GuestError, GuestOptions, GuestStatus};
+pub use guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions, GuestStatus};
 pub use health::{GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 #[cfg(feature = "mpi")]
 pub use mpi;
 pub use params::{Checked, ClusterNodeParams, ClusterParams};
 pub use phase::Phase;
+pub use place::{AttachError, ShareError};
 pub use problems::{Problem, ProblemKind};
 pub use procedure::{
     BatchContext, CALL_BYTES_CEILING, CALL_BYTES_MAX, CallAnswer, CallBatch, CallContext,
@@ -95,3 +97,5 @@ pub use secret::user_secret;
 pub use status::{ClusterMember, ClusterStatus, WaitingFor};
 pub use text::printable;
 pub use tls::{CertificateError, CertificateInfo, TlsParams, VerifyMode};
+#[doc(hidden)]
+pub use transport::Channel;

@@ -45,6 +45,9 @@ impl Database {
     /// [`BackupError::Write`]; the partial backup cannot be restored. A guest with chosen classes
     /// writes nothing, and fails with [`ErrorKind::Unsupported`].
     pub fn backup(&self, to: impl Write) -> Result<BackupInfo, BackupError> {
+        if let Some(errands) = self.errands() {
+            return errands.backup(self.name(), None, to);
+        }
         if self.chosen_classes().is_some() {
             let why = "this guest holds chosen classes only, and a backup needs all of them";
             return Err(io::Error::new(ErrorKind::Unsupported, why).into());
@@ -63,6 +66,9 @@ impl Database {
     ///
     /// [`BackupError`]; if the log does not reach back, or there is none, make a full backup.
     pub fn backup_since(&self, since: Index, to: impl Write) -> Result<BackupInfo, BackupError> {
+        if let Some(errands) = self.errands() {
+            return errands.backup(self.name(), Some(since), to);
+        }
         let keeper = self.keeper().ok_or(BackupError::NoLog)?;
         let written = quorate_durable::backup_since(self, keeper, since, to);
         written.inspect(|_| self.note_backup(unix_ms()))
@@ -98,7 +104,14 @@ impl Database {
         let procedures = Arc::default();
         let route =
             Route::Alone(Arc::new(Alone::new(engine.clone(), Arc::clone(&procedures), true)));
-        Ok(Database { engine, node: None, keeper: Some(Arc::new(keeper)), procedures, route })
+        Ok(Database {
+            engine,
+            node: None,
+            keeper: Some(Arc::new(keeper)),
+            procedures,
+            route,
+            sharing: None,
+        })
     }
 
     /// Opens a database with the data and the schema of a backup: in memory, or with
@@ -126,7 +139,14 @@ impl Database {
         backup: Backup<'_>,
         options: impl Into<Options>,
     ) -> Result<Database, OpenError> {
-        let options = options.into();
+        Self::sharing(options.into(), |options| Self::restore_data(name, backup, options))
+    }
+
+    fn restore_data(
+        name: &str,
+        backup: Backup<'_>,
+        options: Options,
+    ) -> Result<Database, OpenError> {
         let dictionary = backup.dictionary().clone();
         if let Some(params) = options.cluster {
             let (checked, durability) = (params.validate()?, options.durability.as_ref());
@@ -142,9 +162,9 @@ impl Database {
         }
         if let Some(durability) = &options.durability {
             quorate_durable::restore(name, backup, options.database.clone(), durability)?;
-            return Database::open(name, dictionary, options);
+            return Database::open_data(name, dictionary, options);
         }
-        let database = Database::open(name, dictionary, options)?;
+        let database = Database::open_data(name, dictionary, options)?;
         backup.load(&database.applier())?;
         Ok(database)
     }
@@ -169,7 +189,17 @@ impl Database {
         options: impl Into<Options>,
         backup: impl FnOnce() -> Result<Backup<'b>, RestoreError>,
     ) -> Result<Database, OpenError> {
-        let Options { database, cluster, durability } = options.into();
+        Self::sharing(options.into(), |options| {
+            Self::join_or_restore(name, dictionary, options, backup)
+        })
+    }
+
+    fn join_or_restore<'b>(
+        name: &str,
+        dictionary: Dictionary,
+        Options { database, cluster, durability, .. }: Options,
+        backup: impl FnOnce() -> Result<Backup<'b>, RestoreError>,
+    ) -> Result<Database, OpenError> {
         let checked = cluster.ok_or(ParamsError::NoNodes)?.validate()?;
         let durability = durability.as_ref();
         let opening = Opening { name, dictionary, database, checked: &checked, durability };

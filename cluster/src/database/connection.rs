@@ -9,8 +9,10 @@ use quorate_engine::{Access, BeginError, Committed, Error, Index, Isolation, Tra
 
 use super::node::Node;
 use super::route::Route;
+use super::sharing::Sharing;
 use crate::error::ClusterError;
 use crate::fresh::{FreshError, Freshness};
+use crate::guest::Guest;
 use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 
 /// A connection to a [`Database`](crate::Database), from [`connect`](crate::Database::connect). It
@@ -20,6 +22,7 @@ use crate::procedure::{CallError, CallHandle, CallOptions, CallResult};
 #[derive(Debug)]
 pub struct Connection {
     engine: quorate_engine::Connection,
+    _sharing: Option<Arc<Sharing>>,
     node: Option<Arc<Node>>,
     /// Keeps the disk writer alive as long as this connection can commit.
     _keeper: Option<Arc<Keeper>>,
@@ -27,13 +30,15 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(
-        engine: quorate_engine::Connection,
-        node: Option<Arc<Node>>,
-        keeper: Option<Arc<Keeper>>,
-        route: Route,
-    ) -> Self {
-        Self { engine, node, _keeper: keeper, route }
+    pub(super) fn new(engine: quorate_engine::Connection, database: &super::Database) -> Self {
+        let super::Database { sharing, node, keeper, route, .. } = database;
+        Self {
+            engine,
+            _sharing: sharing.clone(),
+            node: node.clone(),
+            _keeper: keeper.clone(),
+            route: route.clone(),
+        }
     }
 
     /// Runs `body` in a read-write transaction and commits it.
@@ -123,7 +128,7 @@ impl Connection {
 
     /// Stops the cluster in order: from now on this node refuses new transactions (`Stopped`) but
     /// helps the others until every live node has called `stop` too. Blocks until then. A node that
-    /// is silent for `departed_after_ms` is not waited for.
+    /// is silent for `departed_after_ms` is not waited for. A worker stops its owner's node.
     ///
     /// # Errors
     ///
@@ -131,7 +136,10 @@ impl Connection {
     /// still be read and dropped. [`ClusterError::NotListening`] if no listener runs or starts
     /// within the commit time limit.
     pub fn stop(&self) -> Result<(), ClusterError> {
-        self.node()?.shared.end_and_wait(true)
+        match self.route.errands() {
+            Some(errands) => errands.stop(),
+            None => self.node()?.shared.end_and_wait(true),
+        }
     }
 
     /// Takes only this node out of the cluster: its rank is removed from the configuration, and the
@@ -216,6 +224,9 @@ impl Connection {
             (Freshness::AtLeast(wanted), _) if wanted <= visible => Ok(visible),
             (_, Some(node)) => node.shared.fresh(freshness, limit),
             (_, None) => match (freshness, self.route.guest()) {
+                (Freshness::AtLeast(wanted), Some(Guest { errands: Some(errands), .. })) => {
+                    errands.at_least((wanted, visible), limit)
+                }
                 (_, Some(guest)) => guest.desk.fresh(freshness, limit),
                 // A database alone returns a log index only once it is visible.
                 (Freshness::AtLeast(wanted), _) => Err(FreshError::NotGivenOut { wanted, visible }),

@@ -292,9 +292,9 @@ impl Database {
     }
 
     /// Closes the database: it accepts no new connections, and subscribers get no further changes.
-    /// Refused while connections are open.
+    /// Refused while connections of this process are open. Workers lose their owner.
     #[inline]
     pub fn close(&self) -> Result<(), CloseError> {
-        self.engine.close()
+        self.engine.close().inspect(|()| self.sharing.iter().for_each(|sharing| sharing.end()))
     }
 }

@@ -15,6 +15,7 @@ mod connection;
 mod node;
 mod route;
 mod schema_change;
+mod sharing;
 mod stopped;
 mod visit;
 
@@ -36,6 +37,7 @@ use crate::procedure::{CallContext, CallHandle, CallOptions, Procedures, QueueOp
 use crate::status::ClusterStatus;
 use node::Node;
 use route::Route;
+use sharing::Sharing;
 
 pub use cluster::Cluster;
 pub use connection::Connection;
@@ -78,6 +80,8 @@ pub use stopped::StoppedNode;
 /// ```
 #[derive(Clone)]
 pub struct Database {
+    /// First, so that its threads let go of the other parts before this handle does.
+    sharing: Option<Arc<Sharing>>,
     engine: quorate_engine::Database,
     node: Option<Arc<Node>>,
     /// Stores commits, if the data is kept on disk.
@@ -108,7 +112,7 @@ impl Database {
     }
 
     fn connection(&self, engine: quorate_engine::Connection) -> Connection {
-        Connection::new(engine, self.node.clone(), self.keeper.clone(), self.route.clone())
+        Connection::new(engine, self)
     }
 
     /// Runs the listener in a thread of its own. See [`Connection::listen`].
@@ -239,8 +243,12 @@ impl Database {
     }
 
     /// The status of the cluster, as this node sees it now; `None` if the database is alone. While
-    /// a listener runs, this asks the listener and waits for its answer.
+    /// a listener runs, this asks the listener and waits for its answer. A worker asks its owner, and
+    /// gives `None` if that does not answer.
     pub fn cluster_status(&self) -> Option<ClusterStatus> {
+        if let Some(errands) = self.errands() {
+            return errands.status();
+        }
         self.node.as_ref()?.status()
     }
 

@@ -17,6 +17,7 @@ use crate::cancel::Canceller;
 use crate::disk;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::params::{Checked, ClusterParams};
+use crate::place::ShareError;
 use crate::procedure::{Alone, Procedures};
 use crate::replica::{HeldBackup, Stored};
 use crate::runtime::{self, Birth, Kept, Runtime};
@@ -34,6 +35,8 @@ pub struct Options {
     pub cluster: Option<ClusterParams>,
     /// Where and how the data is kept on disk; `None` for a database in memory only.
     pub durability: Option<Durability>,
+    /// The name for workers, and whether they must wait to be admitted.
+    pub(super) shared: Option<(String, bool)>,
 }
 
 impl Options {
@@ -66,6 +69,20 @@ impl Options {
         self.durability = Some(durability);
         self
     }
+
+    /// The same options, with the data in memory that other processes of this user can
+    /// [attach](Database::attach) to by this name. It needs Linux.
+    pub fn shared(mut self, name: &str) -> Self {
+        self.shared = Some((name.to_owned(), false));
+        self
+    }
+
+    /// As [`Options::shared`], but workers find no owner before [`Database::admit_workers`]. So they
+    /// call no procedure before the program has registered it.
+    pub fn shared_later(mut self, name: &str) -> Self {
+        self.shared = Some((name.to_owned(), true));
+        self
+    }
 }
 
 impl From<DatabaseParams> for Options {
@@ -93,6 +110,9 @@ pub enum OpenError {
     /// The data on disk cannot be used.
     #[error(transparent)]
     Durable(#[from] DurableError),
+    /// The database cannot be shared with workers.
+    #[error(transparent)]
+    Share(#[from] ShareError),
     /// A backup cannot be restored.
     #[error(transparent)]
     Restore(RestoreError),
@@ -192,7 +212,15 @@ impl Database {
         dictionary: Dictionary,
         options: impl Into<Options>,
     ) -> Result<Self, OpenError> {
-        let Options { database, cluster, durability } = options.into();
+        Self::sharing(options.into(), |options| Self::open_data(name, dictionary, options))
+    }
+
+    pub(super) fn open_data(
+        name: &str,
+        dictionary: Dictionary,
+        options: Options,
+    ) -> Result<Self, OpenError> {
+        let Options { database, cluster, durability, .. } = options;
         let (engine, keeper) = match (cluster, durability) {
             (Some(params), durability) => {
                 let (checked, durability) = (params.validate()?, durability.as_ref());
@@ -207,7 +235,8 @@ impl Database {
         };
         let procedures = Arc::default();
         let alone = Alone::new(engine.clone(), Arc::clone(&procedures), keeper.is_some());
-        Ok(Self { engine, node: None, keeper, procedures, route: Route::Alone(Arc::new(alone)) })
+        let route = Route::Alone(Arc::new(alone));
+        Ok(Self { engine, node: None, keeper, procedures, route, sharing: None })
     }
 }
 
@@ -316,7 +345,7 @@ impl Opening<'_> {
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Arc::new(Node::new(shared, runtime));
-        Ok(Database { engine, node: Some(node), keeper: None, procedures, route })
+        Ok(Database { engine, node: Some(node), keeper: None, procedures, route, sharing: None })
     }
 }
 

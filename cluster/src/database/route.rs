@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_engine::{Connection, Database};
 
-use crate::guest::Guest;
+use crate::guest::{Errands, Guest};
 use crate::params::ClusterParams;
 use crate::procedure::{
     Alone, Budget, CallHandle, CallOptions, CallRequest, Called, Procedures, count_call,
@@ -41,6 +41,10 @@ impl Route {
 
     pub(super) fn guest(&self) -> Option<&Guest> {
         if let Self::Guest(guest) = self { Some(guest) } else { None }
+    }
+
+    pub(super) fn errands(&self) -> Option<&Errands> {
+        self.guest()?.errands.as_deref()
     }
 
     pub(super) fn call(

@@ -70,7 +70,34 @@ impl Database {
         to: &Dictionary,
         condition: Option<Unwritten>,
     ) -> Result<Index, SchemaChangeError> {
-        let wanted = marked(from, to)?;
+        self.change_schema_to(from, marked(from, to)?, condition)
+    }
+
+    /// Makes a worker's change in a database alone.
+    pub(super) fn change_schema_for_worker(
+        &self,
+        change: &Change,
+    ) -> Result<Index, SchemaChangeError> {
+        let (from, wanted) =
+            (self.dictionary(), Dictionary::parse(&change.ddl).map_err(|_| too_long())?);
+        if dictionary_digest(from) != change.from {
+            // An earlier owner may have made this very change, and died before it answered.
+            let made = wanted.numbered_like(&from.as_stored());
+            let is_made = made.is_some_and(|made| made.to_ddl() == from.as_stored().to_ddl());
+            return is_made.then(|| self.visible_index()).ok_or(SchemaChangeError::Stale);
+        }
+        let condition =
+            change.unwritten.map(|(class, since)| Unwritten::new(ClassId(class), since));
+        self.change_schema_to(from, wanted, condition)
+    }
+
+    /// `wanted` has the form in which it is stored.
+    fn change_schema_to(
+        &self,
+        from: &Dictionary,
+        wanted: Dictionary,
+        condition: Option<Unwritten>,
+    ) -> Result<Index, SchemaChangeError> {
         let digest = dictionary_digest(from);
         // Connections go on, and remember classes and fields by their numbers.
         let numbered = wanted.numbered_like(&from.as_stored()).ok_or_else(too_long)?;

@@ -36,10 +36,10 @@ impl Database {
     pub fn visit(address: &str, options: GuestOptions) -> Result<Database, GuestError> {
         let (engine, guest) = Guest::visit(address, options)?;
         let (procedures, route) = (Arc::default(), Route::Guest(guest));
-        Ok(Self { engine, node: None, keeper: None, procedures, route })
+        Ok(Self { engine, node: None, keeper: None, procedures, route, sharing: None })
     }
 
-    /// True if it was opened by [`Database::visit`].
+    /// True if it was opened by [`Database::visit`] or [`Database::attach`].
     pub fn is_guest(&self) -> bool {
         self.guest().is_some()
     }

@@ -32,7 +32,7 @@ use crate::wire::guest::{Change, Request};
 const AGE_MAX: Duration = Duration::from_secs(3);
 
 /// A commit with a limit waits this much longer than its node, whose answer is more informative.
-const ANSWER_SLACK: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_SLACK: Duration = Duration::from_secs(1);
 
 /// The most bytes of arguments of the calls that no thread waits for.
 const CALLS_BYTES_MAX: usize = 64 << 20;
@@ -45,8 +45,8 @@ pub(crate) struct Desk {
     state: Mutex<State>,
     changed: Condvar,
     waker: Arc<Waker>,
-    timeout: Duration,
-    read_only: bool,
+    pub(super) timeout: Duration,
+    pub(super) read_only: bool,
     /// Counts the ids of [`NOWHERE`].
     refused: AtomicU64,
     budget: Arc<Budget>,
@@ -171,6 +171,15 @@ impl Desk {
         slot.wait()
     }
 
+    /// Waits until a worker's owner has published `index`, and its events have come.
+    pub(super) fn reach(&self, index: Index, limit: Option<Duration>) -> Result<Index, FreshError> {
+        let limit = limit.unwrap_or(self.timeout).min(LIMIT_MAX);
+        let (limit_ms, slot) = (millis(limit), Slot::new());
+        let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
+        self.ask(Question::new(Request::Reach { index, limit_ms }, reply, limit));
+        slot.wait()
+    }
+
     /// See [`Database::outcome`](crate::Database::outcome).
     pub(crate) fn outcome(&self, id: TransactionId) -> Result<Outcome, OutcomeError> {
         let slot = Slot::new();
@@ -232,7 +241,7 @@ impl Desk {
         Ok(())
     }
 
-    fn ask(&self, question: Question) {
+    pub(super) fn ask(&self, question: Question) {
         let mut state = self.state.lock();
         if state.has_ended {
             return question.give_up(Index(0), state.trouble.as_deref());

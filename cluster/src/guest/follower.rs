@@ -26,14 +26,14 @@ use crate::transport::{Line, Watch};
 use crate::wire::guest::{FromGuest, FromNode, Standing, Visit};
 
 /// How often the node is asked for its standing.
-const PING: Duration = Duration::from_millis(500);
+pub(super) const PING: Duration = Duration::from_millis(500);
 
 /// The longest wait of the thread.
-const TICK: Duration = Duration::from_millis(100);
+pub(super) const TICK: Duration = Duration::from_millis(100);
 
 /// A guest looks for a better node when its own has been silent or in trouble for this long, which
 /// is longer than an election takes.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
 /// How long a node may take to admit a guest that moves.
 const DIAL: Duration = Duration::from_secs(3);
@@ -183,6 +183,9 @@ impl Follower {
             }
             FromNode::Answer { token, after, answer } => {
                 self.questions.answered(token, after, answer);
+            }
+            FromNode::Events | FromNode::Numbers(_) => {
+                return Err(io::Error::other("a message for a worker"));
             }
             FromNode::Admitted(_)
             | FromNode::UnknownClass { .. }

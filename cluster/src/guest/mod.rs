@@ -15,6 +15,8 @@
 //!   the time of the answer;
 //! * a commit or call is sent once. If its answer is lost, the next node is asked for its outcome.
 //!
+//! A `worker` is a guest that reads its owner's memory, in place of a copy.
+//!
 //! The node's side is `runtime::guests`, and the messages are in `wire::guest`.
 
 mod backup;
@@ -27,6 +29,7 @@ mod options;
 mod questions;
 mod search;
 mod status;
+mod worker;
 
 use std::sync::Arc;
 use std::thread;
@@ -43,10 +46,14 @@ pub(crate) use calls::UNNAMED;
 pub use error::GuestError;
 pub use options::GuestOptions;
 pub use status::GuestStatus;
+pub use worker::AttachOptions;
+pub(crate) use worker::Errands;
 
 /// Keeps a visit going: it ends when the last database and connection of the guest are dropped.
 pub(crate) struct Guest {
     pub(crate) desk: Arc<Desk>,
+    /// Only a worker has them.
+    pub(crate) errands: Option<Arc<Errands>>,
     /// A forked child has no follower to wait for.
     process: u32,
 }
@@ -78,7 +85,7 @@ impl Guest {
             .name("quorate-guest".into())
             .spawn(follow)
             .map_err(GuestError::Io)?;
-        let guest = Arc::new(Self { desk, process: std::process::id() });
+        let guest = Arc::new(Self { desk, errands: None, process: std::process::id() });
         guest.desk.await_first_image(reached, canceller.as_ref())?;
         Ok((engine, guest))
     }

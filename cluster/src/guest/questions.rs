@@ -26,7 +26,7 @@ use crate::wire::guest::{Answer, FromGuest, Request};
 
 /// The most requests that may be under way in each [lane](Question::lane), apart from those whose
 /// id is reserved already.
-const UNDER_WAY_MAX: [usize; 3] = [64, 256, 16];
+const UNDER_WAY_MAX: [usize; 4] = [64, 256, 16, usize::MAX];
 
 /// The pause before the outcome of a commit is asked for again.
 const AGAIN: Duration = Duration::from_millis(100);
@@ -195,6 +195,7 @@ impl Question {
         match self.reply {
             Reply::Call(_) => 1,
             Reply::Service(_) => 2,
+            _ if matches!(self.request, Request::Await(_) | Request::Reach { .. }) => 3,
             _ => 0,
         }
     }
@@ -249,7 +250,7 @@ impl Questions {
             }
             let lane = question.lane();
             let has_room = under_way[lane] < UNDER_WAY_MAX[lane]
-                || is_submit(&question.request)
+                || matches!(question.reply, Reply::Commit { .. })
                 || matches!(question.reply, Reply::Call(Call { id: Some(_), .. }));
             if let Some(answer) = question.refusal(self.node_takes_changes, self.node_takes_calls) {
                 question.progress = Progress::Answered(Index(0), answer);
@@ -280,9 +281,10 @@ impl Questions {
     }
 
     /// A schema change takes as long as the data needs, so it is awaited while the node speaks.
+    /// So is a commit that an owner has taken: the owner keeps to its limit.
     pub(super) fn await_changes_until(&mut self, deadline: Instant) {
         for question in self.open.values_mut() {
-            if matches!(question.request, Request::Change(_)) {
+            if matches!(question.request, Request::Change(_) | Request::Await(_)) {
                 question.deadline = deadline;
             }
         }

@@ -81,6 +81,7 @@ use wakeups::lease::Lone;
 use wakeups::linger::Linger;
 use worker::Worker;
 
+pub(crate) use guests::{Host, Requests, UNSENT_BYTES_MAX};
 pub(crate) use schema_change::{expect_programs_kept, unavailable};
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;

@@ -34,6 +34,7 @@
 mod admin;
 mod admission;
 mod aside;
+mod channel;
 mod connection;
 mod ending;
 mod invariants;
@@ -90,14 +91,15 @@ use rights::Rights;
 use room::{Names, StrangerLogLimit};
 use state::State;
 
+pub use channel::Channel;
 pub(crate) use line::{Dialled, Line, Watch};
 pub(crate) use link::Place;
 pub(crate) use mpi::job as mpi_job;
 pub(crate) use options::{SocketOptions, Told, possible_keep_alive};
 pub(crate) use reach::look_aside;
 pub(crate) use socket::socket_addrs;
-pub(crate) use users::why_closed;
-pub(crate) use waker::Waker;
+pub(crate) use users::{own_process, why_closed};
+pub(crate) use waker::{Waker, task_waker};
 
 /// How long a connection may take to complete its handshake, ms.
 const HANDSHAKE_MS: Ticks = 5_000;

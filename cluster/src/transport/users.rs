@@ -40,6 +40,18 @@ pub(super) fn named(socket: &impl AsFd) -> String {
     }
 }
 
+/// The process at the other end of a connected unix socket, which must belong to this user; root is
+/// no exception. 0 if the process cannot be seen from here.
+pub(crate) fn own_process(socket: &impl AsFd) -> io::Result<u32> {
+    let (user, process) = peer(socket)?;
+    if is_own(user, process) {
+        return Ok(process.unwrap_or(0).unsigned_abs());
+    }
+    let text =
+        format!("the other process belongs to user {user}, and this one to user {}", geteuid());
+    Err(io::Error::new(io::ErrorKind::PermissionDenied, text))
+}
+
 fn is_own(user: Uid, process: Option<i32>) -> bool {
     user == geteuid() && (user.as_raw() != UNKNOWN || is_known(process))
 }

@@ -183,7 +183,7 @@ impl Shared {
         }
     }
 
-    fn skip_events(&self, feed: &mut Feed) {
+    pub(crate) fn skip_events(&self, feed: &mut Feed) {
         let root = self.newest().meta;
         feed.skip_to(&root, &self.dictionaries.of(root.dictionary).dictionary);
     }

@@ -15,7 +15,7 @@ use crate::database::Shared;
 use crate::digest::KeyPoints;
 use crate::store::Root;
 use crate::transaction::Underway;
-use crate::write_set::Draft;
+use crate::write_set::{Draft, Kind};
 use crate::{
     Acknowledged, CommitError, CommitHandle, CommitOptions, CommitTicket, Committed, Database,
     DatabaseParams, Index, OpenError, Statistics, TransactionId,
@@ -24,7 +24,8 @@ use crate::{
 /// A worker's way to its owner. Many threads call it at once.
 pub trait Owner: Send + Sync + 'static {
     /// Brings a parcel to [`Workers::commit`](super::Workers::commit), and blocks until the commit
-    /// is done or has an id. Checking it takes the owner about `effort_us`.
+    /// is done or has an id. Checking it takes the owner about `effort_us`. One that `is_local`
+    /// never gets an id.
     ///
     /// # Errors
     ///
@@ -33,6 +34,7 @@ pub trait Owner: Send + Sync + 'static {
         &self,
         parcel: &[u8],
         effort_us: u64,
+        is_local: bool,
         options: CommitOptions,
     ) -> Result<Handed, CommitError>;
 
@@ -135,7 +137,11 @@ impl Attachment {
     ) -> io::Result<()> {
         let mirror = &self.attached().mirror;
         mirror.follow(exchange(mirror.files()?)?)?;
-        self.database.shared.writer.lock().feed.ask_for_gap();
+        // Caches must hear at once that the data is another. Changes are missed until the owner has
+        // the subscribers' wish, so a second gap follows.
+        let feed = &mut self.database.shared.writer.lock().feed;
+        self.database.shared.skip_events(feed);
+        feed.ask_for_gap();
         Ok(())
     }
 
@@ -162,7 +168,8 @@ pub(crate) fn hand_over(
     options: CommitOptions,
 ) -> Result<CommitHandle, CommitError> {
     let owner = &shared.attached.as_ref().expect("only a worker hands commits over").owner;
-    match owner.commit(&parcel.encode(), crate::effort_us(parcel.write_set), options)? {
+    let (effort_us, is_local) = (crate::effort_us(parcel.write_set), parcel.kind == Kind::Local);
+    match owner.commit(&parcel.encode(), effort_us, is_local, options)? {
         Handed::Done(Acknowledged { index, applied_by }, id, given) => {
             let has_events = shared.writer.lock().feed.may_want(draft);
             if has_events {

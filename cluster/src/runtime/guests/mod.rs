@@ -26,7 +26,9 @@ use crate::transport::{Waker, Watch};
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
 use crate::wire::{READS_GUEST_CALLS, READS_GUEST_CHANGES, WANTS_BACKUP};
-use visit::Host;
+
+pub(crate) use requests::Requests;
+pub(crate) use visit::{Host, UNSENT_BYTES_MAX};
 
 /// The visits of a node. Dropping it wakes their threads, which find that the node has ended.
 #[derive(Debug)]

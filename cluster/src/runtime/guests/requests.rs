@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{self, Context, Poll, Wake};
+use std::sync::atomic::Ordering;
+use std::task::{self, Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -26,13 +27,13 @@ use super::super::schema_change::described;
 use super::super::shared::LIMIT_MAX;
 use super::super::slot::{CommitSlot, FreshSlot, Slot};
 use super::super::{Shared, unavailable};
-use super::visit::{Host, UNSENT_BYTES_MAX};
+use super::visit::{Host, TICK, UNSENT_BYTES_MAX};
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
 use crate::procedure::{CallError, CallHandle, CallRequest};
 use crate::reason::QuorumReason;
 use crate::rights::{AUDIT, Denied, REVOKED_CLASS};
-use crate::transport::{Line, Waker};
+use crate::transport::{Line, task_waker};
 use crate::wire::PAYLOAD_BYTES_MAX;
 use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
 
@@ -48,8 +49,10 @@ const RESERVED: Duration = Duration::from_secs(30);
 /// How long a guest that is gone has to ask another node for the outcomes of its commits.
 const GRACE: Duration = Duration::from_secs(10);
 
+const NO_WORKER: &str = "the guest is no worker";
+
 /// See the module.
-pub(super) struct Requests<'h> {
+pub(crate) struct Requests<'h> {
     host: &'h Host,
     /// The requests under way, with their tokens.
     under_way: VecDeque<(u64, Awaited)>,
@@ -61,15 +64,8 @@ pub(super) struct Requests<'h> {
     /// Only a guest's first refusal is logged, so that it cannot flood the log.
     was_denied: bool,
     waker: task::Waker,
-}
-
-/// Wakes the guest's thread when a call is answered.
-struct CallWaker(Arc<Waker>);
-
-impl Wake for CallWaker {
-    fn wake(self: Arc<Self>) {
-        let _ = self.0.wake(); // else the thread's next look at the clock finds the answer
-    }
+    /// The node's count of long work when the guest was last told of it, and the time then.
+    worked: (u64, Instant),
 }
 
 enum Awaited {
@@ -95,10 +91,11 @@ struct Reservation {
 }
 
 impl<'h> Requests<'h> {
-    pub(super) fn new(host: &'h Host) -> Self {
+    pub(crate) fn new(host: &'h Host) -> Self {
         let (under_way, queued, reserved) = Default::default();
-        let waker = Arc::new(CallWaker(Arc::clone(&host.waker))).into();
-        Self { host, under_way, queued, reserved, ping: None, was_denied: false, waker }
+        let waker = task_waker(&host.waker);
+        let worked = (host.shared.excused_ms.load(Ordering::Relaxed), Instant::now());
+        Self { host, under_way, queued, reserved, ping: None, was_denied: false, waker, worked }
     }
 
     /// True if a commit waits for room. This thread is not woken when there is room, so it polls.
@@ -106,9 +103,10 @@ impl<'h> Requests<'h> {
         !self.queued.is_empty()
     }
 
-    pub(super) fn hear(&mut self, message: FromGuest) -> io::Result<()> {
+    pub(crate) fn hear(&mut self, message: FromGuest) -> io::Result<()> {
         match message {
             FromGuest::Visit(_) => return Err(io::Error::other("it began a second visit")),
+            FromGuest::Wish(_) => return Err(io::Error::other(NO_WORKER)),
             FromGuest::Ping(at_ms) if self.ping.is_none() => {
                 let slot = self.slot();
                 self.host.shared.tell(Command::Standing(Arc::clone(&slot)));
@@ -141,10 +139,21 @@ impl<'h> Requests<'h> {
         if line.unsent_bytes() >= UNSENT_BYTES_MAX {
             return Ok(()); // a guest that reads no answers runs into the limit of requests
         }
+        self.answers().into_iter().try_for_each(|answer| line.send(answer.encode()))
+    }
+
+    /// The answers that are there.
+    pub(crate) fn answers(&mut self) -> Vec<FromNode> {
+        let mut answers = Vec::new();
+        let excused_ms = self.host.shared.excused_ms.load(Ordering::Relaxed);
+        if excused_ms != self.worked.0 && self.worked.1.elapsed() >= TICK {
+            self.worked = (excused_ms, Instant::now());
+            answers.push(FromNode::Receiving); // its commits wait for long work
+        }
         if let Some((at_ms, slot)) = &self.ping
             && let Some(standing) = slot.try_wait()
         {
-            line.send(FromNode::Pong(*at_ms, standing).encode())?;
+            answers.push(FromNode::Pong(*at_ms, standing));
             self.ping = None;
         }
         for (token, mut awaited) in std::mem::take(&mut self.under_way) {
@@ -156,9 +165,9 @@ impl<'h> Requests<'h> {
             let visible = self.host.applier.database().visible_index();
             let after = if matches!(answer, Answer::Reserved(..)) { Index(0) } else { visible };
             let answer = if self.host.knows_roles { answer } else { answer.without_roles() };
-            line.send(FromNode::Answer { token, after, answer }.encode())?;
+            answers.push(FromNode::Answer { token, after, answer });
         }
-        Ok(())
+        answers
     }
 
     fn deny(&mut self, token: u64, request: &Request, denied: Denied) -> Answer {
@@ -171,11 +180,13 @@ impl<'h> Requests<'h> {
             Request::Reserve => {
                 Answer::Reserved(TransactionId { origin: u128::MAX, sequence: token }, 0)
             }
-            Request::Submit { .. } => Answer::Commit(Err(CommitError::Denied { reason })),
+            Request::Submit { .. } | Request::Await(_) => {
+                Answer::Commit(Err(CommitError::Denied { reason }))
+            }
             Request::Call { .. } | Request::Service(_) => {
                 Answer::Call(Err(CommitError::Denied { reason }.into()))
             }
-            Request::Fresh { .. } => Answer::Fresh(Err(reason)),
+            Request::Fresh { .. } | Request::Reach { .. } => Answer::Fresh(Err(reason)),
             Request::Outcome(_) => Answer::Outcome(Err(OutcomeError::Denied)),
             Request::Change(_) => Answer::Change(Err(SchemaChangeError::Denied { reason })),
         }
@@ -208,6 +219,9 @@ impl<'h> Requests<'h> {
                 let command = Command::Fresh { freshness, limit_ms, slot: Arc::clone(&slot) };
                 self.host.shared.tell(command);
                 Awaited::Fresh(slot)
+            }
+            Request::Await(_) | Request::Reach { .. } => {
+                Awaited::Known(Answer::Fresh(Err(NO_WORKER.into())))
             }
             Request::Outcome(id) => self.ask_outcome(id),
             Request::Change(change) => self.change_schema(change),

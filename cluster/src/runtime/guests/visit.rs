@@ -4,7 +4,6 @@
 //! tap, which ends at its limit; the guest then gets a new image once it reads again.
 
 use std::io;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -23,7 +22,7 @@ use crate::transport::{Line, Waker, Watch};
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Standing, Visit, stored_names};
 
 /// Nothing more is queued for the socket while this many bytes wait for it.
-pub(super) const UNSENT_BYTES_MAX: usize = 1 << 20;
+pub(crate) const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 /// The most items that are taken from the tap before the guest's messages are read again.
 const TAKES_A_TURN: usize = 4096;
@@ -39,7 +38,7 @@ const NAP: Duration = Duration::from_millis(1);
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// The node, as the thread of one guest needs it.
-pub(super) struct Host {
+pub(crate) struct Host {
     pub(super) shared: Arc<Shared>,
     pub(super) applier: Applier,
     pub(super) procedures: Arc<Procedures>,
@@ -56,6 +55,29 @@ pub(super) struct Host {
 }
 
 impl Host {
+    /// The node for the process with this id, which has all rights of the node's program.
+    pub(crate) fn of_worker(
+        (shared, procedures, budget): (Arc<Shared>, Arc<Procedures>, Arc<Budget>),
+        applier: Applier,
+        waker: Arc<Waker>,
+        process: u32,
+    ) -> Self {
+        let caller = Caller::new("a worker", &format!("process {process}"), UserRole::Operator);
+        let (queue_bytes, number, knows_roles, wants_backup) = (0, 0, true, false);
+        Self {
+            shared,
+            applier,
+            procedures,
+            budget,
+            waker,
+            queue_bytes,
+            number,
+            caller,
+            knows_roles,
+            wants_backup,
+        }
+    }
+
     /// Logs something that the guest has done or tried, with its name.
     pub(super) fn audit(&self, what: &str) {
         let Caller { name, address: from, role, serial, .. } = &self.caller;
@@ -154,7 +176,6 @@ fn follow(
     mut watch: Watch,
     mut feed: Feed,
 ) -> io::Result<()> {
-    let mut worked = (host.shared.excused_ms.load(Ordering::Relaxed), Instant::now());
     let mut requests = Requests::new(host);
     let mut heard_at = Instant::now();
     loop {
@@ -169,11 +190,6 @@ fn follow(
         if has_read && heard_at.elapsed() >= TICK {
             heard_at = Instant::now();
             line.send(FromNode::Receiving.encode())?;
-        }
-        let excused_ms = host.shared.excused_ms.load(Ordering::Relaxed);
-        if excused_ms != worked.0 && worked.1.elapsed() >= TICK {
-            worked = (excused_ms, Instant::now());
-            line.send(FromNode::Receiving.encode())?; // its commits wait for long work
         }
         requests.answer(&mut line)?;
         let taken = feed.send(host, &mut line)?;

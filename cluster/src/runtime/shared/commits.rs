@@ -168,6 +168,10 @@ impl CommitPath for Shared {
         self.ids.lock().give_out()
     }
 
+    fn give_back(&self, id: TransactionId) {
+        self.settled(id.sequence);
+    }
+
     fn may_send_patches(&self) -> bool {
         self.all_read_patches.load(Ordering::Relaxed)
     }

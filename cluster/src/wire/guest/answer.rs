@@ -78,6 +78,7 @@ wire_cases!(CommitError, "no error of a commit", {
     10 () => [Self::NotListening],
     11 (reason: text) => [Self::Rejected { reason }],
     12 (reason: text) => [Self::Denied { reason }],
+    13 (reason: text) => [Self::NotStored { reason }], // only from a database alone
 } else {
     // Every other error means that nothing was written.
     other => Self::Rejected { reason: other.to_string() },

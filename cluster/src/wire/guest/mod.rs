@@ -20,6 +20,7 @@
 mod answer;
 #[cfg(test)]
 pub(super) mod tests;
+pub(crate) mod worker;
 
 use std::sync::Arc;
 
@@ -51,6 +52,8 @@ pub(crate) enum FromGuest {
     Ask(u64, Request),
     /// The guest knows how the commit with this reserved id ended.
     Heard(TransactionId),
+    /// The changes that a worker's subscribers want from now on.
+    Wish(Arc<[u8]>),
 }
 
 /// A guest's first message.
@@ -82,16 +85,20 @@ pub(crate) enum Request {
     Call { id: Option<TransactionId>, limit_ms: Option<u64>, request: Arc<CallRequest> },
     /// Ask a service of this node; only for a node with `READS_GUEST_CALLS`. It may be repeated.
     Service(Arc<CallRequest>),
+    /// Report the end of a commit that a worker has handed over.
+    Await(TransactionId),
+    /// Answer a worker as for `Fresh`, once this log index is visible and its events are sent.
+    Reach { index: Index, limit_ms: u64 },
 }
 
 impl Request {
     /// The least role that may ask for this.
     pub(crate) fn needs(&self) -> UserRole {
         match self {
-            Self::Fresh { .. } => UserRole::Reader,
+            Self::Fresh { .. } | Self::Reach { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
-            Self::Call { .. } | Self::Service(_) => UserRole::Writer,
+            Self::Call { .. } | Self::Service(_) | Self::Await(_) => UserRole::Writer,
             Self::Change(_) => UserRole::Operator,
         }
     }
@@ -130,6 +137,10 @@ pub(crate) enum FromNode {
     /// A keep-alive, sent while a long message from the guest is arriving and delays its pings.
     Receiving,
     Pong(u64, Standing),
+    /// For a worker: the `Piece`s before this are events.
+    Events,
+    /// For a worker: the `Piece`s before this are the numbers of this commit's new records.
+    Numbers(TransactionId),
     /// The guest delivers the answer once the log index `after` is visible in its copy.
     Answer {
         token: u64,
@@ -203,6 +214,9 @@ wire_cases!(FromGuest, "no message of a guest", {
         => [Self::Ask(token, Request::Call { id, limit_ms, request })],
     10 (token, request: (CallRequest::encode, call))
         => [Self::Ask(token, Request::Service(request))],
+    11 (wish) => [Self::Wish(wish)],
+    12 (token, id: transaction_id) => [Self::Ask(token, Request::Await(id))],
+    13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
 });
 
 wire_enum!(FromNode, "no message of a node to a guest", {
@@ -217,6 +231,8 @@ wire_enum!(FromNode, "no message of a node to a guest", {
     9 => Answer { token, after: log_index, answer },
     10 => Receiving,
     11 => Denied(why: text),
+    12 => Events,
+    13 => Numbers(id),
 });
 
 wire_struct!(Change { from, ddl, unwritten });

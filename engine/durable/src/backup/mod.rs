@@ -55,6 +55,14 @@ pub struct BackupInfo {
     pub state_hash: u128,
 }
 
+impl BackupInfo {
+    /// Describes a backup that another process has made.
+    #[doc(hidden)]
+    pub fn new(name: String, since: Option<Index>, index: Index, state_hash: u128) -> Self {
+        Self { name, since, index, state_hash }
+    }
+}
+
 /// Why no backup was made. Any partial output is refused by a restore; the database is untouched.
 #[derive(Debug, Error)]
 #[non_exhaustive]

@@ -1,0 +1,106 @@
+//! Workers: guests on the owner's machine, which read its memory and have no copy.
+//!
+//! ```text
+//!   program's threads --commits, backups--> errands --a channel each--> owner
+//!   program's threads --questions---------> desk --> tether <--line--> owner
+//! ```
+//!
+//! A thread hands its commit over itself, which spares two wake-ups. If the commit then waits for a
+//! disk or a quorum, it becomes a question like a guest's. The owner's side is `database::sharing`.
+
+mod errands;
+mod tether;
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorate_engine::{Attachment, DatabaseParams};
+
+use super::desk::Desk;
+use super::{Guest, GuestOptions, copy};
+use crate::place::AttachError;
+use crate::transport::Watch;
+use tether::{Met, PAUSE, Tether};
+
+pub(crate) use errands::Errands;
+
+/// The options of [`Database::attach`](crate::Database::attach). By default a worker may write, and
+/// does not wait for an owner that is not there.
+#[derive(Clone, Debug, Default)]
+pub struct AttachOptions {
+    guest: GuestOptions,
+    wait: Duration,
+}
+
+impl AttachOptions {
+    /// How long `attach` waits for an owner that has not started yet.
+    #[must_use]
+    pub fn with_wait(mut self, wait: Duration) -> Self {
+        self.wait = wait;
+        self
+    }
+
+    /// How long the worker waits for an owner that is silent, and for the outcome of a commit whose
+    /// owner was lost; default 10 s.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { guest: self.guest.with_timeout(timeout), ..self }
+    }
+
+    /// If true, commits, calls and schema changes are refused. That guards against mistakes only.
+    #[must_use]
+    pub fn with_read_only(self, read_only: bool) -> Self {
+        Self { guest: self.guest.with_read_only(read_only), ..self }
+    }
+
+    /// How many connections this worker may have open; default 10, at most 32 767.
+    #[must_use]
+    pub fn with_max_connections(self, count: u32) -> Self {
+        self.with(|params| params.with_max_connections(count))
+    }
+
+    /// See [`DatabaseParams::transaction_limit_ms`].
+    #[must_use]
+    pub fn with_transaction_limit_ms(self, limit_ms: u64) -> Self {
+        self.with(|params| params.with_transaction_limit_ms(limit_ms))
+    }
+
+    /// See [`DatabaseParams::transact_attempts`].
+    #[must_use]
+    pub fn with_transact_attempts(self, attempts: u32) -> Self {
+        self.with(|params| params.with_transact_attempts(attempts))
+    }
+
+    fn with(mut self, change: impl FnOnce(DatabaseParams) -> DatabaseParams) -> Self {
+        self.guest.database = change(self.guest.database);
+        self
+    }
+}
+
+impl Guest {
+    pub(crate) fn attach(
+        name: &str,
+        AttachOptions { guest: options, wait }: AttachOptions,
+    ) -> Result<(quorate_engine::Database, Arc<Self>), AttachError> {
+        let start = Instant::now();
+        let met = loop {
+            match Met::find(name, options.timeout) {
+                Err(AttachError::NotFound { .. }) if start.elapsed() < wait => {
+                    thread::park_timeout(PAUSE)
+                }
+                found => break found?,
+            }
+        };
+        let (watch, waker) = Watch::new()?;
+        let (desk, is_alone) = (Arc::new(Desk::new(waker, &options)), met.offer.node.is_none());
+        let errands = Arc::new(Errands::new(Arc::clone(&desk), is_alone));
+        let described = (met.offer.name.as_str(), copy::parse(&met.offer.ddl)?, is_alone);
+        let attachment = Attachment::open(described, options.database, errands.clone())?;
+        let engine = attachment.database().clone();
+        let mut tether = Tether::new(name, attachment, Arc::clone(&errands), watch);
+        tether.adopt(met)?;
+        thread::Builder::new().name("quorate-tether".into()).spawn(|| tether.run())?;
+        Ok((engine, Arc::new(Self { desk, errands: Some(errands), process: std::process::id() })))
+    }
+}
