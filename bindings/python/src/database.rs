@@ -25,7 +25,7 @@ use crate::waiting::{
     PATIENCE, Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled,
 };
 use crate::zookeeper::{self, Attached, tree_options};
-use crate::{backups, guests, nodes, options, procedures, sql, status};
+use crate::{backups, guests, nodes, options, procedures, sql, status, workers};
 
 /// A database that this process has open, alone or as a node of a cluster. Threads may share it.
 #[pyclass(frozen, weakref, module = "quorate")]
@@ -97,6 +97,19 @@ impl Database {
         let visit = move || quorate::Database::visit(&address, options);
         let inner = until_cancelled(py, Some(&canceller.0), visit)?.or_raise(py)?;
         Ok(Database::new(inner, false, true))
+    }
+
+    /// Attaches to the database that another process shares under this name.
+    #[staticmethod]
+    fn attach(py: Python<'_>, name: String, options: &Bound<'_, PyDict>) -> PyResult<Database> {
+        let options = workers::options(options)?;
+        let inner = patiently(py, move || quorate::Database::attach(&name, options))?;
+        Ok(Database::new(inner.or_raise(py)?, false, true))
+    }
+
+    /// Lets workers attach, if it was opened with `shared`.
+    fn admit_workers(&self, py: Python<'_>) -> PyResult<()> {
+        self.ask(py, quorate::Database::admit_workers)?.map_err(OpenError::from).or_raise(py)
     }
 
     /// Opens the node that a settings file describes. It serves after `start()`.

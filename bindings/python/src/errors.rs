@@ -102,6 +102,7 @@ impl Raise for BeginError {
                 let message = format!("{NOT_LISTENING}; nothing was begun");
                 return error(py, "NotListeningError", message);
             }
+            BeginError::Forked => "ForkedError",
             BeginError::Stopped => "StoppedError",
             BeginError::OldSnapshots => "BusyError",
             _ => "Error",

@@ -17,7 +17,9 @@ pub(crate) fn options(
     canceller: Canceller,
 ) -> PyResult<GuestOptions> {
     let py = given.py();
-    for name in ["checkpoint_bytes", "cluster", "coordination", "durable", "fields_by_name"] {
+    for name in
+        ["checkpoint_bytes", "cluster", "coordination", "durable", "fields_by_name", "shared"]
+    {
         if params.contains(name)? {
             return Err(error(py, "ParameterError", format!("a guest has no parameter {name}")));
         }

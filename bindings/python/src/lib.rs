@@ -40,6 +40,7 @@ mod vacancies;
 mod values;
 mod waiting;
 mod wakeups;
+mod workers;
 mod zookeeper;
 
 use pyo3::prelude::*;

@@ -40,6 +40,8 @@ pub(crate) fn parse(given: &Bound<'_, PyDict>) -> PyResult<Options> {
             "cluster" => options = options.cluster(cluster(value.cast::<PyDict>()?)?),
             "durable" if value.is_none() => {}
             "durable" => options = options.durable(durability(&value)?),
+            "shared" if value.is_none() => {}
+            "shared" => options = options.shared_later(&take::<String>("shared", &value)?),
             "fields_by_name" => fields_by_name = take("fields_by_name", &value)?,
             "checkpoint_bytes" => checkpoint_bytes = take("checkpoint_bytes", &value)?,
             "segment_size_bytes" => {

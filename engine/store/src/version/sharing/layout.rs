@@ -24,6 +24,9 @@ pub const SESSIONS_MAX: usize = (1 << 16) - 1;
 /// The addresses for blocks and notes.
 pub(super) const ROOTS_BYTES: u64 = 1 << 30;
 
+/// As fatal as a failed allocation of the version itself.
+const NO_MEMORY: &str = "the system gives no memory for the roots of a version";
+
 /// The user's metadata of a version, as plain numbers.
 pub type MetaWords = [u64; 5];
 
@@ -153,6 +156,7 @@ pub(super) struct Note {
 impl Note {
     pub(super) fn new(roots: &mut Space, bytes: &[u8]) -> Note {
         let length = u32::try_from(bytes.len()).expect("a note is smaller than its segment");
+        assert!(roots.ensure(8 + u64::from(length)), "{NO_MEMORY}");
         Note { at: roots.create_from([&[0; 8], bytes]), bytes: length }
     }
 
@@ -210,6 +214,7 @@ impl Block {
             unfit.free(roots);
         }
         let mut block = Block { at: Address::NONE, bytes };
+        assert!(roots.ensure(u64::from(block.units()) * UNIT_BYTES as u64), "{NO_MEMORY}");
         block.at = roots.create_bytes(block.units());
         // SAFETY: it was made just now, with room for a header.
         unsafe { roots.edit::<Header>(block.at) }.regions.zero();
