@@ -90,7 +90,7 @@ impl Node {
         }
         let (notices, unread) = mpsc::channel();
         let (database, identity) = plan.open(monitor.as_ref(), &notices)?;
-        let tree = program.tree.clone().or(settings.has(ZOOKEEPER).then(TreeOptions::default));
+        let tree = program.tree.clone().or(settings.tree_key().map(|_| TreeOptions::default()));
         let attach = |tree| Coordination::attach(&database, tree);
         let coordination = match tree {
             // If the cluster has a tree, this node's guests need it here for their sessions.
@@ -116,7 +116,7 @@ impl Node {
         })
     }
 
-    /// The second half of [`Node::start`]: the listener, the ports and the timer.
+    /// The second half of [`Node::start`]: the listener, the ports, the timer and the workers.
     #[doc(hidden)]
     pub fn run(&mut self) -> Result<(), Error> {
         let (listener, ending) = (self.database.spawn_listener()?, self.ending());
@@ -143,6 +143,10 @@ impl Node {
             self.timer = Some(timer);
             self.threads.push(spawn("quorate-backups", move || backups.run(&database, &stop))?);
         }
+        if let Some(name) = self.settings.share() {
+            self.database.admit_workers().map_err(|error| Error::Open(error.into()))?;
+            info!(name, "workers can attach");
+        }
         if let Some(monitor) = &self.monitor {
             monitor.attach(&self.database).map_err(Error::io("cannot show the status"))?;
         }
@@ -155,8 +159,8 @@ impl Node {
         &self.database
     }
 
-    /// ZooKeeper's tree, if the key `zookeeper` or [`Program::with_tree`] has asked for it. A node
-    /// without a program also has the tree that it finds in its cluster's data when it starts.
+    /// ZooKeeper's tree, if the settings or [`Program::with_tree`] have asked for it. A node without
+    /// a program also has the tree that it finds in its cluster's data when it starts.
     pub fn coordination(&self) -> Option<&Coordination> {
         self.coordination.as_ref()
     }

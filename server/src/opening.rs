@@ -37,9 +37,9 @@ impl<'p> Plan<'p> {
     pub(crate) fn new(settings: &'p Settings, program: &'p Program) -> Result<Self, Error> {
         settings.expect_all_kept()?;
         let mut dictionary = options::dictionary(settings, program.dictionary.clone())?;
-        if settings.has(ZOOKEEPER) || program.tree.is_some() {
+        if let Some(key) = settings.tree_key().or(program.tree.as_ref().map(|_| ZOOKEEPER)) {
             let joined = with_tree(&dictionary);
-            dictionary = joined.map_err(|errors| settings.refuse(ZOOKEEPER.name, errors))?;
+            dictionary = joined.map_err(|errors| settings.refuse(key.name, errors))?;
         }
         ports::zookeeper(settings)?;
         let evidence = Evidence::gather(settings, Machine::this())?;

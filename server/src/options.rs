@@ -73,7 +73,11 @@ pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Options {
         Some(every) => Durability::every(folder, every),
         None => Durability::sync(folder),
     };
-    Options::from(database(settings, own)).durable(durability)
+    let options = Options::from(database(settings, own)).durable(durability);
+    match settings.share() {
+        Some(name) => options.shared_later(&name),
+        None => options,
+    }
 }
 
 /// The parameters of a node at this place, checked. Reads certificates and secrets.

@@ -90,6 +90,10 @@ keys! {
     NAME "name" Kind::Text, "NAME"
         "The database's name, which programs that join must declare; by default the schema's, \
          else quorate";
+    SHARE "share" Kind::Text, "NAME"
+        "Let processes of this user and machine attach by this name, and read the node's memory";
+    COORDINATION "coordination" Kind::Switch, "BOOL"
+        "Keep the tree for the sessions, locks and shared objects of workers and guests";
     ZOOKEEPER "zookeeper" Kind::Address, "ADDR"
         "Serve ZooKeeper's clients there";
     ZOOKEEPER_TLS "zookeeper_tls" Kind::Path, "FOLDER"

@@ -17,10 +17,10 @@ use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
 use self::keys::{
-    ADDRESS, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, FOLDER, FORMER_SECRET_FILE, JOIN, KEYS,
-    Key, LISTEN, LOG_FORMAT, LOG_LEVEL, MONITOR_SECRET_FILE, NODE_ID, NODES, OPERATOR_SECRET_FILE,
-    PREFIX, READER_SECRET_FILE, RESTORE, SECRET_FILE, STATUS, STATUS_HOSTS, WRITER_SECRET_FILE,
-    ZOOKEEPER, ZOOKEEPER_TLS,
+    ADDRESS, BACKUP_FOLDER, BACKUP_INTERVAL, BACKUP_KEEP, COORDINATION, FOLDER, FORMER_SECRET_FILE,
+    JOIN, KEYS, Key, LISTEN, LOG_FORMAT, LOG_LEVEL, MONITOR_SECRET_FILE, NODE_ID, NODES,
+    OPERATOR_SECRET_FILE, PREFIX, READER_SECRET_FILE, RESTORE, SECRET_FILE, SHARE, STATUS,
+    STATUS_HOSTS, WRITER_SECRET_FILE, ZOOKEEPER, ZOOKEEPER_TLS,
 };
 use self::value::{Raw, Value};
 use crate::error::Error;
@@ -187,6 +187,10 @@ impl Settings {
             let why = "a backup begins a new cluster, and join enters one that runs; give only one";
             return Err(self.refuse(RESTORE.name, why));
         }
+        if self.has(ZOOKEEPER) && self.has(COORDINATION) && !self.is_on(COORDINATION) {
+            let why = "it is off, and zookeeper needs the tree; leave out one of them";
+            return Err(self.refuse(COORDINATION.name, why));
+        }
         for key in [NODES, JOIN, ADDRESS] {
             let all = self.list(key).iter().map(String::as_str).chain(self.text(key));
             if let Some(address) = all.into_iter().find(|address| is_wildcard(address)) {
@@ -282,6 +286,18 @@ impl Settings {
             Some(id) => shifted(self.text(key)?, id),
             None => self.text(key).map(str::to_owned),
         }
+    }
+
+    /// The name by which workers attach. The later nodes of a try add their ids to it.
+    pub(crate) fn share(&self) -> Option<String> {
+        let (name, id) = (self.text(SHARE)?, self.count().and(self.node_id()));
+        Some(id.filter(|id| *id > 0).map_or_else(|| name.to_owned(), |id| format!("{name}-{id}")))
+    }
+
+    /// The key that asks for ZooKeeper's tree.
+    pub(crate) fn tree_key(&self) -> Option<&'static Key> {
+        let port = self.has(ZOOKEEPER).then_some(ZOOKEEPER);
+        port.or(self.is_on(COORDINATION).then_some(COORDINATION))
     }
 
     /// The addresses that `nodes` lists, or stands for.
