@@ -326,7 +326,7 @@ mod tests {
             for argument in command.get_arguments() {
                 let Some(name) = argument.get_long() else { continue };
                 // A variable must not turn the backup of a folder into that of a cluster.
-                let is_chosen = (command.get_name(), name) == ("save", "node");
+                let is_chosen = matches!((command.get_name(), name), ("save", "node" | "attach"));
                 // Nor may one decide who gets or loses which rights.
                 let is_right = ["role", "classes", "user"].contains(&name);
                 if name == "help" || name == "version" || is_chosen || is_right {

@@ -1,4 +1,4 @@
-//! Opens the database that the options name: a guest, a folder, a backup, or an empty database.
+//! Opens the database that the options name: a running one, a folder, a backup, or an empty one.
 //!
 //! A folder is opened with the schema that it keeps, so that opening it never changes a table.
 
@@ -11,8 +11,8 @@ use std::time::Duration;
 use clap::Args;
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    Backup, Database, DatabaseParams, Dictionary, Durability, DurableError, GuestError,
-    GuestOptions, OpenError, Options,
+    AttachOptions, Backup, Database, DatabaseParams, Dictionary, Durability, DurableError,
+    GuestError, GuestOptions, OpenError, Options,
 };
 
 use crate::failure::{Failure, USAGE};
@@ -75,6 +75,10 @@ pub(crate) struct Source {
     #[arg(long, value_name = "PATH", conflicts_with = "node")]
     pub(crate) db: Option<PathBuf>,
 
+    /// A running database that this user shares on this machine, as by quorate serve --share
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["db", "node", "schema", "classes"])]
+    pub(crate) attach: Option<String>,
+
     /// The schema of a new database
     #[arg(long, value_name = "FILE", conflicts_with = "node")]
     pub(crate) schema: Option<PathBuf>,
@@ -115,7 +119,9 @@ impl Opened {
 
 /// Whether the options or the environment name a database that outlives the command.
 pub(crate) fn is_named(source: &Source) -> bool {
-    source.db.is_some() || (source.schema.is_none() && address(&source.node).is_some())
+    source.db.is_some()
+        || source.attach.is_some()
+        || (source.schema.is_none() && address(&source.node).is_some())
 }
 
 /// Tells that no database is named, and returns the exit status for that.
@@ -124,7 +130,7 @@ pub(crate) fn unnamed(options: &str) -> u8 {
     USAGE
 }
 
-/// The variable is read here and not by clap, so that `--db` can override it.
+/// The variable is read here and not by clap, so that `--db` and `--attach` can override it.
 pub(crate) fn address(node: &Node) -> Option<String> {
     node.node.clone().or_else(|| env::var("QUORATE_NODE").ok().filter(|addr| !addr.is_empty()))
 }
@@ -132,6 +138,13 @@ pub(crate) fn address(node: &Node) -> Option<String> {
 pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     let schema = source.schema.as_deref().map(schema).transpose()?;
     let mut read_only = source.read_only.then_some("the database was opened with --read-only");
+    if let Some(name) = &source.attach {
+        let database = attach(name, &source.node, source.read_only)?;
+        catch_up(&database).inspect(|why| warn_of_lag(why));
+        let effect = if source.read_only { "read-only" } else { "its owner commits the changes" };
+        let description = format!("Attached to the running database {name}; {effect}.");
+        return Ok(Opened { database, description, read_only });
+    }
     let address = address(&source.node).filter(|_| schema.is_none());
     let (database, description) = match (&source.db, address) {
         (Some(file), _) if file.is_file() => {
@@ -174,6 +187,15 @@ fn schema(file: &Path) -> Result<Dictionary, Failure> {
     let text = fs::read_to_string(file).map_err(|error| failed(error.to_string()))?;
     let parsed = Dictionary::parse_kept(text.trim_start_matches('\u{feff}'));
     parsed.map_err(|errors| failed(errors.to_string()))
+}
+
+/// Of `node` only the timeout counts: a worker needs no credentials.
+pub(crate) fn attach(name: &str, node: &Node, is_read_only: bool) -> Result<Database, Failure> {
+    let options = AttachOptions::default()
+        .with_timeout(Duration::from_secs(node.timeout))
+        .with_transaction_limit_ms(params().transaction_limit_ms)
+        .with_read_only(is_read_only);
+    Database::attach(name, options).map_err(Failure::new)
 }
 
 fn visit(
@@ -302,7 +324,8 @@ pub(crate) fn of_node(folder: &Path) -> String {
 }
 
 const WHILE_OPEN: &str = "While a program has the folder open, use --node ADDR if it is a node of \
-                          a cluster, else open a backup that the program writes.";
+                          a cluster, or --attach NAME if it shares the database, else open a \
+                          backup that the program writes.";
 
 /// Refuses names that were hardly meant for a new folder.
 fn expect_creatable(path: &Path, may_create: bool) -> Result<(), Failure> {

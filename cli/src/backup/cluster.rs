@@ -1,4 +1,4 @@
-//! `quorate backup --node`: passes the backup that a node sends into a file or a pipe.
+//! `quorate backup --node` and `--attach`: passes a running database's backup into a file or a pipe.
 
 use std::io::{self, IsTerminal as _, Write};
 
@@ -13,13 +13,15 @@ use crate::{interrupt, output};
 
 enum Origin {
     Node(Box<ClusterBackup>),
-    /// A guest's copy of all data, since a node of version 0.1.0 sends no backup.
+    /// A worker; or a guest's copy of all data, since a node of version 0.1.0 sends no backup.
     Copy(Database),
 }
 
-/// Runs `quorate backup --node`.
+/// Runs `quorate backup --node` or `--attach`.
 pub(crate) fn of_cluster(options: &BackupOptions) -> u8 {
-    let Some(address) = source::address(&options.node) else { return unnamed("--node ADDR") };
+    let Some(address) = options.attach.clone().or_else(|| source::address(&options.node)) else {
+        return unnamed("--attach NAME or --node ADDR");
+    };
     let save = if options.file.as_os_str() == "-" { to_output } else { to_file };
     status(save(&address, options))
 }
@@ -51,16 +53,25 @@ fn to_output(address: &str, options: &BackupOptions) -> Result<(), Failure> {
 }
 
 impl Origin {
-    fn ask(address: &str, options: &BackupOptions) -> Result<Self, Failure> {
+    /// Also returns the reason if the backup may lack commits. A worker's `address` is a name.
+    fn reach(address: &str, options: &BackupOptions) -> Result<(Option<String>, Self), Failure> {
+        if options.attach.is_some() {
+            let worker = source::attach(address, &options.node, true)?;
+            return Ok((source::catch_up(&worker), Self::Copy(worker)));
+        }
         let guest = options.node.guest_options()?.with_read_only(true);
-        let (lag, origin) = match ClusterBackup::begin(address, &guest) {
+        Ok(match ClusterBackup::begin(address, &guest) {
             Ok(backup) => (backup.lag().map(str::to_owned), Self::Node(Box::new(backup))),
             Err(GuestError::Unsupported { .. }) => {
                 let copy = Database::visit(address, guest).map_err(Failure::new)?;
                 (source::catch_up(&copy), Self::Copy(copy))
             }
             Err(error) => return Err(Failure::new(error)),
-        };
+        })
+    }
+
+    fn ask(address: &str, options: &BackupOptions) -> Result<Self, Failure> {
+        let (lag, origin) = Self::reach(address, options)?;
         if let Some(why) = lag {
             if options.require_quorum {
                 let message = format!("no backup was written, as it might lack commits: {why}");

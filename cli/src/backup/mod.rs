@@ -26,9 +26,10 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
         Action::Save { folder: Some(folder), file, since, .. } => {
             save(folder, file, since.map(Index), params)
         }
-        Action::Save { folder: None, file, cluster, .. } => {
-            let (file, node) = (file.clone(), cluster.clone());
-            return of_cluster(&BackupOptions { file, force: false, require_quorum: false, node });
+        Action::Save { folder: None, file, attach, cluster, .. } => {
+            let (file, attach, node) = (file.clone(), attach.clone(), cluster.clone());
+            let options = BackupOptions { file, attach, force: false, require_quorum: false, node };
+            return of_cluster(&options);
         }
         Action::Verify { files } => verify(files, params),
         Action::Inspect { file } => inspect(file),
@@ -37,9 +38,9 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
     report::finish(done)
 }
 
-/// Whether `--node` or its environment variable names a node.
+/// Whether `--attach`, `--node` or its environment variable names a running database.
 pub(crate) fn has_node(options: &BackupOptions) -> bool {
-    source::address(&options.node).is_some()
+    options.attach.is_some() || source::address(&options.node).is_some()
 }
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,

@@ -16,7 +16,11 @@ use clap::{ArgMatches, Args, Command, FromArgMatches as _};
 use crate::source::Node;
 
 const USAGE: &str = "quorate backup <COMMAND>\n       \
-    quorate backup [OPTIONS] --node <ADDR> <FILE>";
+    quorate backup [OPTIONS] --node <ADDR> <FILE>\n       \
+    quorate backup [OPTIONS] --attach <NAME> <FILE>";
+
+/// The options that name a running database.
+const RUNNING: [&str; 2] = ["node", "attach"];
 
 /// Options of the short form of `quorate backup`, for a running cluster.
 #[derive(Args, Clone, Debug)]
@@ -24,6 +28,10 @@ pub(crate) struct BackupOptions {
     /// The file for the backup of a running cluster, which only its owner can read; - for standard
     /// output
     pub(crate) file: PathBuf,
+
+    /// A running database that this user shares on this machine, in place of a cluster
+    #[arg(long, value_name = "NAME", conflicts_with = "node")]
+    pub(crate) attach: Option<String>,
 
     /// Replace the file if it exists
     #[arg(long)]
@@ -57,13 +65,16 @@ pub(crate) enum Action {
     #[command(allow_missing_positional = true)]
     Save {
         /// The folder of the database
-        #[arg(required_unless_present = "node", conflicts_with = "node")]
+        #[arg(required_unless_present_any = RUNNING, conflicts_with_all = RUNNING)]
         folder: Option<PathBuf>,
         /// The backup file to write; it must not exist
         file: PathBuf,
         /// Write only the transactions after this log index, at which an earlier backup ended
-        #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with = "node")]
+        #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with_all = RUNNING)]
         since: Option<u64>,
+        /// A running database that this user shares on this machine, in place of a folder
+        #[arg(long, value_name = "NAME", conflicts_with = "node")]
+        attach: Option<String>,
         #[command(flatten)]
         cluster: Node,
     },

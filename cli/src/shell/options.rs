@@ -49,7 +49,7 @@ impl Printing {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ShellOptions {
     /// The folder of a closed database, created if it is missing, or a backup file
-    #[arg(conflicts_with_all = ["db", "node", "classes"])]
+    #[arg(conflicts_with_all = ["db", "attach", "node", "classes"])]
     pub(super) path: Option<PathBuf>,
 
     #[command(flatten)]
@@ -77,6 +77,7 @@ Examples:
   quorate shell                          an empty database in memory
   quorate shell data/shop                a folder
   quorate shell --node 127.0.0.1:7000    a running cluster
+  quorate shell --attach shop            a program's shared database
 
 Statements are SQLite's SQL and end with a semicolon. Type .help for the commands of the shell. \
 Without a terminal the shell reads a script, as quorate query does.
@@ -91,9 +92,9 @@ Examples:
   quorate query --db data/shop .dump | quorate query --db data/copy
   quorate query '.import sales.csv' 'SELECT sum(price) FROM sales'
 
-Without --node, --db and the variable QUORATE_NODE the database is empty and in memory. Each \
-statement commits by itself unless it stands between BEGIN and COMMIT. The first error ends the \
-command.
+Without --node, --attach, --db and the variable QUORATE_NODE the database is empty and in memory. \
+Each statement commits by itself unless it stands between BEGIN and COMMIT. The first error ends \
+the command.
 
 Exit status:
   0    all statements ran, or the reader closed the output

@@ -33,7 +33,7 @@ pub(crate) struct ExportCommand {
 /// Runs `quorate import`.
 pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
     if !source::is_named(source) {
-        return unnamed("--db FOLDER or --node ADDR");
+        return unnamed("--db FOLDER, --attach NAME or --node ADDR");
     }
     // A slip in the name of the file must not leave a new folder behind.
     if let Some(error) = options.file.metadata().err().filter(|_| options.file.as_os_str() != "-") {
@@ -48,7 +48,7 @@ pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
 /// Of a cluster, only the table of the import is fetched, unless it may refer to others.
 fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Failure> {
     let mut source = source.clone();
-    let is_guest = source.db.is_none() && !source.read_only;
+    let is_guest = source.db.is_none() && source.attach.is_none() && !source.read_only;
     if let Some(address) = source::address(&source.node).filter(|_| is_guest) {
         let guest = source.node.guest_options()?;
         let visit = |options| Database::visit(&address, options).map_err(Failure::new);
@@ -92,7 +92,7 @@ pub(crate) fn import_and_tell(
 /// Runs `quorate export`.
 pub(crate) fn export(ExportCommand { options, source }: &ExportCommand) -> u8 {
     if !source::is_named(source) {
-        return unnamed("--db PATH or --node ADDR");
+        return unnamed("--db PATH, --attach NAME or --node ADDR");
     }
     status(source::open(&Source { read_only: true, ..source.clone() }).and_then(|opened| {
         interrupt::catch(false);
