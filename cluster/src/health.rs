@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use quorate_consensus::{NodeId, Role};
-use quorate_engine::{Index, Statistics};
+use quorate_engine::{Index, Statistics, WorkerInfo};
 
 use crate::expiry::Expiry;
 use crate::phase::Phase;
@@ -70,6 +70,11 @@ pub struct NodeHealth {
     pub guests: u32,
     /// Its guests. A report that comes over a connection has room for about a hundred.
     pub guest_list: Vec<GuestInfo>,
+    /// How many workers are attached to it. They are not among its guests.
+    pub workers: u32,
+    /// Its workers, those with the oldest snapshots first. A report that comes over a connection
+    /// has the first hundred.
+    pub worker_list: Vec<WorkerInfo>,
 }
 
 /// A guest, as the node that serves it knows it.
@@ -146,6 +151,8 @@ impl Latency {
 impl NodeHealth {
     /// The health of a database alone. A node of a cluster replaces the figures that it has.
     pub(crate) fn alone(name: &str, statistics: &Statistics, storage: StorageState) -> Self {
+        let mut worker_list = statistics.workers.clone();
+        worker_list.sort_by_key(|it| (it.oldest_snapshot.is_none(), it.oldest_snapshot));
         Self {
             name: name.to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -173,6 +180,8 @@ impl NodeHealth {
             certificates: Vec::new(),
             guests: 0,
             guest_list: Vec::new(),
+            workers: worker_list.len() as u32,
+            worker_list,
         }
     }
 }

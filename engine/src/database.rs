@@ -233,6 +233,7 @@ impl Database {
     pub fn statistics(&self) -> Statistics {
         let Shared { dictionaries, counters, .. } = &*self.shared;
         let mut writer = self.shared.writer.lock();
+        let workers = writer.workers();
         let memory = writer.memory();
         let oldest = writer.oldest_snapshot();
         let allowed = (writer.allowed_bytes(), writer.room.allowed_local_bytes());
@@ -243,6 +244,7 @@ impl Database {
         let mut statistics =
             counters.statistics(dictionary, allowed, &version, (memory, oldest), feed);
         drop(version);
+        statistics.workers = workers;
         if let Some(attached) = &self.shared.attached {
             attached.complete(&mut statistics);
         }

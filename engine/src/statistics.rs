@@ -27,6 +27,8 @@ pub struct Statistics {
     pub allowed_local_bytes: u64,
     /// The log index of the oldest open snapshot. Its data takes memory until its transaction ends.
     pub oldest_snapshot: Index,
+    /// The processes that are attached to it. Empty in a worker.
+    pub workers: Vec<crate::WorkerInfo>,
     /// The memory that records and indexes take, old versions included, in bytes.
     pub memory_bytes: u64,
     /// The part of that memory that is kept only for transactions on older versions.
@@ -163,6 +165,7 @@ impl Counters {
             used_local_bytes: root.used_local_bytes,
             allowed_local_bytes,
             oldest_snapshot,
+            workers: Vec::new(),
             memory_bytes: memory.used_bytes,
             retired_bytes: memory.retired_bytes,
             touched_bytes: memory.touched_bytes,

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::{ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role, StorageState};
+use quorate::{
+    ClusterMember, Expiry, GuestInfo, Latency, NodeHealth, Problem, Role, StorageState, WorkerInfo,
+};
 use serde_json::{Value, json};
 
 use crate::facts::{Absence, Facts, Verdict};
@@ -121,7 +123,13 @@ fn node(health: &NodeHealth) -> Value {
         "certificates": health.certificates.iter().map(certificate).collect::<Value>(),
         "guests": health.guests,
         "guest_list": health.guest_list.iter().map(guest).collect::<Value>(),
+        "workers": health.workers,
+        "worker_list": health.worker_list.iter().map(worker).collect::<Value>(),
     })
+}
+
+fn worker(it: &WorkerInfo) -> Value {
+    json!({"process": it.process, "oldest_snapshot": it.oldest_snapshot.map(|index| index.0)})
 }
 
 fn certificate(it: &Expiry) -> Value {

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use quorate_consensus::NodeId;
+use quorate_engine::WorkerInfo;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::admin::text;
@@ -27,6 +28,12 @@ const OPERATION: u8 = 2;
 
 /// A report lists no further guest once it is this long, bytes. The rest is room for the last one.
 const GUESTS_UNTIL_BYTES: usize = 12 << 10;
+
+/// The byte before the workers, which follow the guests. Earlier releases stop reading here.
+const WORKERS: u8 = 3;
+
+/// The most workers in a report. At 13 bytes each they fit behind the longest list of guests.
+const WORKERS_MAX: usize = 100;
 
 /// More than any node has.
 const CERTIFICATES_MAX: usize = 8;
@@ -116,6 +123,8 @@ impl Wire for NodeHealth {
             certificates: Vec::new(),
             guests: 0,
             guest_list: Vec::new(),
+            workers: 0,
+            worker_list: Vec::new(),
         };
         let mut tag = reader.u8().ok();
         if tag == Some(HINDRANCE) {
@@ -156,6 +165,12 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
         since_unix_ms.encode(writer);
     }
     false.encode(writer);
+    if health.workers > 0 {
+        let listed = &health.worker_list[..health.worker_list.len().min(WORKERS_MAX)];
+        writer.u8(WORKERS);
+        health.workers.encode(writer);
+        listed.to_vec().encode(writer);
+    }
 }
 
 fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<(), Malformed> {
@@ -175,7 +190,23 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
             since_unix_ms: reader.u64()?,
         });
     }
+    if reader.u8().ok() == Some(WORKERS) {
+        health.workers = reader.u32()?;
+        let too_many = "more workers than a report lists";
+        health.worker_list = decode_list(reader, WORKERS_MAX, too_many, WorkerInfo::decode)?;
+    }
     Ok(())
+}
+
+impl Wire for WorkerInfo {
+    fn encode(&self, to: &mut impl Sink) {
+        self.process.encode(to);
+        self.oldest_snapshot.encode(to);
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self::new(reader.u32()?, Wire::decode(reader)?))
+    }
 }
 
 wire_enum!(StorageState, "no such state of a disk", {

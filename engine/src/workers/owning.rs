@@ -31,6 +31,14 @@ pub struct WorkerInfo {
     pub oldest_snapshot: Option<Index>,
 }
 
+impl WorkerInfo {
+    /// For a node's report that came over a connection.
+    #[doc(hidden)]
+    pub fn new(process: u32, oldest_snapshot: Option<Index>) -> Self {
+        Self { process, oldest_snapshot }
+    }
+}
+
 /// The interface for the code that serves the workers of a shared database.
 #[derive(Clone, Debug)]
 pub struct Workers {

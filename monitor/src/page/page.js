@@ -234,6 +234,15 @@ function guests({ node, health }) {
   return more > 0 ? [...listed, entry(`at node ${node}`, "", `${more} not listed`)] : listed;
 }
 
+function workers({ node, health }) {
+  const listed = health.worker_list.map(({ process, oldest_snapshot: index }) => {
+    const held = index === null ? "holds no snapshot" : `holds the snapshot at index ${index}`;
+    return entry(`at node ${node}`, "", `process ${process}`, element("small", {}, held));
+  });
+  const more = health.workers - listed.length;
+  return more > 0 ? [...listed, entry(`at node ${node}`, "", `${more} not listed`)] : listed;
+}
+
 function certificates({ node, health }) {
   return health.certificates.map(({ kind, days_left: days, due }) => {
     const owner = kind === "ca" ? `CA of node ${node}` : `node ${node}`;
@@ -262,6 +271,7 @@ function show(facts) {
   fill(byId("span"), `Last ${Math.ceil(spanMs() / 1000)} seconds`);
   fill(byId("plots"), ...plots(facts));
   fill(byId("classes"), ...facts.classes.map((it) => entry(it.name, "", count(it.records))));
+  showList("workers", facts.members, workers);
   showList("guests", facts.members, guests);
   showList("certificates", facts.members, certificates);
   byId("figures").hidden = false;

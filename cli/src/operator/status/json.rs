@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate::{
     ClusterMember, ClusterStatus, Expiry, GuestInfo, NodeHealth, NodeId, Problem, StorageState,
+    WorkerInfo,
 };
 use serde::Serialize;
 
@@ -95,6 +96,14 @@ struct ShownHealth<'a> {
     last_backup_unix_ms: Option<u64>,
     guests: u32,
     certificates: Vec<ShownCertificate>,
+    workers: u32,
+    worker_list: Vec<ShownWorker>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownWorker {
+    process: u32,
+    oldest_snapshot: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -219,7 +228,13 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         last_backup_unix_ms: health.last_backup_unix_ms,
         guests: health.guests,
         certificates: health.certificates.iter().map(certificate).collect(),
+        workers: health.workers,
+        worker_list: health.worker_list.iter().map(worker).collect(),
     }
+}
+
+fn worker(it: &WorkerInfo) -> ShownWorker {
+    ShownWorker { process: it.process, oldest_snapshot: it.oldest_snapshot.map(|index| index.0) }
 }
 
 fn certificate(it: &Expiry) -> ShownCertificate {

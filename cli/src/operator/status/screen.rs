@@ -17,6 +17,7 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
         wrapped(reports(status).filter_map(certificates).collect()),
         table::guests(status, width),
         wrapped(reports(status).filter_map(unlisted_guests).collect()),
+        wrapped(reports(status).flat_map(workers).collect()),
         wrap(&counts(status), width),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
@@ -74,6 +75,23 @@ fn certificates((node, health): (NodeId, &NodeHealth)) -> Option<String> {
 fn unlisted_guests((node, health): (NodeId, &NodeHealth)) -> Option<String> {
     let more = (health.guests as usize).saturating_sub(health.guest_list.len());
     (more > 0).then(|| format!("guests of node {node} that are not listed: {more}"))
+}
+
+/// A line with all processes, and one for each that keeps an old version in memory.
+fn workers((node, health): (NodeId, &NodeHealth)) -> Vec<String> {
+    if health.workers == 0 {
+        return Vec::new();
+    }
+    let mut all: Vec<_> = health.worker_list.iter().map(|it| it.process.to_string()).collect();
+    let more = (health.workers as usize).saturating_sub(all.len());
+    all.extend((more > 0).then(|| format!("and {more} more")));
+    let old = health.worker_list.iter().filter_map(|it| {
+        let index = it.oldest_snapshot.filter(|index| *index < health.index)?.0;
+        let (process, behind) = (it.process, health.index.0 - index);
+        Some(format!("process {process} holds the snapshot at index {index}, {behind} behind"))
+    });
+    let first = format!("worker processes of node {node}: {}", all.join(", "));
+    [first].into_iter().chain(old).collect()
 }
 
 fn counts(status: &ClusterStatus) -> String {

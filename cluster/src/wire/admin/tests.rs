@@ -89,6 +89,8 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                     begins_unix_s: n[4],
                     ends_unix_s: n[5],
                 }],
+                workers: 1,
+                worker_list: vec![quorate_engine::WorkerInfo::new(nodes[1], Some(Index(n[0])))],
                 guests: nodes[1],
                 guest_list: vec![crate::GuestInfo {
                     name: name.clone(),

@@ -118,6 +118,8 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         certificates: Vec::new(),
         guests: 0,
         guest_list: Vec::new(),
+        workers: 0,
+        worker_list: Vec::new(),
     }
 }
 
