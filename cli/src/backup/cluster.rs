@@ -1,4 +1,4 @@
-//! `quorate backup --node` and `--attach`: passes a running database's backup into a file or a pipe.
+//! `quorate backup --node` and `--attach`: a running database's backup, into a file or a pipe.
 
 use std::io::{self, IsTerminal as _, Write};
 
