@@ -84,6 +84,7 @@ nav:
       - Shell, import and export: guides/shell.md
       - Schema changes: guides/schema-changes.md
       - Procedures: guides/procedures.md
+      - Worker processes: guides/workers.md
       - Guests: guides/guests.md
       - Speed in Rust: guides/rust-speed.md
       - Scaling a cluster: guides/scaling.md

@@ -1,70 +1,74 @@
-"""A web service whose workers share their records: each one is a node of a cluster.
+"""A web service and its tasks, whose worker processes all read one database in shared memory.
 
-    pip install fastapi gunicorn uvicorn uvicorn-worker
-    gunicorn web:app --workers 3 --worker-class uvicorn_worker.UvicornWorker
+    pip install flask gunicorn gevent pyuwsgi celery sqlalchemy
+    python web.py                                           # the owner
+
+    gunicorn web:app --workers 8                            # also with --preload, or -k gevent
+    pyuwsgi --module web:app --master --processes 8 --enable-threads --http-socket 127.0.0.1:8000
+    celery --app web:tasks worker --concurrency 8
 
     curl -X POST localhost:8000/votes/tea
+    curl -X POST localhost:8000/later/tea                   # a worker of Celery counts this one
     curl localhost:8000/votes
 
-Every worker answers from its own memory. A worker that ends is started again, and has all votes
-before it takes the first request. They are gone with the last one: to keep them, give each node a
-folder by ``quorate.open(..., durable=...)``.
-
-The cluster uses its user's secret, which keeps the machine's other users out.
-
-Gunicorn forks its workers, and a database belongs to the process that opened it: so it is opened in
-the worker, when that starts, and never while the module is imported.
+The owner keeps the votes in the folder ``votes``. Workers come and go without loading anything.
+While the owner is away they still show the votes, and refuse new ones.
 """
 
 from __future__ import annotations
 
-import asyncio
-import os
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+import signal
+import sys
+from contextlib import suppress
 
 import quorate
-import quorate.aio
-from fastapi import FastAPI
-
-NODES = os.environ.get("NODES", "127.0.0.1:2010,127.0.0.1:2011,127.0.0.1:2012").split(",")
+from celery import Celery
+from flask import Flask
 
 SCHEMA = """
 declare database votes;
 class Choice { string name; unsigned<8> votes; unique tree<name> by_name; };
 """
 
+if __name__ == "__main__":
+    # With `cluster=quorate.Cluster(...)`, the owners of several machines have the same votes.
+    with quorate.open("votes", SCHEMA, durable="votes", shared=True), suppress(KeyboardInterrupt):
+        signal.pause()
+    sys.exit()
 
-async def join() -> quorate.aio.Database:
-    """Opens the first node id that no other worker has taken."""
-    while True:
-        for node in range(len(NODES)):
-            cluster = quorate.Cluster(node, NODES, secret=True)
-            with suppress(quorate.OpenError):  # another worker has its address
-                return await quorate.aio.open("votes", SCHEMA, cluster=cluster)
-        await asyncio.sleep(0.1)
-
-
-@asynccontextmanager
-async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    app.state.db = await join()
-    yield
-    await app.state.db.close()
+# A server may import this before it forks: each child then attaches anew at its first call.
+db = quorate.attach("votes", wait=20)
+app = Flask(__name__)
+tasks = Celery(__name__, broker="sqla+sqlite:///tasks.sqlite")
 
 
-app = FastAPI(lifespan=lifespan)
-
-
-@app.post("/votes/{name}")
-async def vote(name: str) -> None:
+@app.post("/votes/<name>")
+def vote(name: str) -> str:
     def count(tx: quorate.Transaction) -> None:
         choice = tx.Choice.get(name) or tx.Choice.insert(name=name)
         tx.add(choice, "votes", 1)  # concurrent additions do not conflict
 
-    await app.state.db.run(count)
+    db.run(count)
+    return "counted\n"
+
+
+# After this error nothing was written, so another attempt does not count twice.
+vote_task = tasks.task(vote, autoretry_for=[quorate.NoQuorumError], retry_backoff=5)
+
+
+@app.post("/later/<name>")
+def vote_later(name: str) -> str:
+    vote_task.delay(name)
+    return "queued\n"
 
 
 @app.get("/votes")
-async def votes() -> dict[str, int]:
-    async with app.state.db.transaction(write=False) as tx:
+def votes() -> dict[str, int]:
+    with db.transaction(write=False) as tx:
         return {choice.name: choice.votes for choice in tx.Choice}
+
+
+@app.errorhandler(quorate.NoQuorumError)
+def unavailable(error: quorate.NoQuorumError) -> tuple[str, int]:
+    app.logger.warning("%s", error)
+    return "not counted, try again\n", 503

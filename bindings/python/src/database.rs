@@ -112,6 +112,12 @@ impl Database {
         self.ask(py, quorate::Database::admit_workers)?.map_err(OpenError::from).or_raise(py)
     }
 
+    /// The processes that are attached to this database.
+    fn workers<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyDict>>> {
+        let all = self.inquire(py, quorate::Database::workers)?;
+        all.iter().map(|worker| workers::info(py, worker)).collect()
+    }
+
     /// Opens the node that a settings file describes. It serves after `start()`.
     #[staticmethod]
     fn open_node(
@@ -256,7 +262,7 @@ impl Database {
 
     /// The newest log index that a transaction on this node sees.
     #[getter]
-    fn index(&self, py: Python<'_>) -> PyResult<u64> {
+    pub(crate) fn index(&self, py: Python<'_>) -> PyResult<u64> {
         // Shared objects ask at each read, so this keeps the interpreter and clones nothing.
         self.process.check(py)?;
         let index = self.inner.lock().as_ref().map(|database| database.visible_index().0);
@@ -265,18 +271,19 @@ impl Database {
 
     /// The cluster's state as this node sees it; None without a cluster.
     fn status<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyDict>>> {
-        let database = self.get(py)?;
-        let Some(status) = py.detach(move || database.cluster_status()) else { return Ok(None) };
+        let Some(status) = self.inquire(py, quorate::Database::cluster_status)? else {
+            return Ok(None);
+        };
         status::status(py, &status).map(Some)
     }
 
     /// The health of this node, or of this database alone.
     fn health<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let database = self.get(py)?;
-        let (health, is_guest) = py.detach(move || (database.health(), database.is_guest()));
+        let (health, is_guest, is_worker) =
+            self.inquire(py, |it| (it.health(), it.is_guest(), it.is_attached()))?;
         let told = status::health(py, &health)?;
         if is_guest {
-            told.set_item("role", "guest")?;
+            told.set_item("role", if is_worker { "worker" } else { "guest" })?;
         }
         Ok(told)
     }
@@ -300,8 +307,7 @@ impl Database {
 
     /// Counts and sizes.
     fn statistics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let database = self.get(py)?;
-        let statistics = py.detach(move || database.statistics());
+        let statistics = self.inquire(py, quorate::Database::statistics)?;
         let told = PyDict::new(py);
         told.set_item("index", statistics.visible_index.0)?;
         told.set_item("used_bytes", statistics.used_bytes)?;
@@ -395,8 +401,7 @@ impl Database {
 
     /// True while the leader's program keeps its procedures from running.
     fn is_leader_hindered(&self, py: Python<'_>) -> PyResult<bool> {
-        let database = self.get(py)?;
-        Ok(py.detach(move || database.health().hindrance.is_some()))
+        self.inquire(py, |database| database.health().hindrance.is_some())
     }
 
     /// Subscribes to future changes of these classes, or of all. `kinds` selects kinds of changes,
@@ -413,7 +418,7 @@ impl Database {
         let interests = classes.iter().map(|class| kinds.of(Interest::class(class)));
         let interest = interests.reduce(Interest::and);
         let interest = interest.unwrap_or_else(|| kinds.of(Interest::all_classes()));
-        let subscription = slf.get().ask(py, |database| database.subscribe(interest))?;
+        let subscription = slf.get().inquire(py, |database| database.subscribe(interest))?;
         Ok(Events::new(slf.clone().unbind(), subscription.or_raise(py)?))
     }
 
@@ -493,6 +498,18 @@ impl Database {
         let answer = ask(&database);
         let_go(database, self.process);
         Ok(answer)
+    }
+
+    /// Runs a query that may wait for a lock, and in a worker for its owner.
+    pub(crate) fn inquire<R: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        ask: impl FnOnce(&quorate::Database) -> R + Send + 'static,
+    ) -> PyResult<R> {
+        let database = self.get(py)?;
+        let is_worker = database.is_attached();
+        let ask = move || ask(&database);
+        if is_worker { briefly(py, ask) } else { Ok(py.detach(ask)) }
     }
 
     /// An idle connection, or a new one. A greenlet waits while all are in use.

@@ -23,7 +23,7 @@ const DELETE: &str = "delete";
 /// when the database is closed.
 #[pyclass(frozen, module = "quorate")]
 pub(crate) struct Events {
-    database: Py<Database>,
+    pub(crate) database: Py<Database>,
     /// None while a thread waits with it.
     subscription: Mutex<Option<Subscription>>,
 }
@@ -149,10 +149,14 @@ impl Events {
         Events { database, subscription: Mutex::new(Some(subscription)) }
     }
 
-    fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Change>> {
+    pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Subscription> {
         self.database.get().process.check(py)?;
         let taken = self.subscription.lock().take();
-        let mut subscription = taken.ok_or_else(|| in_use(py))?;
+        taken.ok_or_else(|| in_use(py))
+    }
+
+    fn wait(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Option<Change>> {
+        let mut subscription = self.take(py)?;
         let next = next_of(py, &mut subscription, end_after(timeout));
         *self.subscription.lock() = Some(subscription);
         next?.map(|next| self.told(py, next)).transpose()
@@ -164,8 +168,8 @@ impl Events {
             Err(Lagged { from, to, .. }) => {
                 let message = format!(
                     "changes of the indexes {from} to {to} are missing: too many waited, or the \
-                     node took over the state of another one; read again the records that you \
-                     need, later changes are complete"
+                     node took over the state of another one, or the worker had lost its owner; \
+                     read again the records that you need, later changes are complete"
                 );
                 Err(error(py, "LaggedError", message))
             }

@@ -29,6 +29,7 @@ mod nodes;
 mod options;
 mod packed;
 mod procedures;
+mod progress;
 mod row;
 mod running;
 mod schema;
@@ -69,6 +70,8 @@ mod _native {
     use super::members::{
         add_node, recover, remove_node, set_address, set_rank, transfer_leadership,
     };
+    #[pymodule_export]
+    use super::progress::Progress;
     #[pymodule_export]
     use super::row::Row;
     #[pymodule_export]

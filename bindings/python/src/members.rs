@@ -67,6 +67,9 @@ fn ask<T: Send + 'static>(
     let inner = database.get(py)?;
     let Some(cluster) = inner.cluster() else {
         let message = match inner.is_guest() {
+            true if inner.is_attached() => {
+                "a worker cannot change the cluster; ask its owner, or use `quorate member`"
+            }
             true => "a guest cannot change the cluster; ask a node, or use `quorate member`",
             false => "the database is alone, it has no cluster",
         };

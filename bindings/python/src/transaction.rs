@@ -29,7 +29,7 @@ use crate::row::{Count, Found, Row, View, Written};
 use crate::running::Running;
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
-use crate::waiting::{PATIENCE, limit_of, patiently};
+use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
 
 type Submitted = Result<quorate::CommitHandle, quorate::CommitError>;
 
@@ -505,7 +505,7 @@ impl Transaction {
             (running.into_owner().into_inner(), submitted)
         };
         if is_aside {
-            // Even submitting may wait: for room among the commits, or in a guest for an id.
+            // Even submitting may wait: for room among the commits, for a guest's id, for an owner.
             return patiently(py, submit).inspect_err(|_| self.end("ended by an error"));
         }
         Ok(py.detach(submit))
@@ -574,6 +574,10 @@ impl Drop for Transaction {
     fn drop(&mut self) {
         let state = std::mem::replace(self.state.get_mut(), State::Over("dropped"));
         let State::Running(running) = state else { return };
+        let process = self.database.get().process;
+        if !process.is_this() {
+            return let_go(running, process); // its snapshot may be in memory that is gone
+        }
         self.database.get().give_back(running.into_owner().into_inner());
         Python::try_attach(|py| {
             if PyErr::occurred(py) {

@@ -55,8 +55,9 @@ impl Process {
             return Ok(());
         }
         let message = "this was opened before the process was forked, and belongs to the parent; \
-                       open the database in the child (uWSGI: `lazy-apps`), or start children \
-                       with the `spawn` method";
+                       open it in the child (uWSGI: `lazy-apps`), or start children with the \
+                       `spawn` method. Only a database of `shared=True` or `attach` follows a \
+                       fork, without its transactions, connections, subscriptions and sessions";
         Err(error(py, "ForkedError", message))
     }
 }

@@ -1,8 +1,8 @@
-//! Workers: their options from Python, and why one did not attach.
+//! Workers: their options from Python, their list, and why one did not attach.
 
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use quorate::{AttachError, AttachOptions};
+use quorate::{AttachError, AttachOptions, WorkerInfo};
 
 use crate::errors::{Raise, detailed, error};
 use crate::options::{take, unknown};
@@ -21,6 +21,13 @@ pub(crate) fn options(given: &Bound<'_, PyDict>) -> PyResult<AttachOptions> {
         };
     }
     Ok(options)
+}
+
+pub(crate) fn info<'py>(py: Python<'py>, worker: &WorkerInfo) -> PyResult<Bound<'py, PyDict>> {
+    let told = PyDict::new(py);
+    told.set_item("pid", Some(worker.process).filter(|pid| *pid != 0))?;
+    told.set_item("oldest_snapshot", worker.oldest_snapshot.map(|index| index.0))?;
+    Ok(told)
 }
 
 impl Raise for AttachError {

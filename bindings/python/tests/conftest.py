@@ -8,6 +8,7 @@ import sysconfig
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import date, datetime, time, timedelta, timezone
+from pathlib import Path
 from time import tzset
 
 import pytest
@@ -76,6 +77,13 @@ def tree_db() -> Iterator[quorate.Database]:
     """A database with ZooKeeper's tree and no class."""
     with quorate.open("site", "declare database site;", coordination=True) as database:
         yield database
+
+
+@pytest.fixture
+def share_dir(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Keeps the names of shared databases apart from those of other tests and programs."""
+    monkeypatch.setenv("QUORATE_SHARE_DIR", str(tmp_path / "share"))
+    return tmp_path / "share"
 
 
 @pytest.fixture

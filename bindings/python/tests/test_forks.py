@@ -35,3 +35,11 @@ def test_a_killed_program_starts_again_though_its_worker_lives(
 def test_a_child_can_use_nothing_of_its_parent_and_opens_its_own(fork: str) -> None:
     done = run_python(PROGRAM.with_name("forked.py"), fork)
     assert done.stdout == "done\ncount 1\n", done.stderr
+
+
+@pytest.mark.usefixtures("share_dir")
+@pytest.mark.parametrize("fork", ["python", "c"])
+def test_a_child_attaches_to_a_shared_database(fork: str) -> None:
+    ended = run_python(Path(__file__).with_name("forked_worker.py"), fork)
+    assert (ended.returncode, ended.stdout) == (0, "owner 21\nworker 21\n"), ended.stderr
+    assert "Traceback" not in ended.stderr and "panicked" not in ended.stderr

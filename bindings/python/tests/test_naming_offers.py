@@ -56,7 +56,7 @@ def test_an_offer_honours_expose_and_oneway(
     if not has_class:
         with monkeypatch.context() as patch:
             patch.setattr(classes, "_by_name", {})
-            patch.setattr(tree_db._objects._link.runner, "classes", {})
+            patch.setattr(tree_db._objects.link.runner, "classes", {})
             shared = tree_db.shared("gate")
     with naming.offer(tree_db, shared, host="127.0.0.1") as offer, pyro.proxy(offer.uri) as remote:
         assert remote.add("b") is None and shared.names == ["a"], "the client has not waited"

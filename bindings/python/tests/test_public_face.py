@@ -37,6 +37,7 @@ def open_node(**given: Any) -> None:
 CALLS: dict[Any, Callable[[quorate.Database, Any], object]] = {
     options.OpenOptions: lambda _, given: quorate.open("typed", SCHEMA, **given),
     options.VisitOptions: lambda _, given: quorate.visit(HERE, **given),
+    options.AttachOptions: lambda _, given: quorate.attach("typed", **given),
     options.ClusterOptions: lambda _, given: open_node(**given),
     options.TlsOptions: lambda _, given: open_node(tls=PEM | given),
     options.TreeOptions: lambda _, given: quorate.open("typed", SCHEMA, coordination=given),
@@ -46,7 +47,7 @@ CALLS: dict[Any, Callable[[quorate.Database, Any], object]] = {
     options.ServerTls: lambda db, given: db.serve_zookeeper(HERE, tls=STORES | given),
 }
 #: The other arguments of these calls.
-ARGUMENTS = {*"self name schema cluster durable coordination address node_id nodes".split()}
+ARGUMENTS = {*"self name schema cluster durable coordination shared address node_id nodes".split()}
 
 
 def samples(hint: Any) -> list[Any]:
@@ -111,12 +112,13 @@ def test_calls_that_pass_keywords_on_name_the_same_ones() -> None:
     for name, method in vars(aio.Database).items():
         if callable(method) and name[0] != "_" and name not in ("changes", "commit", "share"):
             assert keywords(method) == keywords(getattr(quorate.Database, name)), name
-    for name in ("open", "restore", "visit"):
+    for name in ("open", "restore", "visit", "attach"):
         assert keywords(getattr(aio, name)) == keywords(getattr(quorate, name)), name
     assert keywords(quorate.Cluster.__init__) == get_type_hints(options.ClusterOptions)
     assert keywords(zookeeper.connect) == keywords(quorate.Database.session)
     assert keywords(dbapi.connect).items() > keywords(quorate.open).items()
     assert keywords(dbapi.connect).items() > keywords(quorate.visit).items()
+    assert keywords(dbapi.connect).items() > keywords(quorate.attach).items()
 
 
 def conforms(value: Any, hint: Any) -> bool:

@@ -367,7 +367,7 @@ class Config:
 def restart(patch: pytest.MonkeyPatch, db: quorate.Database) -> None:
     """Lets the program forget its classes."""
     patch.setattr(classes, "_by_name", {})
-    vars(db._objects._link.runner).update(vars(runner.Runner()))
+    vars(db._objects.link.runner).update(vars(runner.Runner()))
 
 
 @pytest.mark.parametrize("attribute", ["credit", "retries"], ids=["same code", "other code"])

@@ -72,9 +72,9 @@ def records(db: quorate.Database) -> dict[str, bytes]:
     return db.run(lambda tx: {row.key: row.data for row in tx.ZkShared})
 
 
-def another_process(db: quorate.Database, native: Any = None) -> Any:
+def another_process(db: quorate.Database) -> Any:
     """The object, with caches of its own."""
-    own = link.Link(native or db._objects._link.native, runner.Runner(), is_alone=True)
+    own = link.Link(db._objects.link.native, runner.Runner(), is_alone=True)
     objects = type(db._objects)(own)
     objects._server = db._objects._server
     return objects.find(db, "fleet", 1, "local")
@@ -301,7 +301,7 @@ def test_a_missing_page_is_an_error_and_no_part_outlasts_its_object(db: quorate.
 def test_an_object_stays_one_record_beside_an_older_node(db: quorate.Database, health: Any) -> None:
     member = {"health": health}
     node: Any = lambda: SimpleNamespace(status=lambda: {"members": [member]})  # noqa: E731
-    db._objects._link.runner.may_divide = lambda: link._may_divide(node)
+    db._objects.link.runner.may_divide = lambda: link._may_divide(node)
     fleet = db.share("fleet", Fleet)
     fleet.n += 1
     assert json.loads(records(db)["object/fleet"])["hosts"] == Fleet().hosts
@@ -310,28 +310,6 @@ def test_an_object_stays_one_record_beside_an_older_node(db: quorate.Database, h
     # Version 0.1.0 compares this with the name of its class before each read and change.
     assert "needs Quorate 0.2.0" in json.loads(records(db)["object/fleet"])["_class"]
     assert fleet.hosts == Fleet().hosts
-
-
-def test_a_new_history_under_the_same_index_is_noticed(db: quorate.Database) -> None:
-    class Follower:
-        source, has_gap = db._objects._link.native, False
-
-        def __getattr__(self, name: str) -> Any:
-            is_own = name in ("guest_status", "subscribe")
-            return (lambda *_, **__: self) if is_own else getattr(self.source, name)
-
-        def poll(self, *_: object) -> None:
-            if vars(self).pop("has_gap", False):
-                raise quorate.LaggedError("changes are missing")
-
-    follower = Follower()
-    with quorate.open("successor", SCHEMA, coordination=True) as successor:
-        for load, owner in enumerate([db, successor]):
-            owner.share("fleet", Fleet).do(f"self.hosts['h1'] = {load}")
-        fleet, index = another_process(db, follower), follower.index
-        assert fleet.hosts["h1"] == 0
-        follower.source, follower.has_gap = successor._objects._link.native, True
-        assert follower.index == index and fleet.hosts["h1"] == 1
 
 
 def test_a_guest_follows_the_changes() -> None:
@@ -349,7 +327,7 @@ def test_a_guest_follows_the_changes() -> None:
 @pytest.mark.parametrize("route", ["leader", "swap", "transaction"])
 def test_all_nodes_change_one_dict(route: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with LocalCluster(3, SCHEMA, coordination=True) as cluster:
-        until(cluster[0]._objects._link.runner.may_divide)
+        until(cluster[0]._objects.link.runner.may_divide)
         cluster[0].share("fleet", Fleet)
         assert len(records(cluster[0])) > 2
         if route == "swap":

@@ -1,55 +1,39 @@
-"""The web service of the samples, under Gunicorn, as its users start it."""
+"""The web service of the samples, as its users start it."""
 
 from __future__ import annotations
 
 import json
-import os
-import signal
+from contextlib import ExitStack
 from pathlib import Path
-from urllib.error import URLError
-from urllib.request import Request, urlopen
+from urllib.error import HTTPError
 
-from kit import Child, until, when
+import pytest
+from kit import Child, until
 from quorate.testing import free_addresses
+from servers import Server, ask, needs_servers
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 
 
-def ask(address: str, path: str, method: str = "GET") -> object:
-    with urlopen(Request(f"http://{address}{path}", method=method), timeout=30) as answer:
-        return json.load(answer)
+@needs_servers
+def test_the_votes_outlive_their_owner(share_dir: Path, tmp_path: Path) -> None:
+    def have(votes: int) -> bool:
+        return all(json.loads(ask(one, "/votes")) == {"tea": votes} for one in addresses)
 
-
-def await_votes(address: str, votes: int) -> None:
-    """Waits until ten answers in a row have this many votes: workers take turns."""
-    right = [{"tea": votes}] if votes else [{"tea": 0}, {}]
-    until(
-        lambda: all(ask(address, "/votes") in right for _ in range(10)),
-        f"{votes} votes",
-        despite=(URLError, ConnectionError),
-    )
-
-
-def workers(master: int) -> list[int]:
-    return [int(pid) for pid in Path(f"/proc/{master}/task/{master}/children").read_text().split()]
-
-
-def test_a_worker_that_is_killed_costs_no_vote() -> None:
-    address, *nodes = free_addresses(4)
-    command = ["-m", "gunicorn", "web:app", "--bind", address, "--workers", "3"]
-    command += ["--worker-class", "uvicorn_worker.UvicornWorker", "--chdir", str(SAMPLES)]
-    with Child.python(
-        *command, env={**os.environ, "NODES": ",".join(nodes)}, stdout=None
-    ) as gunicorn:
-        await_votes(address, 0)
-        for _ in range(20):
-            ask(address, "/votes/tea", "POST")
-        await_votes(address, 20)
-        before = workers(gunicorn.pid)
-        os.kill(before[0], signal.SIGKILL)
-        for _ in range(20):
-            ask(address, "/votes/tea", "POST")
-        when(lambda: workers(gunicorn.pid), lambda now: len(now) >= 3 and before[0] not in now)
-        await_votes(address, 40)
-        gunicorn.terminate()
-        assert gunicorn.wait(timeout=60) == 0
+    addresses = free_addresses(2)
+    with ExitStack() as stack:
+        for kind, address in zip(["preload", "uwsgi", "celery"], [*addresses, ""], strict=True):
+            stack.enter_context(Server(kind, SAMPLES / "web.py", address, 1, tmp_path))
+        with Child.python(SAMPLES / "web.py", cwd=tmp_path):
+            until(lambda: [ask(one, "/votes") for one in addresses], despite=OSError)
+            for address in addresses:
+                ask(address, "/votes/tea", "POST")
+            until(lambda: ask(addresses[0], "/later/tea", "POST"), despite=HTTPError)
+            until(lambda: have(3))
+        assert have(3)
+        with pytest.raises(HTTPError, match="503") as refused:
+            ask(addresses[0], "/votes/tea", "POST")
+        refused.value.close()
+        with Child.python(SAMPLES / "web.py", cwd=tmp_path):
+            until(lambda: ask(addresses[0], "/votes/tea", "POST"), despite=HTTPError)
+            until(lambda: have(4))

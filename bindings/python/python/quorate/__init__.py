@@ -20,7 +20,7 @@ cluster. Programs written for eXtremeDB use ``quorate.exdb``.
 from __future__ import annotations
 
 from . import dbapi, options, recipes, status, zookeeper
-from ._database import Cluster, Database, open, open_node, restore, visit
+from ._database import Cluster, Database, attach, open, open_node, restore, visit
 from ._errors import (
     AnswerLostError,
     BackupError,
@@ -134,6 +134,7 @@ __all__ = [
     "UnknownValue",
     "UsageError",
     "__version__",
+    "attach",
     "dbapi",
     "fields",
     "open",

@@ -15,12 +15,13 @@ from functools import partial
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, Unpack, cast
 
-from . import _forks, _logs, _native, _objects, _procedures, _schema
+from . import _forks, _logs, _native, _objects, _procedures, _schema, _workers
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
 from ._results import Result
 from ._statements import Parameters
 from .options import (
+    AttachOptions,
     ClusterTuning,
     MemoryOptions,
     OpenOptions,
@@ -29,7 +30,7 @@ from .options import (
     TlsOptions,
     TreeOptions,
 )
-from .status import GuestStatus, Health, Recovery, Statistics, Status
+from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper import Server, Session
 
 T = TypeVar("T")
@@ -120,17 +121,18 @@ class Database:
     As a context manager it is closed at the end of the block.
     """
 
-    def __init__(
-        self, native: _native.Database, callbacks: Callbacks, objects: _objects.Directory
-    ) -> None:
-        self._native = native
+    def __init__(self, callbacks: Callbacks, objects: _objects.Directory) -> None:
         self._objects = objects
         self._callbacks = callbacks
 
     @property
+    def _native(self) -> _native.Database:
+        return self._objects.own_link().native
+
+    @property
     def name(self) -> str:
         """The database's name."""
-        return self._native.name
+        return self._objects.link.native.name
 
     @property
     def index(self) -> int:
@@ -158,6 +160,11 @@ class Database:
         ...         len(tx.Note)
         1
         """
+        try:  # asking for a fork beforehand would slow each short transaction down
+            native = self._objects.link.native
+            return native.begin(write=write, serializable=serializable, freshness=freshness)
+        except ForkedError:
+            pass
         return self._native.begin(write=write, serializable=serializable, freshness=freshness)
 
     def run(
@@ -173,7 +180,7 @@ class Database:
         """
         for attempt in range(attempts):
             try:
-                with self._native.begin(serializable=serializable) as tx:
+                with self.transaction(serializable=serializable) as tx:
                     return body(tx)
             except ConflictError:
                 if attempt + 1 == attempts:
@@ -312,9 +319,13 @@ class Database:
         return self._native.health()
 
     def guest_status(self) -> GuestStatus | None:
-        """The node that a guest follows, the ``age`` of its data in seconds, and its ``problem``,
-        which is None while all is well. None if the database is no guest."""
+        """The node that a guest follows or the owner of a worker, the ``age`` of its data in
+        seconds, and its ``problem``, which is None while all is well. None for other databases."""
         return self._native.guest_status()
+
+    def workers(self) -> list[Worker]:
+        """The processes that are attached to this database. Only its owner knows them."""
+        return self._native.workers()
 
     def serve_status(
         self,
@@ -395,9 +406,8 @@ class Database:
 
     def close(self) -> None:
         """Closes the database; refused while transactions are open. If a node did not ``detach()``,
-        the other nodes count it as lost."""
-        with self._objects.paused():
-            self._native.close()
+        the other nodes count it as lost. A worker closes only its own use of the database."""
+        self._objects.close()
 
     def __enter__(self) -> Database:
         return self
@@ -417,7 +427,7 @@ class Database:
                 raise
 
     def __repr__(self) -> str:
-        return repr(self._native)
+        return repr(self._objects.link.native)
 
 
 def _names(given: str | Iterable[str] | None) -> list[str] | None:
@@ -432,6 +442,7 @@ def open(
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
     coordination: bool | TreeOptions = False,
+    shared: bool | str = False,
     **options: Unpack[OpenOptions],
 ) -> Database:
     """Opens a database in memory, alone or as a node of a ``cluster``, which it waits for.
@@ -441,7 +452,8 @@ def open(
     with a pair of folder and milliseconds, a power cut may lose the commits of that many
     milliseconds. ``procedures`` are functions that take a transaction and further arguments. Every
     node can ``call`` them by name while this node leads, so give every node the same ones.
-    ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects.
+    ``coordination`` adds ZooKeeper's tree, for sessions, recipes and shared objects. ``shared``
+    lets other processes ``attach`` under ``name``, or under the name that it gives.
     ``quorate.options.OpenOptions`` has the other options, such as ``segment_size_bytes``.
 
     >>> db = open("demo", "declare database demo; class Note { string text; list; };")
@@ -456,7 +468,8 @@ def open(
     dictionary = _schema.read(schema)
     _check_name(name, is_kept=durable is not None or cluster is not None)
     opens = partial(_native.Database.open, name, dictionary)
-    return _open(opens, cluster, durable, procedures, coordination, options)
+    shared_as = _workers.shared_name(name, shared)
+    return _open(opens, cluster, durable, procedures, coordination, shared_as, options)
 
 
 def restore(
@@ -467,6 +480,7 @@ def restore(
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None = None,
     procedures: Iterable[Callable[..., Any]] = (),
     coordination: bool | TreeOptions = False,
+    shared: bool | str = False,
     **options: Unpack[OpenOptions],
 ) -> Database:
     """Opens a database from files that ``Database.backup`` wrote: a full backup, then the
@@ -478,7 +492,8 @@ def restore(
     """
     _check_name(name, is_kept=durable is not None or cluster is not None)
     opens = partial(_native.Database.restore, name, [backup, *increments])
-    return _open(opens, cluster, durable, procedures, coordination, options)
+    shared_as = _workers.shared_name(name, shared)
+    return _open(opens, cluster, durable, procedures, coordination, shared_as, options)
 
 
 def open_node(
@@ -511,7 +526,7 @@ def open_node(
         native.close()  # the traceback would keep the folder and the ports
         raise
     link = _objects.Link(native, runner, is_alone=False)
-    return Database(native, Callbacks({}), _objects.Directory(link))
+    return Database(Callbacks({}), _objects.Directory(link))
 
 
 def visit(
@@ -546,10 +561,35 @@ def visit(
     return _guest(_native.Database.visit(address, given, options, canceller or Canceller()))
 
 
-def _guest(native: _native.Database) -> Database:
+def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
+    """Uses the database that another process of this user and machine, its owner, has opened with
+    ``shared``. This process becomes a worker: it reads the owner's memory in place, and the owner
+    commits for it. Without an owner it raises ``OpenError``, after ``wait`` seconds.
+
+    If the owner ends, its last state stays readable, commits raise ``NoQuorumError``, and the
+    worker attaches to the next owner by itself. In a forked child the database and its shared
+    objects attach anew at their first use. ``quorate.options.AttachOptions`` has the options.
+
+    >>> name, schema = f"demo-{os.getpid()}", "declare database d; class Note { string text; };"
+    >>> with open(name, schema, shared=True), attach(name) as db:
+    ...     db.run(lambda tx: tx.Note.insert(text="hello"))
+    Note(text='hello')
+    """
+    return attach_unless(bool, name, options)
+
+
+def attach_unless(is_cancelled: Callable[[], bool], name: str, options: AttachOptions) -> Database:
+    given: dict[str, Any] = {"max_connections": _CONNECTIONS, **options}
+    way = _workers.Way(name, given, given.pop("wait", 0))
+    return _guest(way.attach(is_cancelled), way.attach)
+
+
+def _guest(
+    native: _native.Database, attach: Callable[[], _native.Database] | None = None
+) -> Database:
     """A guest runs no procedures, and the extension attaches its tree at the first use."""
     link = _objects.Link(native, _objects.Runner(), is_alone=False)
-    return Database(native, Callbacks({}), _objects.Directory(link))
+    return Database(Callbacks({}), _objects.Directory(link, attach))
 
 
 def _check_name(name: str, *, is_kept: bool) -> None:
@@ -577,18 +617,24 @@ def _open(
     durable: Any,
     procedures: Iterable[Callable[..., Any]],
     coordination: bool | TreeOptions,
+    shared: str | None,
     options: OpenOptions,
 ) -> Database:
     named = _procedures.by_name(procedures)
     options.setdefault("max_connections", _CONNECTIONS)
-    tree = _tree(coordination)
-    native, callbacks = open_native(opens, cluster, durable, {**options, "coordination": tree})
+    given = {**options, "coordination": _tree(coordination), "shared": shared}
+    native, callbacks = open_native(opens, cluster, durable, given)
     runner = _register(native, named)
-    if cluster is not None:
-        native.start()
     wait_ms = None if cluster is None else cluster._options.get("commit_limit_ms")
     link = _objects.Link(native, runner, is_alone=cluster is None, commit_limit_ms=wait_ms)
-    return Database(native, callbacks, _objects.Directory(link))
+    try:
+        if cluster is not None:
+            native.start()
+        native.admit_workers()  # last, since a worker may call a procedure at once
+    except BaseException:
+        native.close()  # the traceback would keep the name, the folder and the ports
+        raise
+    return Database(callbacks, _objects.Directory(link, _workers.of_children(shared, options)))
 
 
 def _tree(coordination: bool | TreeOptions) -> TreeOptions | None:

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Any, Literal, Protocol, TypeAlias, final, overload, type_check_only
 
 from .options import MemoryOptions, ServerOptions, SessionOptions
-from .status import GuestStatus, Health, Recovery, Statistics, Status
+from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper._znodes import Request, Tree
 
 VERSION: str
@@ -117,6 +117,7 @@ class Database:
     def reload(self) -> list[str]: ...
     @staticmethod
     def attach(name: str, options: dict[str, Any]) -> Database: ...
+    def workers(self) -> list[Worker]: ...
     def admit_workers(self) -> None: ...
     @staticmethod
     def visit(
@@ -439,6 +440,13 @@ class Events:
     def poll(self, bell: ReadyQueue, number: int) -> Change | None:
         """The next change, if one is queued. Otherwise the queue `bell` gets the token `number`
         once a change arrives or the feed ends. This is for `quorate.aio`."""
+
+@final
+class Progress:
+    def __new__(cls, events: Events) -> Progress: ...
+    @property
+    def index(self) -> int: ...
+    def ring_at_next(self, bell: Bell) -> None: ...
 
 @final
 class Bell:

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
@@ -40,6 +41,7 @@ from ._native import Canceller, Change, Committed, Dictionary, Events, StatusSer
 from ._results import Result
 from ._statements import Parameters
 from .options import (
+    AttachOptions,
     MemoryOptions,
     OpenOptions,
     ServerOptions,
@@ -47,7 +49,7 @@ from .options import (
     TreeOptions,
     VisitOptions,
 )
-from .status import GuestStatus, Health, Recovery, Statistics, Status
+from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper import Server
 
 __all__ = [
@@ -63,6 +65,7 @@ __all__ = [
     "Semaphore",
     "Session",
     "Watch",
+    "attach",
     "connect",
     "open",
     "open_node",
@@ -114,6 +117,7 @@ class _Open(OpenOptions, total=False):
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None
     procedures: Iterable[Callable[..., Any]]
     coordination: bool | TreeOptions
+    shared: bool | str
 
 
 class Database:
@@ -199,6 +203,10 @@ class Database:
     def guest_status(self) -> GuestStatus | None:
         """As ``quorate.Database.guest_status``."""
         return self.blocking.guest_status()
+
+    def workers(self) -> list[Worker]:
+        """As ``quorate.Database.workers``."""
+        return self.blocking.workers()
 
     async def serve_status(
         self, address: str = "127.0.0.1:9464", **options: Unpack[_ServeStatus]
@@ -391,6 +399,16 @@ async def visit(address: str, **options: Unpack[VisitOptions]) -> Database:
     """As ``quorate.visit``. If it is cancelled, it no longer waits for the data."""
     canceller = options["canceller"] = options.get("canceller") or Canceller()
     return await _opened(partial(_database.visit, address, **options), canceller)
+
+
+async def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
+    """As ``quorate.attach``. If it is cancelled, it no longer waits for the owner."""
+    over = threading.Event()
+    attaches = partial(_database.attach_unless, over.is_set, name, options)
+    try:
+        return Database(await here().call(_patient, attaches))
+    finally:
+        over.set()
 
 
 async def connect(hosts: str | Sequence[str], **options: Unpack[SessionOptions]) -> Session:

@@ -133,6 +133,21 @@ class VisitOptions(MemoryOptions, total=False):
     canceller: Canceller | None
 
 
+class AttachOptions(TypedDict, total=False):
+    """The options of ``quorate.attach``."""
+
+    wait: float
+    """Seconds to wait for an owner that has not started yet, also after a fork; 0."""
+    timeout: float
+    """Seconds to wait for a silent owner, and for the outcome of a commit without one; 10."""
+    read_only: bool
+    """Refuses commits, calls and schema changes. That guards against mistakes only."""
+    max_connections: int
+    """How many transactions this process may have open at once; 1000, and at most 32 767."""
+    transaction_limit_ms: int
+    """As for ``quorate.open``."""
+
+
 class TreeOptions(TypedDict, total=False):
     """``coordination`` of ``quorate.open``, where ``True`` stands for the defaults."""
 

@@ -38,6 +38,15 @@ class Guest(TypedDict):
     since: datetime | None
 
 
+class Worker(TypedDict):
+    """An attached process, from ``Database.workers``."""
+
+    pid: int | None
+    """None if it is in a container whose processes the owner cannot see."""
+    oldest_snapshot: int | None
+    """The log index of its oldest open transaction, whose version the owner keeps."""
+
+
 class Health(TypedDict):
     """The state of one node, or of a database alone, from ``Database.health``."""
 
@@ -46,7 +55,7 @@ class Health(TypedDict):
     phase: str
     """One of "forming", "joining", "member", "stopping" and "ended"."""
     role: str
-    """One of "leader" (also a database alone), "follower", "candidate" and "guest"."""
+    """One of "leader" (also a database alone), "follower", "candidate", "guest" and "worker"."""
     ready: bool
     index: int
     storage: str
@@ -112,7 +121,7 @@ class Status(TypedDict):
 
 
 class GuestStatus(TypedDict):
-    """The node that a guest follows, from ``Database.guest_status``."""
+    """The node that a guest follows or the owner of a worker, from ``Database.guest_status``."""
 
     node_id: int | None
     addr: str

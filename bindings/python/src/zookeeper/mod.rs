@@ -49,7 +49,7 @@ impl Drop for Attached {
 }
 
 /// A guest gets its tree at the first use, so that it costs nothing before, and so that it finds a
-/// tree that the cluster has gained since. This does not wait for the network.
+/// tree that the cluster has gained since. Only a worker waits here, for its owner.
 fn attach_guest(py: Python<'_>, database: &Database) -> PyResult<()> {
     database.process.check(py)?;
     if database.tree.read().is_some() {
@@ -58,7 +58,7 @@ fn attach_guest(py: Python<'_>, database: &Database) -> PyResult<()> {
     let attach = |inner: &quorate::Database| {
         inner.is_guest().then(|| Coordination::attach(inner, TreeOptions::default())).transpose()
     };
-    let mut spare = database.ask(py, attach)?.or_raise(py)?.map(Attached::new);
+    let mut spare = database.inquire(py, attach)?.or_raise(py)?.map(Attached::new);
     let mut slot = database.tree.write();
     if slot.is_none() && database.is_open() {
         *slot = spare.take();

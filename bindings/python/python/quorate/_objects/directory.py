@@ -1,15 +1,19 @@
-"""The shared objects of one database: creating, finding and removing them."""
+"""The shared objects of one database: creating, finding and removing them.
+
+The directory holds the database's ``Link``, and makes a new one in a forked worker.
+"""
 
 from __future__ import annotations
 
 import logging
 import threading
 import time
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
 from typing import Any
 
-from .._errors import Error, NoObjectError, ParameterError
-from .._native import Table
+from .._errors import ClosedError, Error, NoObjectError, ParameterError
+from .._native import Bell, Database, Table, forked
 from . import classes, mailbox, origins, stored, values
 from .classes import SharedClass
 from .link import Link, attempts
@@ -27,10 +31,34 @@ _log = logging.getLogger("quorate")
 class Directory:
     """``database`` is passed to each call, since a reference to it would be a cycle."""
 
-    def __init__(self, link: Link) -> None:
-        self._link = link
+    def __init__(self, link: Link, attach: Callable[[], Database] | None = None) -> None:
+        """``attach`` opens the database in a forked child."""
+        #: It may still be the parent's.
+        self.link = link
+        self._attach = attach
         self._server: mailbox.Server | None = None
-        self._starting = threading.Lock()
+        self._locks: dict[int, threading.Lock] = {}
+
+    def _lock(self) -> threading.Lock:
+        """One for each process, because the parent may have held its own during the fork."""
+        return self._locks.setdefault(forked(), threading.Lock())
+
+    def own_link(self) -> Link:
+        """Attaches a forked child, if it can. Otherwise the link raises ``ForkedError``."""
+        if self._attach and self.link.depth != forked():
+            with self._lock():
+                if self.link.depth != forked():
+                    self.link, self._server = self.link.for_child(self._attach()), None
+        return self.link
+
+    def _serving_link(self) -> Link:
+        """As ``own_link``, and answers for the programs that lack this one's classes."""
+        link = self.own_link()
+        if link.runner.classes and link.depth == forked():
+            with self._lock():
+                server = self._server = self._server or mailbox.Server(link)
+            server.bell.ring()  # a request may be waiting for a new class
+        return link
 
     def share(
         self, database: object, name: str, kind: object, args: Any, kwargs: dict[str, Any]
@@ -38,13 +66,13 @@ class Directory:
         path, shared = stored.path_of(name), classes.described(kind)
         arguments = values.encode([list(args), kwargs], shared.pickles)
         template = Template(shared, arguments)
-        self._link.allow_for(shared.run_limit)
+        self.own_link().allow_for(shared.run_limit)
         for _ in attempts():
-            with self._link.native.begin(write=False) as tx:
+            with self.link.native.begin(write=False) as tx:
                 record, swaps, is_needed = self._plan(stored.table(tx), path, template, arguments)
             try:
                 if swaps:
-                    self._link.swap(swaps)
+                    self.link.swap(swaps)
                     continue
             except Error as error:  # a guest, or a node without a quorum, can still read
                 if is_needed:
@@ -59,7 +87,7 @@ class Directory:
         """The object's record, the changes for this class, and whether it cannot do without."""
         shared, child = template.shared, stored.class_path(path)
         row = rows.get(path)
-        layout = self._link.runner.layout(rows, row, path, shared.name, shared.pickles)
+        layout = self.link.runner.layout(rows, row, path, shared.name, shared.pickles)
         state, deleted = layout.attributes()
         if row is not None:
             record, record_stamp = Record.read(rows, path)
@@ -85,7 +113,7 @@ class Directory:
         if newer != record:
             swaps.append(Swap(child, record_stamp, newer.encode()))
         if not swaps and first == arguments:  # else the stored ones decide, as on the other nodes
-            self._link.runner.templates[path, shared] = created, template
+            self.link.runner.templates[path, shared] = created, template
         return newer, swaps, shared.code not in record.arguments
 
     def find(self, database: object, name: str, timeout: float, freshness: str) -> SharedObject:
@@ -99,29 +127,34 @@ class Directory:
 
     def _await(self, path: str, timeout: float) -> tuple[Record, SharedClass | None]:
         end, freshness = time.monotonic() + timeout, None
+        link, bell, creations = self.own_link(), Bell(), None
         while True:
+            if creations:
+                creations.ring_at_next(bell)
             try:
-                with self._link.native.begin(write=False, freshness=freshness) as tx:
+                with link.native.begin(write=False, freshness=freshness) as tx:
                     rows = stored.table(tx)
                     record = Record.read(rows, path)[0]
-                    return record, self._link.runner.class_for(rows, path, record)[0]
+                    return record, link.runner.class_for(rows, path, record)[0]
             except NoObjectError:
                 if freshness:
                     raise
-            if time.monotonic() < end:
-                time.sleep(0.005)
-            else:
+            if time.monotonic() >= end:
                 freshness = "linearizable"  # this node may only lag
+            elif creations:
+                bell.wait(end - time.monotonic())
+            else:
+                creations = link.watch(["insert"])
 
     def remove(self, name: str) -> None:
         path = stored.path_of(name)
         for _ in attempts():
-            with self._link.native.begin(write=False, freshness="linearizable") as tx:
+            with self.own_link().native.begin(write=False, freshness="linearizable") as tx:
                 rows = stored.table(tx)
                 swaps = [Swap(stored.class_path(path), Record.read(rows, path)[1], None)]
                 swaps += Swap(path, rows[path].stamp, None), *stored.without_parts(rows, path)
-            if self._link.swap(swaps):
-                return self._link.runner.forget(path)
+            if self.link.swap(swaps):
+                return self.link.runner.forget(path)
 
     def _proxy(
         self,
@@ -132,17 +165,14 @@ class Directory:
         timeout: float,
         is_linearizable: bool,
     ) -> SharedObject:
-        _ = self._link.progress  # the mailbox's thread must not make it while the database closes
         if shared:
-            self._link.runner.classes[path] = shared
-            with self._starting:
-                self._server = self._server or mailbox.Server(self._link)
+            self.link.runner.classes[path] = shared
         run_limit = shared.run_limit if shared else record.run_limit
-        self._link.allow_for(run_limit)
+        self.link.allow_for(run_limit)
         if run_limit > classes.RUN_LIMIT:  # a node with the class needs time for the method too
             timeout += run_limit
         replica = Replica(
-            self._link,
+            self._serving_link,
             path,
             record.class_name,
             shared,
@@ -151,9 +181,17 @@ class Directory:
         )
         return proxy(replica, record, database)
 
-    def paused(self) -> AbstractContextManager[object]:
-        """Keeps the mailbox's thread out of the database, so that it can be closed."""
-        if self._server is None or not self._link.native.is_open:
-            return nullcontext()
-        _ = self._link.native.index  # refuses a forked child, where the lock may be held for ever
-        return self._server.lock
+    def close(self) -> None:
+        """Closes the database, and keeps the mailbox's thread out of it meanwhile."""
+        link, server = self.link, self._server
+        if link.depth == forked():
+            with server.lock if server else nullcontext():
+                link.native.close()
+            self._server = None  # its subscription would keep the memory
+        elif not self._attach:
+            link.native.close()  # raises
+        self._attach = self._attach and _closed
+
+
+def _closed() -> Database:
+    raise ClosedError("the database is closed; open it again")

@@ -20,7 +20,6 @@ from .. import _native
 from .._errors import ConflictError, Error, ProcedureError, UsageError
 from . import runner
 from .classes import RUN_LIMIT
-from .progress import Progress
 from .stored import BYTES_MAX, Swap
 
 #: How long a call tries again while other changes keep coming first, in seconds.
@@ -65,11 +64,28 @@ class Link:
         #: Seconds to wait for an outcome. None is the cluster's limit for a commit.
         self._limit: float | None = None
         self._is_leader_busy = False
+        self._progress: _native.Database | _native.Progress | None = None
+        self.depth = _native.forked()
 
-    @functools.cached_property
-    def progress(self) -> _native.Database | Progress:
+    def for_child(self, native: _native.Database) -> Link:
+        """Takes over no cache or template, since the parent may have held their locks."""
+        link = Link(native, runner.Runner(), is_alone=False)
+        link.runner.classes, link._limit = self.runner.classes.copy(), self._limit
+        return link
+
+    @property
+    def progress(self) -> _native.Database | _native.Progress:
         """While its ``index`` stays, so do the objects. Read it before beginning a transaction."""
-        return self.native if self.native.guest_status() is None else Progress(self.native)
+        if self._progress is None:
+            is_own = self.native.guest_status() is None
+            # Only gaps count: `first` stays as it is.
+            made = self.native if is_own else self.watch(["update"], ["first"])
+            self._progress = self._progress or made  # another thread may have been faster
+        return self._progress
+
+    def watch(self, kinds: list[str], fields: list[str] | None = None) -> _native.Progress:
+        """Hears of such changes in the records of all objects."""
+        return _native.Progress(self.native.subscribe("ZkShared", kinds=kinds, fields=fields))
 
     def allow_for(self, run_limit: float) -> None:
         """Makes time for such a method. All requests get it, since they wait behind the method."""
@@ -77,7 +93,7 @@ class Link:
             self._limit = max(self._limit or 0, run_limit + self._commit_limit)
 
     def send(self, request: bytes, run_limit: float = RUN_LIMIT) -> bytes:
-        if runner.this_thread.is_in_method:
+        if runner.in_method.get():
             raise UsageError(
                 "a method of a shared object cannot change another one, since all changes wait for"
                 " it; nothing was changed, put both into one object"

@@ -4,8 +4,7 @@ The caller leaves its request in a record. A node with the class replaces the re
 in the swap that changes the object, so the call takes effect once. The caller withdraws a request
 by a swap too, so a call that timed out never takes effect.
 
-Both sides poll the database's index. A subscription would copy every change of every object,
-for a rare case.
+Nodes with a class hear only of new records, so an ordinary change of an object does not wake them.
 """
 
 from __future__ import annotations
@@ -16,7 +15,8 @@ import time
 import uuid
 import weakref
 
-from .._errors import AnswerLostError, ClosedError, Error, NoClassError, StoppedError
+from .._errors import AnswerLostError, ClosedError, Error, ForkedError, NoClassError, StoppedError
+from .._native import Bell
 from . import stored
 from .link import Link
 from .runner import Call
@@ -25,8 +25,8 @@ from .stored import Swap
 #: The keys of requests are ``call/SECONDS/RANDOM``, and lie in this range.
 _CALLS = slice("call/", "call0")
 
-#: Seconds between two looks: while calls are coming, and otherwise.
-_BUSY, _IDLE = 0.0005, 0.05
+#: Seconds until the next attempt after an error.
+_PAUSE = 0.05
 
 #: An answer is deleted this long after its request, in case the caller has died.
 _ABANDONED_SECONDS = 2 * 3600
@@ -37,32 +37,31 @@ _log = logging.getLogger("quorate")
 def ask(link: Link, call: Call, timeout: float) -> bytes:
     """The answer of a node that has the class."""
     path = f"call/{int(time.time())}/{uuid.uuid4().hex}"
+    changes, bell = link.watch(["update", "delete"]), Bell()
     link.swap([Swap(path, 0, call.encode())])
-    end, seen = time.monotonic() + timeout, -1
+    end = time.monotonic() + timeout
     while True:
-        is_late = time.monotonic() >= end
-        if is_late or seen != link.progress.index:
-            seen = link.progress.index
-            with link.native.begin(write=False) as tx:
-                index, row = tx.snapshot, stored.table(tx).get(path)
-            if row is None:
-                lost = AnswerLostError(
-                    f"the answer of {call.member!r} was deleted as abandoned, so clocks differ or"
-                    " this program was paused; the call is done, read the object"
-                )
-                lost.index = index
-                raise lost
-            if row.stamp != row.first:
-                _forget(link, path, row.stamp)
-                return bytes(row.data)
-            if is_late and link.swap([Swap(path, row.stamp, None)]):
-                raise NoClassError(
-                    f"no node with the class {call.class_name!r} ran {call.member!r} within"
-                    f" {timeout} s, and nothing was changed; start a program that has the class"
-                    " and calls db.share() or db.shared(), or import the class here. A class that"
-                    " has moved to another module needs one call of db.share()"
-                )
-        time.sleep(_BUSY)
+        changes.ring_at_next(bell)
+        with link.native.begin(write=False) as tx:
+            index, row = tx.snapshot, stored.table(tx).get(path)
+        if row is None:
+            lost = AnswerLostError(
+                f"the answer of {call.member!r} was deleted as abandoned, so clocks differ or"
+                " this program was paused; the call is done, read the object"
+            )
+            lost.index = index
+            raise lost
+        if row.stamp != row.first:
+            _forget(link, path, row.stamp)
+            return bytes(row.data)
+        if time.monotonic() >= end and link.swap([Swap(path, row.stamp, None)]):
+            raise NoClassError(
+                f"no node with the class {call.class_name!r} ran {call.member!r} within"
+                f" {timeout} s, and nothing was changed; start a program that has the class"
+                " and calls db.share() or db.shared(), or import the class here. A class that"
+                " has moved to another module needs one call of db.share()"
+            )
+        bell.wait(end - time.monotonic())
 
 
 def _forget(link: Link, path: str, stamp: int) -> None:
@@ -77,23 +76,24 @@ class Server:
 
     def __init__(self, link: Link) -> None:
         self._link = link
-        self._seen = -1
+        self._requests = link.watch(["insert"])
+        #: Makes the thread look again.
+        self.bell = Bell()
         #: Held while the thread uses the database, which cannot be closed then.
         self.lock = threading.Lock()
-        thread = threading.Thread(target=_serve, args=(weakref.ref(self),), daemon=True)
+        weakref.finalize(self, self.bell.ring).atexit = False
+        thread = threading.Thread(target=_serve, args=(weakref.ref(self), self.bell), daemon=True)
         thread.name = "quorate-objects"
         thread.start()
 
     def look(self) -> bool:
         """True if a request was answered."""
         native = self._link.native
-        if self._seen == (seen := self._link.progress.index):
-            return False
+        self._requests.ring_at_next(self.bell)
         with self.lock:
             with native.begin(write=False) as tx:
                 paths = [row.key for row in stored.table(tx)[_CALLS]]
             answered = [self._answer(path) for path in paths]
-        self._seen = seen
         return any(answered)
 
     def _answer(self, path: str) -> bool:
@@ -114,19 +114,20 @@ class Server:
                 swaps = [*changes, Swap(path, row.stamp, answer)]
             else:
                 return False
-        self._link.swap(swaps)  # after a lost swap the index has moved, so there is another look
+        self._link.swap(swaps)  # another look follows, in case the swap was lost
         return True
 
 
-def _serve(server: weakref.ref[Server]) -> None:
-    busy_until = 0.0
+def _serve(server: weakref.ref[Server], bell: Bell) -> None:
     while (there := server()) is not None:
+        pause = None
         try:
             if there.look():
-                busy_until = time.monotonic() + 1
-        except (ClosedError, StoppedError):
+                continue
+        except (ClosedError, ForkedError, StoppedError):  # a fork copies greenlets
             return
         except Exception as error:  # no quorum, say; the caller has its own time limit
             _log.debug("a request for a shared object was not answered: %r", error)
+            pause = _PAUSE
         del there
-        time.sleep(_BUSY if time.monotonic() < busy_until else _IDLE)
+        bell.wait(pause)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable
 from time import monotonic
 from typing import Any, NamedTuple
 
-from .._errors import UsageError
+from .._errors import ForkedError, UsageError
 from . import stored
 from .classes import SPECIALS, Marks, SharedClass
 from .frozen import PLAIN
@@ -115,8 +115,12 @@ def _gives_copies(name: str, methods: Collection[str]) -> bool:
 def _reading(function: Callable[..., Any], *, copies: bool) -> Callable[..., Any]:
     def method(self: SharedObject, /, *args: Any, **kwargs: Any) -> Any:
         replica = self._replica
-        seen = replica.seen  # as `Replica.read`, whose call would be a fifth of the time
-        if seen[0] != replica.progress.index or monotonic() >= seen[2].due:
+        try:  # as `Replica.read`, whose call would be a fifth of the time
+            index = replica.progress.index
+        except ForkedError:
+            index = None
+        seen = replica.seen
+        if seen[0] != index or monotonic() >= seen[2].due:
             result = replica.read(function, args, kwargs)
         elif type(result := function(seen[1], *args, **kwargs)) in IMMUTABLE:
             return result

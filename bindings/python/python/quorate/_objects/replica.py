@@ -7,7 +7,8 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Any, NamedTuple
 
-from .._errors import UsageError
+from .._errors import ForkedError, UsageError
+from .._native import forked
 from . import mailbox, runner, stored, values
 from .classes import SharedClass
 from .link import Link, attempts
@@ -40,7 +41,7 @@ class Replica:
 
     def __init__(
         self,
-        link: Link,
+        own_link: Callable[[], Link],
         path: str,
         class_name: str,
         shared: SharedClass | None,
@@ -48,17 +49,35 @@ class Replica:
         timeout: float,
         is_linearizable: bool,
     ) -> None:
-        self.link, self.path, self.class_name, self.shared = link, path, class_name, shared
-        self.native, self.progress = link.native, link.progress
-        self.seen = _UNSEEN
+        self.path, self.class_name, self.shared = path, class_name, shared
+        self._own_link = own_link
+        self._connect()
         self._timeout = timeout
         self._freshness = "linearizable" if is_linearizable else None
         self._pickles = shared is not None and shared.pickles
 
+    def _connect(self) -> None:
+        """At first, and after a fork. Other threads come here too until they see the new values."""
+        link = self._own_link()
+        self.seen = _UNSEEN
+        self.progress, self._link = link.progress, link
+
+    @property
+    def link(self) -> Link:
+        if self._link.depth != forked():
+            self._connect()
+        return self._link
+
+    def _newest(self) -> Seen:
+        try:
+            if self.progress.index == (seen := self.seen).log_index:
+                return seen
+        except ForkedError:
+            pass
+        return self.refresh()
+
     def current(self) -> Seen:
-        seen = self.seen
-        if seen.log_index != self.progress.index:
-            seen = self.refresh()
+        seen = self._newest()
         if monotonic() >= seen.budget.due:
             seen.budget.spend()
             if not self._check(seen):
@@ -81,9 +100,7 @@ class Replica:
         self, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         """Runs a reading method, and refuses the changes that got past the frozen containers."""
-        seen = self.seen
-        if seen.log_index != self.progress.index:
-            seen = self.refresh()
+        seen = self._newest()
         if monotonic() < seen.budget.due:
             return seen.view.lender.lend(function(seen.instance, *args, **kwargs))
         seen.budget.spend()
@@ -99,10 +116,10 @@ class Replica:
         return seen.view.lender.lend(result)
 
     def refresh(self) -> Seen:
-        seen, path = self.seen, self.path
+        link, seen, path = self.link, self.seen, self.path
         # No index matches -1, so each linearizable read comes here.
         index = -1 if self._freshness else self.progress.index
-        with self.native.begin(write=False, freshness=self._freshness) as tx:
+        with link.native.begin(write=False, freshness=self._freshness) as tx:
             rows = stored.table(tx)
             row = rows.get(path)
             if row is None:
@@ -110,11 +127,11 @@ class Replica:
             if (content := (row.stamp, row.data)) == seen.content:
                 self.seen = seen = Seen(index, *seen[1:])
                 return seen
-            layout = self.link.runner.layout(rows, row, path, self.class_name, self._pickles)
+            layout = link.runner.layout(rows, row, path, self.class_name, self._pickles)
             state, deleted = layout.attributes()
             shared = self.shared
             large = {n: layout.part(n) for n in layout.references if shared or n[:1] != "_"}
-            template = self.link.runner.template(rows, path, shared, row.first) if shared else None
+            template = link.runner.template(rows, path, shared, row.first) if shared else None
         self._check(seen, large)
         if template:
             template.complete(state, deleted)
@@ -123,7 +140,7 @@ class Replica:
         return seen
 
     def record(self) -> stored.Record:
-        with self.native.begin(write=False) as tx:
+        with self.link.native.begin(write=False) as tx:
             return stored.Record.read(stored.table(tx), self.path)[0]
 
     def change(
@@ -151,7 +168,7 @@ class Replica:
 
     def _here(self, call: Call, shared: SharedClass) -> bytes:
         for _ in attempts():
-            with self.native.begin(write=False) as tx:
+            with self.link.native.begin(write=False) as tx:
                 changes, answer = self.link.runner.prepare(tx, call, shared)
             if self.link.swap(changes):
                 return answer

@@ -9,9 +9,9 @@ object are marked, and ``!`` for an exception.
 from __future__ import annotations
 
 import logging
-import threading
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Sequence
+from contextvars import ContextVar
 from typing import Any, NamedTuple
 
 from .._errors import EncodingError, Error
@@ -39,11 +39,8 @@ _MARKED_CALL = "call with marks"
 _log = logging.getLogger("quorate")
 
 
-class _Thread(threading.local):
-    is_in_method = False
-
-
-this_thread = _Thread()
+#: No ``threading.local``: all greenlets would share one that was made before monkey patching.
+in_method = ContextVar[Sequence[bool]]("in_method", default=())
 
 
 class Call(NamedTuple):
@@ -179,7 +176,7 @@ class Runner:
         path, pickles = call.path, shared.pickles
         if row is None:
             return {}, _raised(stored.missing(path), False)
-        was_in_method, this_thread.is_in_method = this_thread.is_in_method, True
+        outer = in_method.set(running := [True])
         try:
             layout = self.layout(rows, row, path, shared.name, pickles)
             state, deleted = layout.attributes()
@@ -189,7 +186,8 @@ class Runner:
         except Exception as error:
             return {}, _raised(error, pickles)
         finally:
-            this_thread.is_in_method = was_in_method
+            running.clear()  # a task or thread that the method started has a copy of the context
+            in_method.reset(outer)
 
     def prepare(self, tx: Transaction, call: Call, shared: SharedClass) -> tuple[list[Swap], bytes]:
         """As ``run``, on a node that does not lead. The swap is needed also without a change: the

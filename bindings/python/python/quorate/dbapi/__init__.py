@@ -70,12 +70,14 @@ paramstyle = "qmark"
 
 
 class _Options(VisitOptions, OpenOptions, total=False):
-    """The keywords of ``quorate.visit`` and of ``quorate.open``."""
+    """The keywords of ``quorate.visit``, ``quorate.attach`` and ``quorate.open``."""
 
     cluster: Cluster | None
     durable: str | os.PathLike[str] | tuple[str | os.PathLike[str], int] | None
     procedures: Iterable[Callable[..., Any]]
     coordination: bool | TreeOptions
+    shared: bool | str
+    wait: float
 
 
 @translated
@@ -83,6 +85,7 @@ def connect(
     database: Database | str | None = None,
     *,
     folder: str | os.PathLike[str] | None = None,
+    attach: str | None = None,
     autocommit: bool = False,
     serializable: bool = False,
     **options: Unpack[_Options],
@@ -92,11 +95,17 @@ def connect(
 
     A cluster is named by ``"host:port"`` of a node, with the ``options`` of ``quorate.visit`` such
     as ``secret`` and ``tls``. A folder is created if it is missing, and takes the ``options`` of
-    ``quorate.open``. ``autocommit`` and ``serializable`` set those attributes of the connection.
+    ``quorate.open``. ``attach`` names the database that another process shares, with the
+    ``options`` of ``quorate.attach``. ``autocommit`` and ``serializable`` set those attributes of
+    the connection.
     """
     if database is not None and folder is not None:
         raise ProgrammingError("give a database or a folder, not both")
-    if isinstance(database, Database):
+    if attach is not None:
+        if database is not None or folder is not None:
+            raise ProgrammingError("attach names the database, so give no other one and no folder")
+        connection = Connection(*_sources.of_owner(attach, dict(options)))
+    elif isinstance(database, Database):
         if options:
             raise ProgrammingError(f"the database is open, so it takes no {', '.join(options)}")
         connection = Connection(database)

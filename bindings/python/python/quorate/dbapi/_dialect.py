@@ -34,6 +34,8 @@ _TLS_FILES = ("cert_file_pem", "pkey_file_pem", "ca_file_pem")
 
 #: The other keys, and how their text is read.
 _OPTIONS: dict[str, _Processor] = {
+    "attach": str,
+    "wait": float,
     "classes": lambda text: text.split(","),
     "read_only": asbool,
     "timeout": float,
@@ -106,8 +108,9 @@ class _Numeric(types.Numeric[Any]):
 
 
 class Dialect(SQLiteDialect):
-    """``quorate://`` is a new database in memory, ``quorate:///data`` one in a folder, and
-    ``quorate://:SECRET@host:port`` a guest of a cluster."""
+    """``quorate://`` is a new database in memory, ``quorate:///data`` one in a folder,
+    ``quorate://:SECRET@host:port`` a guest of a cluster, and ``quorate://?attach=NAME`` a worker.
+    """
 
     name = "quorate"
     driver = "quorate"
@@ -158,7 +161,7 @@ class Dialect(SQLiteDialect):
         return [], options
 
     def connect(self, *args: Any, **options: Any) -> Any:
-        if args or "database" in options or "folder" in options:
+        if args or options.keys() & {"database", "folder", "attach"}:
             return driver.connect(*args, **options)
         with self._lock:
             self._memory = self._memory or _sources.empty(**options)

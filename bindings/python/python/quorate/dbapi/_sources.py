@@ -55,6 +55,11 @@ def of_cluster(address: str, options: dict[str, Any]) -> Loan:
     return _borrow(key, partial(_database.visit, address, **options))
 
 
+def of_owner(name: str, options: dict[str, Any]) -> Loan:
+    key = ("worker", name, repr(sorted(options.items())))
+    return _borrow(key, partial(_database.attach, name, **options))
+
+
 def of_folder(folder: str | os.PathLike[str], options: dict[str, Any]) -> Loan:
     """The options count only for the connection that opens the folder."""
     path = Path(folder).resolve()

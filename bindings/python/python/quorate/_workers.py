@@ -1,0 +1,54 @@
+"""Attaching to the database that another process shares, at first and again after a fork."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from . import _forks, _logs, _native
+from ._errors import OpenError, ParameterError
+from .options import MemoryOptions
+
+#: Seconds between two looks for an owner.
+_PAUSE = 0.05
+_CONNECTIONS_MAX = 32_767
+
+
+class Way(NamedTuple):
+    """How a process attaches."""
+
+    name: str
+    options: dict[str, Any]
+    wait: float = 0
+
+    def attach(self, is_cancelled: Callable[[], bool] = bool) -> _native.Database:
+        if not self.wait >= 0:
+            raise ParameterError(f"wait is {self.wait}; give 0 or more seconds")
+        _forks.notice()
+        _logs.forward()
+        end = time.monotonic() + self.wait
+        while True:  # not in the extension, where the wait would go on after an interrupt
+            try:
+                return _native.Database.attach(self.name, self.options)
+            except OpenError as error:
+                is_missing = getattr(error, "_cause", None) == "no owner"
+                if not is_missing or time.monotonic() >= end or is_cancelled():
+                    raise
+            time.sleep(_PAUSE)
+
+
+def shared_name(name: str, shared: object) -> str | None:
+    if shared is None or isinstance(shared, bool):
+        return name if shared else None
+    if not isinstance(shared, str) or not shared:
+        raise ParameterError(f"shared is {shared!r}; give True, or the name that workers attach to")
+    return shared
+
+
+def of_children(name: str | None, owners: MemoryOptions) -> Callable[[], _native.Database] | None:
+    """Attaches an owner's forked children, with the owner's limits."""
+    options = {"max_connections": min(owners.get("max_connections", 1), _CONNECTIONS_MAX)}
+    if "transaction_limit_ms" in owners:
+        options["transaction_limit_ms"] = owners["transaction_limit_ms"]
+    return None if name is None else Way(name, options).attach

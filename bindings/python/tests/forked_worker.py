@@ -1,0 +1,71 @@
+"""The program of test_forks.py whose children go on with a shared and an attached database. With
+the argument ``c`` it forks as a server in C does."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import sys
+import time
+from collections.abc import Callable
+
+import quorate
+from conftest import SCHEMA
+from forked import Counter, uses_of_tables
+from kit import LIMIT, in_parallel
+from pytest import raises
+from quorate.testing import free_addresses
+
+
+def in_child(work: Callable[[], object]) -> None:
+    """The child ends in the ordinary way, so it drops all that it has inherited."""
+    time.sleep(0.05)  # without Python's hooks, no thread may be asking for the interpreter
+    if (child := ctypes.PyDLL(None).fork() if sys.argv[1] == "c" else os.fork()) == 0:
+        signal.alarm(LIMIT)
+        work()
+        sys.exit()
+    assert (status := os.waitpid(child, 0)[1]) == 0, status
+
+
+def check(db: quorate.Database, name: str) -> None:
+    counter, session, uses = db.share(name, Counter), db.session(timeout=40), uses_of_tables(db)
+    assert counter.count == 0
+    following = [uses.pop(use) for use in ("sql", "statistics")]
+    del uses["close"], uses["transaction"]
+
+    def go_on() -> None:
+        in_parallel(lambda _: (counter.count, counter.add()), range(20))
+        for use in following:
+            use()
+        for use in *uses.values(), session.Lock("/a").acquire:
+            raises(quorate.ForkedError, use)
+        with db.session() as own, own.Lock("/a"):
+            assert db.health()["role"] == "worker"
+        in_child(counter.add)
+        assert counter.count == 21
+        db.close()
+        in_child(lambda: raises(quorate.ClosedError, db.transaction))
+
+    def close() -> None:
+        db.close()
+        raises(quorate.ClosedError, counter.add)
+
+    for work in go_on, close, uses.clear:
+        in_child(work)
+    uses["commit"]()
+    uses["commit of SQL"]()
+    session.create(f"/{name}")
+    print(name, counter.count, flush=True)
+
+
+def main() -> None:
+    cluster = quorate.Cluster(0, free_addresses(1))
+    owner = quorate.open("shop", SCHEMA, shared=True, coordination=True, cluster=cluster)
+    check(owner, "owner")
+    check(quorate.attach("shop", timeout=LIMIT), "worker")
+
+
+if __name__ == "__main__":
+    sys.setswitchinterval(100)
+    main()

@@ -1,0 +1,143 @@
+"""Workers of a shared database. test_forks.py forks them, and test_servers.py kills them."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+import quorate
+import sqlalchemy
+from conftest import SCHEMA
+from kit import LIMIT, in_parallel, started, until
+from quorate import aio, dbapi
+from quorate.testing import free_addresses
+
+pytestmark = pytest.mark.usefixtures("share_dir")
+
+
+@quorate.shared
+class Tally:
+    def __init__(self, first: int = 0) -> None:
+        self.counts = dict.fromkeys(range(2000), first)
+
+    def add(self) -> None:
+        self.counts[0] += 1
+
+
+def note(tx: quorate.Transaction) -> None:
+    tx.Line.insert(text="one")
+
+
+def own(**options: Any) -> quorate.Database:
+    return quorate.open(
+        "shop", SCHEMA, shared=True, coordination=True, procedures=[note], **options
+    )
+
+
+@pytest.fixture(params=["memory", "durable", "node"])
+def owner(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[quorate.Database]:
+    cluster = quorate.Cluster(0, free_addresses(1)) if request.param == "node" else None
+    with own(cluster=cluster, durable=tmp_path / "d" if request.param == "durable" else None) as db:
+        yield db
+
+
+def test_a_worker_is_an_ordinary_database(owner: quorate.Database) -> None:
+    with quorate.attach("shop", timeout=LIMIT) as db:
+        changes = db.subscribe("Line")
+
+        def work(side: quorate.Database) -> None:
+            """The owner runs Python for this, so a wait with the interpreter's lock would hang."""
+            tally = side.share("tally", Tally)
+            for _ in range(5):
+                side.run(note)
+                side.call("note")
+                tally.add()
+
+        in_parallel(work, [db, db, owner])
+        assert db.sql("SELECT count(*) FROM Line").scalar() == 30
+        assert db.shared("tally").counts[0] == 15 and next(changes).kind == "insert"
+        with db.session() as session, session.Lock("/a"), owner.session() as other:
+            assert not other.Lock("/a").acquire(blocking=False)
+        assert db.health()["role"] == "worker" and db.workers() == []
+        with pytest.raises(quorate.UsageError, match="a worker cannot"):
+            db.remove_node(0)
+    until(lambda: owner.workers() == [])
+
+
+def test_the_owner_lists_its_workers_and_their_snapshots() -> None:
+    with own() as owner, quorate.attach("shop") as db:
+        assert owner.workers() == [{"pid": os.getpid(), "oldest_snapshot": None}]
+        with db.transaction(write=False) as tx:
+            owner.run(note)
+            assert owner.workers()[0]["oldest_snapshot"] == tx.snapshot
+        db.close()
+        until(lambda: owner.workers() == [])
+
+
+def test_a_worker_that_has_waited_finds_the_procedures() -> None:
+    called = started(lambda: quorate.attach("shop", wait=LIMIT).call("note"))
+    with own(cluster=quorate.Cluster(0, free_addresses(1))):
+        called.result()
+
+
+def test_refusals_say_why() -> None:
+    with pytest.raises(quorate.OpenError, match="start its owner"):
+        quorate.attach("shop", wait=0.01)
+    with pytest.raises(quorate.ParameterError, match="wait is nan"):
+        quorate.attach("shop", wait=float("nan"))
+    with pytest.raises(quorate.ParameterError, match="shared is ''"):
+        quorate.open("shop", SCHEMA, shared="")
+    with own(), quorate.attach("shop", read_only=True, max_connections=1) as db:
+        with pytest.raises(quorate.OpenError, match="already"):
+            own()
+        with pytest.raises(quorate.Error, match="read-only"):
+            db.run(note)
+        with db.transaction(write=False), pytest.raises(quorate.BusyError):
+            db.transaction()
+
+
+def test_objects_show_nothing_of_an_earlier_owner() -> None:
+    with own() as first, quorate.attach("shop") as db:
+        first.share("tally", Tally, 1)
+        tally, index = db.shared("tally"), db.index
+        first.close()
+        until(lambda: (status := db.guest_status()) and status["problem"])
+        assert tally.counts[0] == 1
+        with pytest.raises(quorate.NoQuorumError):
+            db.run(note)
+        with own() as second:
+            second.share("tally", Tally, 2)
+            until(lambda: (status := db.guest_status()) and not status["problem"])
+            assert db.index == index and tally.counts[0] == 2
+        with own():
+            until(lambda: db.index < index)
+            with pytest.raises(quorate.NoObjectError):
+                _ = tally.counts
+            found = started(lambda: db.shared("tally", timeout=3600))
+            db.share("tally", Tally, 3)
+            assert tally.counts[0] == found.result(LIMIT).counts[0] == 3
+
+
+def test_each_interface_attaches(db: quorate.Database, tmp_path: Path) -> None:
+    async def main() -> None:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(aio.attach("nobody", wait=3600), 0.05)
+        async with await aio.attach("other") as worker:
+            await worker.run(note)
+
+    db.backup(tmp_path / "backup")
+    with quorate.restore("shop", tmp_path / "backup", shared="other"):
+        asyncio.run(main())
+        with closing(dbapi.connect(attach="other", autocommit=True)) as connection:
+            connection.execute("INSERT INTO Line VALUES ('two')")
+        with pytest.raises(dbapi.ProgrammingError):
+            dbapi.connect(db, attach="other")
+        engine = sqlalchemy.create_engine("quorate://?attach=other&wait=1")
+        with engine.connect() as pooled:
+            assert pooled.exec_driver_sql("SELECT count(*) FROM Line").scalar() == 2
+        engine.dispose()
