@@ -180,6 +180,9 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     let last_backup = health.last_backup_unix_ms.and_then(|ms| datetime_of_ms(py, ms).ok());
     told.set_item("last_backup", last_backup)?;
     told.set_item("guests", health.guests)?;
+    told.set_item("workers", health.workers)?;
+    let workers = health.worker_list.iter().map(|one| crate::workers::info(py, one));
+    told.set_item("worker_list", workers.collect::<PyResult<Vec<_>>>()?)?;
     let certificates = health.certificates.iter().map(|one| certificate(py, one));
     told.set_item("certificates", certificates.collect::<PyResult<Vec<_>>>()?)?;
     Ok(told)

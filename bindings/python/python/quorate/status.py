@@ -80,6 +80,9 @@ class Health(TypedDict):
     last_backup: datetime | None
     """When the last backup that it knows of was completed, on any node."""
     guests: int
+    workers: int
+    worker_list: list[Worker]
+    """Those with the oldest snapshots first; of another node at most 100."""
     certificates: list[Certificate]
     """Empty without TLS."""
 
