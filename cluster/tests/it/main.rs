@@ -57,3 +57,4 @@ mod transfer;
 mod turns;
 mod wire;
 mod without_program;
+mod workers;

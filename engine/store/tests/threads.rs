@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quorate_store::{IndexShape, Reader, Region, Version, Versions, Writer};
+use quorate_store::{IndexShape, Mirror, Reader, Reading, Region, Version, Writer};
 
 const READERS: u64 = 6;
 const RECORDS: u64 = 300;
@@ -19,6 +19,8 @@ struct Meta {
     number: u64,
     sum: u64,
 }
+
+type Sessions<'s> = dyn Fn() -> Reading<Meta> + Sync + 's;
 
 fn mix(number: u64) -> u64 {
     let mixed = (number ^ number >> 31).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -88,8 +90,8 @@ fn change(region: &mut Region, meta: &mut Meta, random: u64) {
     region.commit();
 }
 
-fn read(versions: &Arc<Versions<Meta>>, is_over: &AtomicBool, looks: &AtomicU64, reader: u64) {
-    let (mut session, mut newest) = (versions.session(), 0);
+fn read(new: &Sessions<'_>, is_over: &AtomicBool, looks: &AtomicU64, reader: u64) {
+    let (mut session, mut newest) = (new(), 0);
     let mut see = |version: &Version<Meta>| {
         assert!(version.meta.number >= newest, "versions go back");
         newest = version.meta.number;
@@ -100,7 +102,7 @@ fn read(versions: &Arc<Versions<Meta>>, is_over: &AtomicBool, looks: &AtomicU64,
         see(&session.pin());
         // Some hold a version beside the newer ones, and give it to another thread.
         if reader.is_multiple_of(3) {
-            let held = versions.session().hold();
+            let held = new().hold();
             see(&session.pin());
             std::thread::scope(|scope| {
                 scope.spawn(move || verify(held.reader(0), held.meta));
@@ -109,28 +111,95 @@ fn read(versions: &Arc<Versions<Meta>>, is_over: &AtomicBool, looks: &AtomicU64,
     }
 }
 
+fn region(is_shared: bool) -> Region {
+    let shapes = [true, false].map(|is_ordered| IndexShape { is_ordered, is_single: true });
+    let new = if is_shared { Region::shared } else { Region::new };
+    let mut region = new(&[shapes.to_vec()], 16 << 20, 3).unwrap();
+    region.limit_entries(4);
+    region
+}
+
 #[test]
 fn readers_see_whole_versions() {
-    let seconds = std::env::var("STRESS_SECONDS").map_or(1, |text| text.parse().unwrap());
-    let shapes = [true, false].map(|is_ordered| IndexShape { is_ordered, is_single: true });
-    let region = || {
-        let mut region = Region::new(&[shapes.to_vec()], 16 << 20, 3).unwrap();
-        region.limit_entries(4);
-        region
+    let writer = Writer::new([region(false), region(false)], Meta::default());
+    let versions = Arc::clone(writer.versions());
+    race(writer, &|| versions.session(), |_, _| ());
+}
+
+/// A shared writer, and a worker that has mapped its memory at other addresses.
+#[cfg(not(miri))]
+fn owner_and_worker() -> (Writer<Meta>, Arc<Mirror<Meta>>) {
+    let mut writer = Writer::new([region(true), region(true)], Meta::default());
+    writer.share(|meta| [meta.number, meta.sum, 0, 0, 0], &[0], u32::MAX - 3).unwrap();
+    let mirror = Mirror::new(|words, note| {
+        assert_eq!(note, [(words[0] / 10) as u8], "the note of version {}", words[0]);
+        Meta { number: words[0], sum: words[1] }
+    });
+    let mirror = Arc::new(mirror.unwrap());
+    mirror.follow(writer.admit(1, mirror.files().unwrap()).unwrap()).unwrap();
+    (writer, mirror)
+}
+
+#[test]
+#[cfg(not(miri))]
+fn workers_see_whole_versions_while_the_owner_replaces_and_leaves_its_memory() {
+    let (writer, mirror) = owner_and_worker();
+    race(writer, &|| mirror.session(), |writer, meta| {
+        if meta.number.is_multiple_of(10) {
+            writer.set_note(|| vec![(meta.number / 10) as u8]);
+        }
+        match mix(meta.number) % 100 {
+            0 => (_, meta.sum) = (writer.replace(0, region(true)), 0),
+            1 => writer.shake_off_workers(0, || u64::MAX),
+            _ => mirror.tidy(),
+        }
+    });
+}
+
+#[test]
+#[cfg(not(miri))]
+fn a_workers_old_versions_cost_the_owner_nothing_once_it_has_shaken_them_off() {
+    let ((mut writer, mirror), mut meta) = (owner_and_worker(), Meta::default());
+    let mut rewrite = |writer: &mut Writer<Meta>| {
+        meta.number += 1;
+        (0..RECORDS).for_each(|id| change(writer.region_mut(0), &mut meta, (3 << 32) + id));
+        writer.publish(meta);
     };
-    let mut writer = Writer::new([region(), region()], Meta::default());
+    rewrite(&mut writer);
+    let (mut idle, frozen) = (mirror.session(), mirror.session().hold());
+    let paused = idle.pin().pause();
+    rewrite(&mut writer);
+    writer.shake_off_workers(0, || 0); // no room for a copy
+    assert!(writer.old_bytes() > 0 && paused.resume().is_none());
+    assert_eq!(writer.workers()[0].oldest.unwrap().number, 1);
+    writer.shake_off_workers(0, || u64::MAX);
+    assert_eq!(writer.old_bytes(), 0);
+    (0..3).for_each(|_| rewrite(&mut writer));
+    mirror.tidy();
+    verify(frozen.reader(0), frozen.meta);
+    assert_eq!((frozen.meta.number, idle.pin().meta.number), (1, 5));
+    drop((idle, mirror));
+    assert_eq!(writer.workers().len(), 1, "it counts while it can read");
+    drop(frozen);
+    assert!(writer.workers().is_empty());
+}
+
+/// `stir` comes before the changes of each version.
+fn race(mut writer: Writer<Meta>, new: &Sessions<'_>, stir: impl Fn(&mut Writer<Meta>, &mut Meta)) {
+    let seconds = std::env::var("STRESS_SECONDS").map_or(1, |text| text.parse().unwrap());
     let (is_over, looks) = (AtomicBool::new(false), AtomicU64::new(0));
     let mut meta = Meta::default();
     std::thread::scope(|scope| {
         let spawn = |reader| {
-            let (versions, is_over, looks) = (Arc::clone(writer.versions()), &is_over, &looks);
-            scope.spawn(move || read(&versions, is_over, looks, reader))
+            let (is_over, looks) = (&is_over, &looks);
+            scope.spawn(move || read(new, is_over, looks, reader))
         };
         let readers: Vec<_> = (0..READERS).map(spawn).collect();
         let end = Instant::now() + Duration::from_secs(seconds);
         let is_due = |meta: &Meta| Instant::now() > end && meta.number > 500;
         while !is_due(&meta) && !readers.iter().any(|reader| reader.is_finished()) {
             meta.number += 1;
+            stir(&mut writer, &mut meta);
             let changes = 1 + mix(meta.number) % 8;
             (0..changes).for_each(|at| {
                 let random = mix(meta.number << 8 | at);

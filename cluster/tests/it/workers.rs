@@ -1,0 +1,260 @@
+//! Attached workers, with each kind of owner. Here both are in one process, and the worker maps the
+//! memory a second time; `deaths` has real processes.
+
+mod deaths;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::thread;
+
+use quorate::*;
+use quorate_kit::cluster::{Cluster, params};
+use quorate_kit::counters::{self, add, amount, dictionary, text, try_add};
+use quorate_kit::{PATIENCE, eventually, free_addresses, side_by_side};
+
+fn new_name() -> String {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    format!("test-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
+}
+
+fn own(name: &str, options: impl Into<Options>) -> Database {
+    let db = Database::open("test", dictionary(), options.into().shared(name)).unwrap();
+    let _unless_alone = db.spawn_listener();
+    db
+}
+
+fn attach(name: &str) -> Database {
+    let options = AttachOptions::default().with_wait(PATIENCE).with_timeout(PATIENCE);
+    Database::attach(name, options.with_transact_attempts(10_000)).unwrap()
+}
+
+fn is_current(worker: &Database) -> bool {
+    worker.guest_status().unwrap().is_current()
+}
+
+/// Calls `test` with an owner and its worker: alone in memory, on disk, and as a node.
+fn with_each_owner(test: impl Fn(&Database, &Database)) {
+    let folder = tempfile::tempdir().unwrap();
+    let on_disk = Options::default().durable(Durability::sync(folder.path()));
+    for options in [Options::default(), on_disk, params(&free_addresses(1), &[1], 0).into()] {
+        let name = new_name();
+        test(&own(&name, options), &attach(&name));
+    }
+}
+
+fn note(db: &Database) {
+    db.transact(Isolation::Snapshot, |tx| tx.insert_values("Note", &[("text", text("x"))]))
+        .unwrap();
+}
+
+#[test]
+fn owner_and_worker_add_to_one_counter_and_lose_nothing() {
+    with_each_owner(|owner, worker| {
+        side_by_side([owner, worker, worker], |db| {
+            (0..40).for_each(|_| add(&mut db.connect().unwrap(), "n", 1).unwrap());
+        });
+        assert_eq!([owner, worker].map(|db| amount(db, "n")), [Some(120); 2]);
+        assert_eq!((worker.state_hash(), worker.check()), (owner.state_hash(), Ok(())));
+        assert_eq!(worker.statistics().allowed_bytes, owner.statistics().allowed_bytes);
+        assert_eq!(worker.cluster_status().is_some(), owner.cluster_status().is_some());
+    });
+}
+
+#[test]
+fn a_workers_reads_are_certified_against_the_owners_later_commits() {
+    with_each_owner(|owner, worker| {
+        let mut con = worker.connect().unwrap();
+        let mut commit_after = |meanwhile: &dyn Fn(), class: &str| {
+            let tx = con.begin(Access::ReadWrite, Isolation::Serializable).unwrap();
+            tx.find_record("Counter", "by_name", &[text("read")]).unwrap();
+            tx.scan("Note").unwrap().count();
+            let fields = [("number", Value::Unsigned(tx.snapshot().0))];
+            let new = tx.insert_values(class, &fields[..usize::from(class == "Picture")]).unwrap();
+            meanwhile();
+            tx.commit().map(|committed| committed.resolve(new).unwrap())
+        };
+        let write = |name| {
+            move || (0..70).for_each(|_| add(&mut owner.connect().unwrap(), name, 1).unwrap())
+        };
+        for class in ["Picture", "Note"] {
+            let new = commit_after(&write("other"), class).unwrap();
+            assert!(
+                owner.transact(Isolation::Snapshot, |tx| Ok(tx.record(new)?.is_some())).unwrap()
+            );
+            assert_eq!(commit_after(&write("read"), class), Err(CommitError::Conflict));
+            assert_eq!(commit_after(&|| note(owner), class), Err(CommitError::Conflict));
+        }
+    });
+}
+
+#[test]
+fn many_commits_of_one_thread_can_be_under_way() {
+    with_each_owner(|owner, worker| {
+        let mut con = worker.connect().unwrap();
+        let start = |number: u64| {
+            let tx = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            let bytes = Value::Bytes(vec![7; if number == 0 { 3 << 20 } else { 10 }]);
+            tx.insert_values("Picture", &[("number", Value::Unsigned(number)), ("bytes", bytes)])
+                .unwrap();
+            tx.commit_async(CommitOptions::default()).unwrap()
+        };
+        let mut changes = worker.subscribe(Interest::class("Picture")).unwrap();
+        let handles: Vec<_> = (0..300).map(start).collect();
+        let last =
+            handles.into_iter().map(|handle| handle.wait().unwrap()).max_by_key(|it| it.index);
+        let Committed { id, index, .. } = last.unwrap();
+        assert_eq!(worker.outcome(id.unwrap()), Ok(Outcome::Committed(index)));
+        assert_eq!(std::iter::from_fn(|| changes.try_next()).flatten().count(), 300);
+        assert_eq!(worker.state_hash(), owner.state_hash());
+    });
+}
+
+#[test]
+fn a_worker_calls_changes_the_schema_and_makes_backups() {
+    with_each_owner(|owner, worker| {
+        owner.register("echo", |_, args, _| Ok(args.to_vec()));
+        let mut con = worker.connect().unwrap();
+        assert_eq!(con.call("echo", b"hi", CallOptions::default()).unwrap().bytes, b"hi");
+        assert_eq!(con.fresh(Freshness::Linearizable, None), Ok(owner.visible_index()));
+        let mut changes = worker.subscribe(Interest::all_classes()).unwrap();
+        let old = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+        old.insert_values("Counter", &[("name", text("old"))]).unwrap();
+        let from = worker.dictionary();
+        worker
+            .change_schema(from, &from.including("class Added { autoid; string text; };").unwrap())
+            .unwrap();
+        assert!(matches!(old.commit(), Err(CommitError::SnapshotTooOld { .. })));
+        assert!(changes.try_next().unwrap().is_err());
+        let (new, committed) = con
+            .transact_committed(Isolation::Snapshot, |tx| tx.insert_values("Added", &[]))
+            .unwrap();
+        assert_eq!(committed.autoid(new), Some(1));
+        assert_eq!(changes.try_next().unwrap().unwrap().class().name, "Added");
+        let mut bytes = Vec::new();
+        assert_eq!(worker.backup(&mut bytes).unwrap().state_hash, owner.state_hash());
+        let (name, backup) = (new_name(), Backup::read(&bytes[..]).unwrap());
+        let _restored =
+            Database::restore("test", backup, Options::default().shared(&name)).unwrap();
+        assert_eq!(attach(&name).state_hash(), owner.state_hash());
+    });
+}
+
+#[test]
+fn a_subscriber_that_comes_and_lags_among_commits_misses_nothing_and_gets_nothing_twice() {
+    let name = new_name();
+    let (owner, worker) = (own(&name, Options::default()), attach(&name));
+    let amount_in = |record: Record<'_>| record.value("amount").unwrap();
+    thread::scope(|scope| {
+        let writer = scope
+            .spawn(|| (0..3000).for_each(|_| add(&mut owner.connect().unwrap(), "n", 1).unwrap()));
+        while !writer.is_finished() {
+            let interest = Interest::class("Counter").snapshot_first().max_events(8);
+            let (mut changes, mut copy) = (worker.subscribe(interest).unwrap(), BTreeMap::new());
+            for _ in 0..50 {
+                match changes.next_timeout(PATIENCE).unwrap() {
+                    Ok(event) => {
+                        let before = copy.insert(event.handle(), amount_in(event.record()));
+                        assert_eq!(before, event.before().map(amount_in));
+                    }
+                    Err(lagged) => {
+                        let tx = lagged.resynchronise();
+                        copy.extend(
+                            tx.scan("Counter").unwrap().map(|(it, record)| (it, amount_in(record))),
+                        );
+                    }
+                }
+                if copy.values().any(|amount| *amount == Value::Signed(3000)) {
+                    break;
+                }
+            }
+        }
+    });
+    eventually("the owner sends no more", || owner.statistics().subscribers == 0);
+    let (seen, events) = std::sync::mpsc::channel();
+    let _observer = worker
+        .observe(Interest::class("Note"), move |event| seen.send(event.is_ok()).unwrap())
+        .unwrap();
+    note(&owner);
+    worker.wait_delivered(owner.visible_index(), PATIENCE).unwrap();
+    assert_eq!(events.try_recv(), Ok(true));
+}
+
+#[test]
+fn a_worker_outlives_its_owner_and_commits_nothing_of_that_one_to_the_next() {
+    let name = new_name();
+    let (owner, worker) = (own(&name, Options::default()), attach(&name));
+    let second = Database::open("test", dictionary(), Options::default().shared(&name));
+    assert!(matches!(second, Err(OpenError::Share(ShareError::Taken { .. }))));
+    try_add(&owner, "first", 1).unwrap();
+    let (mut con, mut changes) =
+        (worker.connect().unwrap(), worker.subscribe(Interest::all_classes()).unwrap());
+    let old = con.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    drop(owner);
+    assert!(matches!(try_add(&worker, "lost", 1), Err(CommitError::NoQuorum { .. })));
+    eventually("the worker notices", || !is_current(&worker));
+    let next =
+        Database::open("test", dictionary(), Options::default().shared_later(&name)).unwrap();
+    try_add(&next, "second", 2).unwrap();
+    let early = Database::attach(&name, AttachOptions::default());
+    assert!(matches!(early, Err(AttachError::NotFound { .. })));
+    assert_eq!(amount(&worker, "first"), Some(1));
+    next.admit_workers().unwrap();
+    eventually("the worker attaches again", || is_current(&worker));
+    assert_eq!(["first", "second"].map(|name| amount(&worker, name)), [None, Some(2)]);
+    assert!(changes.try_next().unwrap().is_err());
+    old.delete(old.find_record("Counter", "by_name", &[text("first")]).unwrap().unwrap().0)
+        .unwrap();
+    assert!(matches!(old.commit(), Err(CommitError::SnapshotTooOld { .. })));
+}
+
+#[test]
+fn a_worker_follows_its_node_through_a_restart_and_a_state_transfer() {
+    let name = new_name();
+    let of_two = format!("{name}-2");
+    let mut cluster = Cluster::start_by(&[1, 1, 1], move |params| {
+        let name = format!("{name}-{}", params.node_id);
+        counters::open(Options::from(params).shared(&name))
+    });
+    let worker = attach(&of_two);
+    let mut con = worker.connect().unwrap();
+    add(&mut con, "n", 1).unwrap();
+    cluster.kill(2);
+    eventually("the others go on", || add(&mut cluster.db(0).connect().unwrap(), "m", 1).is_ok());
+    cluster.open_all(&[2]);
+    eventually("the worker attaches again", || {
+        is_current(&worker) && amount(&worker, "m").is_some()
+    });
+    add(&mut cluster.db(1).connect().unwrap(), "n", 1).unwrap();
+    con.fresh(Freshness::AtLeast(cluster.db(1).visible_index()), None).unwrap();
+    assert_eq!(amount(&worker, "n"), Some(2));
+}
+
+#[test]
+fn workers_that_keep_old_snapshots_never_make_the_owner_refuse_a_commit() {
+    let small = DatabaseParams::default().with_segment_size_bytes(8 << 20);
+    for options in [Options::default(), params(&free_addresses(1), &[1], 0).into()] {
+        let name = new_name();
+        let (owner, worker) = (own(&name, options.database(small.clone())), attach(&name));
+        let picture = |round: u8| Value::Bytes(vec![round; 100_000]);
+        let paint = |round, number| {
+            owner.transact(Isolation::Snapshot, |tx| {
+                let key = Value::Unsigned(number);
+                let old = tx.find_record("Picture", "by_number", std::slice::from_ref(&key))?;
+                old.map_or(Ok(()), |(handle, _)| tx.delete(handle))?;
+                tx.insert_values("Picture", &[("number", key), ("bytes", picture(round))])
+            })
+        };
+        let mut connections: Vec<_> = (0..8).map(|_| worker.connect().unwrap()).collect();
+        let mut snapshots = Vec::new();
+        for (round, con) in (0..).zip(&mut connections) {
+            (0..40).for_each(|number| _ = paint(round, number).unwrap());
+            snapshots.push((round, con.begin(Access::ReadOnly, Isolation::Snapshot).unwrap()));
+        }
+        assert!(owner.statistics().memory_bytes < 16 << 20);
+        for (round, tx) in snapshots {
+            let is_right =
+                |(_, record): &(_, Record<'_>)| record.value("bytes").unwrap() == picture(round);
+            assert_eq!(tx.scan("Picture").unwrap().filter(is_right).count(), 40);
+        }
+    }
+}
