@@ -23,6 +23,7 @@ STEPS = {
     "engine": "bench engine --rounds 7 --workloads W1,W1-hash,W1-many,W2,W3,W4,W5,W6,W7"
     " --only quorate,quorate-one,quorate-clustered,lmdb,sqlite,redb,rocksdb,surrealmx",
     "durable": "bench engine durable",
+    "workers": "bench engine workers",
     "memory": "bench cluster --workload write --clients 1,8,64 --rounds 5 --turn-ms 500",
     "workloads": "bench cluster --only quorate,redis-wait1,etcd --clients 64 --turn-ms 400"
     " --workload txn10,rmw,read-linearizable,read-local",
@@ -100,6 +101,8 @@ def measure(step: str) -> str:
     """Starts the built programs as xtask would."""
     python, benches = sys.executable, ROOT / "bindings/python/benches"
     match STEPS[step].split():
+        case ["bench", "engine", "workers"]:
+            return printed(ENGINE / "target/release/quorate-bench-engine", "workers")
         case ["bench", "engine", *rest]:
             printed(ENGINE / "target/release/quorate-bench-engine", *rest, folder=ENGINE)
             return (ENGINE / f"target/results/{step}.json").read_text()

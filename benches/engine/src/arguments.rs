@@ -59,6 +59,13 @@ pub(crate) enum Command {
     Instructions,
     /// Commits on disk beside SQLite and RocksDB, by 1, 8 and 64 threads.
     Durable,
+    /// An attached worker process beside its owner, LMDB and Redis.
+    #[cfg(feature = "lmdb")]
+    Workers,
+    /// A child of `workers`.
+    #[cfg(feature = "lmdb")]
+    #[command(hide = true)]
+    Worker { name: String, folder: PathBuf },
     /// One contender, driven over standard input.
     #[command(hide = true)]
     Serve {

@@ -21,6 +21,8 @@ mod table;
 mod targets;
 #[cfg(test)]
 mod tests;
+#[cfg(feature = "lmdb")]
+mod workers;
 mod workloads;
 
 use std::process::ExitCode;
@@ -53,6 +55,10 @@ fn run(arguments: &Arguments) -> Result<(), Failure> {
         Some(Command::Durable) => durable::compare(arguments.folder()),
         #[cfg(not(all(feature = "rocksdb", feature = "sqlite")))]
         Some(Command::Durable) => Err("`durable` needs the features rocksdb and sqlite".into()),
+        #[cfg(feature = "lmdb")]
+        Some(Command::Workers) => workers::compare(),
+        #[cfg(feature = "lmdb")]
+        Some(Command::Worker { name, folder }) => workers::work(name, folder),
         Some(Command::Serve { entry, records, order, folder }) => {
             child::serve(entry, *records, *order, folder)
         }

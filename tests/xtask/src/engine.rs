@@ -13,6 +13,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if args.first().is_some_and(|first| first == "instructions") {
         tools::VALGRIND.require()?;
     }
+    if args.first().is_some_and(|first| first == "workers") {
+        tools::REDIS.require()?;
+    }
     let peers = peers_for(args);
     if peers.contains(&"rocksdb") {
         tools::ROCKSDB.require()?;
@@ -28,6 +31,7 @@ fn peers_for(args: &[String]) -> Vec<&'static str> {
     let is_needed = |peer: &&str| match args.first().map(String::as_str) {
         Some("instructions" | "help" | "--help" | "-h") => false,
         Some("durable") => ["rocksdb", "sqlite"].contains(peer),
+        Some("workers") => *peer == "lmdb",
         _ => only.is_none_or(|names| names.split(',').any(|name| name == *peer)),
     };
     PEERS.into_iter().filter(is_needed).collect()

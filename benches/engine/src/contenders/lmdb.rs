@@ -26,7 +26,7 @@ impl Lmdb {
     pub(crate) fn open(folder: &Path) -> Lmdb {
         let mut options = EnvOpenOptions::new();
         options.map_size(MAP_BYTES);
-        // SAFETY: the folder is this process's own, so no other process changes the mapped file,
+        // SAFETY: the folder is the benchmark's own, so only LMDB changes the mapped file,
         // and a file that a crash leaves unsynced is never opened again.
         #[allow(unsafe_code, reason = "heed has no other way to open a map")]
         let env = unsafe {

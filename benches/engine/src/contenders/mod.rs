@@ -5,8 +5,8 @@ mod cow_map;
 #[cfg(feature = "fjall")]
 mod fjall;
 #[cfg(feature = "lmdb")]
-mod lmdb;
-mod quorate;
+pub(crate) mod lmdb;
+pub(crate) mod quorate;
 #[cfg(feature = "redb")]
 mod redb;
 #[cfg(feature = "rocksdb")]

@@ -45,6 +45,16 @@ struct Fields {
 
 impl Quorate {
     pub(crate) fn open(records: u64, indexes: Indexes) -> Quorate {
+        Quorate::open_with(records, indexes, Options::default())
+    }
+
+    /// Its owner has a hash and a tree index.
+    #[cfg(feature = "lmdb")]
+    pub(crate) fn attached(database: Database) -> Quorate {
+        Quorate(database, Indexes::HashAndTree)
+    }
+
+    pub(crate) fn open_with(records: u64, indexes: Indexes, options: Options) -> Quorate {
         let before_tree = match indexes {
             Indexes::HashAndTree => format!("unique hash<key> {BY_HASH}[{records}];"),
             Indexes::Tree => String::new(),
@@ -62,9 +72,12 @@ impl Quorate {
         let dictionary = Dictionary::parse(&schema).expect("the schema is right");
         let mut params = DatabaseParams::default();
         params.segment_size_bytes = SEGMENT_BYTES;
-        let options = Options::default().database(params);
-        let database = Database::open("bench", dictionary, options);
-        Quorate(database.expect("memory can be reserved"), indexes)
+        let database = Database::open("bench", dictionary, options.database(params));
+        let database = database.expect("memory can be reserved");
+        if database.cluster().is_some() {
+            database.spawn_listener().expect("a thread starts");
+        }
+        Quorate(database, indexes)
     }
 
     fn connect(&self) -> Client {
