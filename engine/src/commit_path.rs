@@ -152,6 +152,9 @@ pub struct CommitOptions {
     /// How long the commit may take; the default, None, uses the cluster's parameters. A standalone
     /// database never waits, and ignores it.
     pub limit: Option<Duration>,
+    /// The caller will block for the outcome, so submitting may wait a moment for it.
+    #[doc(hidden)]
+    pub is_awaited: bool,
 }
 
 impl CommitOptions {

@@ -200,7 +200,7 @@ impl Database {
 
     /// The log index that a transaction sees if it begins now.
     pub fn visible_index(&self) -> Index {
-        match &self.shared.attached {
+        match self.shared.own_attachment() {
             None => Index(self.shared.visible.load(Ordering::Acquire)),
             Some(attached) => attached.newest_root().index,
         }
@@ -468,15 +468,18 @@ impl Shared {
     }
 
     pub(crate) fn session(&self) -> Reading<Root> {
-        match &self.attached {
-            Some(attached) if !self.is_inherited() => attached.mirror.session(),
-            _ => self.versions.session(),
-        }
+        self.own_attachment().map_or_else(|| self.versions.session(), |it| it.mirror.session())
+    }
+
+    /// None also in a forked child, which lacks the memory.
+    #[inline]
+    fn own_attachment(&self) -> Option<&Attached> {
+        self.attached.as_ref().filter(|_| !self.is_inherited())
     }
 
     /// The dictionary of the newest state that transactions can read.
     pub(crate) fn visible_dictionary(&self) -> &Known {
-        match &self.attached {
+        match self.own_attachment() {
             None => self.dictionaries.visible(),
             Some(attached) => self.dictionaries.of(attached.newest_root().dictionary),
         }

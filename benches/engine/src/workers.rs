@@ -28,9 +28,10 @@ const ROUNDS: usize = 21;
 const TURN: Duration = Duration::from_millis(100);
 
 /// A title, a turn, and the turn that it is compared with.
-const RATIOS: [(&str, &str, &str); 5] = [
+const RATIOS: [(&str, &str, &str); 6] = [
     ("a worker's point reads, beside its owner's", "read", "own read"),
     ("the same, beside LMDB's from a second process", "read", "lmdb"),
+    ("the same by the hash index, which LMDB lacks", "hash", "lmdb"),
     ("a worker's commits, beside SET to Redis over a Unix socket", "update", "redis"),
     ("the same, if the owner is a cluster of one node", "node", "redis"),
     ("the owner's commits with 16 idle workers, beside no sharing", "own update", "private"),
@@ -55,7 +56,8 @@ pub(crate) fn compare() -> Result<(), Failure> {
     }
     let (mut private, mut shared) = (private.session(0, 1), shared.session(0, 1));
     let (mut rates, chance) = (BTreeMap::<&str, Vec<f64>>::new(), &mut Chance::new(1));
-    let turns = ["own read", "read", "lmdb", "update", "redis", "node", "own update", "private"];
+    let turns =
+        ["own read", "read", "lmdb", "hash", "update", "redis", "node", "own update", "private"];
     for turn in (0..=ROUNDS).flat_map(|_| turns) {
         rates.entry(turn).or_default().push(match turn {
             "own read" => reads(chance, &mut *shared),
@@ -92,6 +94,7 @@ pub(crate) fn work(name: &str, folder: &Path) -> Result<(), Failure> {
     for turn in std::io::stdin().lines() {
         let rate = match turn?.as_str() {
             "read" => reads(chance, &mut *alone),
+            "hash" => rate(chance, |key| _ = black_box(alone.read_hashed(key))),
             "lmdb" => reads(chance, &mut *lmdb),
             "update" => updates(chance, &mut *alone),
             "node" => updates(chance, &mut *node),

@@ -489,9 +489,10 @@ impl Transaction {
     fn submit(
         &self,
         py: Python<'_>,
-        options: CommitOptions,
+        mut options: CommitOptions,
         limit: Duration,
     ) -> PyResult<(Connection, Submitted)> {
+        options.is_awaited = !limit.is_zero();
         let would_stop_greenlets = self.would_stop_greenlets(py)?;
         let mut running = self.leave(py)?;
         let may_write = |tx: &quorate::Transaction<'_>| tx.access() == Access::ReadWrite;

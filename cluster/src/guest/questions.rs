@@ -195,7 +195,7 @@ impl Question {
         match self.reply {
             Reply::Call(_) => 1,
             Reply::Service(_) => 2,
-            _ if matches!(self.request, Request::Await(_) | Request::Reach { .. }) => 3,
+            _ if matches!(self.request, Request::Await { .. } | Request::Reach { .. }) => 3,
             _ => 0,
         }
     }
@@ -281,10 +281,13 @@ impl Questions {
     }
 
     /// A schema change takes as long as the data needs, so it is awaited while the node speaks.
-    /// So is a commit that an owner has taken: the owner keeps to its limit.
+    /// So is a worker's commit without a limit of its own: its owner has one.
     pub(super) fn await_changes_until(&mut self, deadline: Instant) {
         for question in self.open.values_mut() {
-            if matches!(question.request, Request::Change(_) | Request::Await(_)) {
+            if matches!(
+                question.request,
+                Request::Change(_) | Request::Await { has_limit: false, .. }
+            ) {
                 question.deadline = deadline;
             }
         }

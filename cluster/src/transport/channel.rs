@@ -1,8 +1,12 @@
 //! A blocking connection between two processes of one machine, which carries whole messages.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, IoSlice};
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
+use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use quorate_forks::Unshared;
 
 use super::{Dialled, Line};
@@ -61,13 +65,19 @@ impl Channel {
     /// `WouldBlock` after the socket's time limit; the next call goes on. After any other error the
     /// channel is useless.
     pub fn receive(&mut self) -> io::Result<Vec<u8>> {
+        self.receive_within(self.socket().read_timeout()?)
+    }
+
+    /// As [`Channel::receive`], with this limit in place of the socket's.
+    pub(crate) fn receive_within(&mut self, limit: Option<Duration>) -> io::Result<Vec<u8>> {
+        let end = limit.and_then(|limit| Instant::now().checked_add(limit));
         let [length, message] = &mut self.coming;
-        fill(&mut self.reader, length, 4)?;
+        fill(&mut self.reader, length, 4, end)?;
         let bytes = length.iter().fold(0, |all, byte| all << 8 | usize::from(*byte));
         if bytes > MESSAGE_BYTES_MAX {
             return Err(io::Error::other("a message that is too long"));
         }
-        fill(&mut self.reader, message, bytes)?;
+        fill(&mut self.reader, message, bytes, end)?;
         length.clear();
         Ok(std::mem::take(message))
     }
@@ -79,10 +89,17 @@ impl Channel {
     }
 }
 
-fn fill(reader: &mut BufReader<UnixStream>, to: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
+fn fill(
+    reader: &mut BufReader<UnixStream>,
+    to: &mut Vec<u8>,
+    bytes: usize,
+    end: Option<Instant>,
+) -> io::Result<()> {
     while to.len() < bytes {
+        if reader.buffer().is_empty() {
+            await_bytes(reader.get_ref(), end)?;
+        }
         let there = match reader.fill_buf() {
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
             there => there?,
         };
@@ -91,4 +108,20 @@ fn fill(reader: &mut BufReader<UnixStream>, to: &mut Vec<u8>, bytes: usize) -> i
         reader.consume(count);
     }
     Ok(())
+}
+
+/// A thread that blocked in `read` would also be woken when the other end reads, and each signal
+/// would start its time limit again.
+fn await_bytes(socket: &UnixStream, end: Option<Instant>) -> io::Result<()> {
+    loop {
+        let left = end.map(|end| end.saturating_duration_since(Instant::now()));
+        let timeout = left.map_or(PollTimeout::NONE, |left| {
+            left.as_micros().div_ceil(1000).try_into().unwrap_or(PollTimeout::MAX)
+        });
+        match poll(&mut [PollFd::new(socket.as_fd(), PollFlags::POLLIN)], timeout) {
+            Ok(0) if timeout == PollTimeout::ZERO => return Err(ErrorKind::WouldBlock.into()),
+            Ok(0) | Err(Errno::EINTR) => {}
+            ready => return Ok(ready.map(drop)?),
+        }
+    }
 }

@@ -259,3 +259,41 @@ fn workers_that_keep_old_snapshots_never_make_the_owner_refuse_a_commit() {
         }
     }
 }
+
+#[test]
+fn a_subscriber_hears_of_all_changes_or_of_a_gap_when_the_owner_ends() {
+    let name = new_name();
+    let (owner, worker) = (own(&name, Options::default()), attach(&name));
+    let mut deletes = worker.subscribe(Interest::class("Picture").deletes()).unwrap();
+    let paint = |numbers: std::ops::Range<u64>| {
+        let row = |number| [Value::Unsigned(number), Value::Bytes(vec![0; 1 << 20])];
+        owner
+            .transact(Isolation::Snapshot, |tx| {
+                tx.insert_many("Picture", &["number", "bytes"], numbers.clone().map(row))
+            })
+            .unwrap();
+    };
+    paint(0..20);
+    let mut changes = worker.subscribe(Interest::class("Picture")).unwrap();
+    assert!(deletes.try_next().is_none(), "changes that it does not want leave no gap");
+    paint(20..30);
+    drop(owner);
+    while changes.next_timeout(PATIENCE).unwrap().is_ok_and(|event| !event.is_last()) {}
+}
+
+#[test]
+fn a_worker_that_waits_for_the_cluster_to_stop_does_not_keep_its_owner_open() {
+    let name = new_name();
+    let of_one = format!("{name}-1");
+    let mut cluster = Cluster::start_by(&[1, 1, 1], move |params| {
+        let name = format!("{name}-{}", params.node_id);
+        counters::open(Options::from(params).shared(&name))
+    });
+    let con = attach(&of_one).connect().unwrap();
+    let stopping = thread::spawn(move || con.stop());
+    let is_stopping =
+        || cluster.db(1).connect().unwrap().begin(Access::ReadWrite, Isolation::Snapshot).is_err();
+    eventually("the node waits for the others", is_stopping);
+    cluster.nodes[1].take().unwrap().kill();
+    assert!(matches!(stopping.join().unwrap(), Err(ClusterError::Owner { .. })));
+}

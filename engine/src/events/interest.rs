@@ -7,6 +7,9 @@ use super::queue::Limits;
 use crate::Error;
 use crate::names::nearest;
 
+/// Whether inserts, updates and deletes are wanted. In an [`Interest`], none means all.
+pub(super) type Kinds = [bool; 3];
+
 /// Selects the changes that [`Database::subscribe`](struct.Database.html#method.subscribe) and
 /// [`Database::observe`](struct.Database.html#method.observe) deliver, and limits how many may
 /// wait.
@@ -126,8 +129,20 @@ impl Interest {
         self.classes.iter().filter_map(|interest| interest.class.as_deref())
     }
 
-    pub(super) fn has_all_classes(&self) -> bool {
-        self.classes.iter().any(|interest| interest.class.is_none())
+    /// Each class with the kinds of changes of which some are wanted. The empty name is all classes.
+    pub(super) fn kinds(&self) -> impl Iterator<Item = (String, Kinds)> {
+        self.classes.iter().map(|it| {
+            let updates = it.updates || !it.fields.is_empty();
+            (it.class.clone().unwrap_or_default(), [it.inserts, updates, it.deletes])
+        })
+    }
+
+    /// All changes of an item of [`Interest::kinds`].
+    pub(super) fn of_kinds((name, kinds): (String, Kinds)) -> Interest {
+        let mut interest = Interest::new(Some(name).filter(|name| !name.is_empty()));
+        let class = interest.last();
+        [class.inserts, class.updates, class.deletes] = kinds;
+        interest
     }
 
     pub(super) fn is_snapshot_first(&self) -> bool {

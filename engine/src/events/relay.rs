@@ -13,6 +13,7 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::delivery::Poller;
 use super::event::{Change, Event, EventKind};
+use super::interest::Kinds;
 use super::queue::{Limits, Queue, Taken};
 use super::{Feed, Interest};
 use crate::database::Shared;
@@ -20,6 +21,9 @@ use crate::{Attachment, Handle, Index, Workers, dictionary_digest};
 
 /// One message takes no further transaction once it is this long.
 const MESSAGE_BYTES: usize = 256 << 10;
+
+/// The most memory that a frozen worker's events take in its owner.
+const QUEUE_BYTES_MAX: usize = 256 << 20;
 
 const GAP: u8 = 0;
 /// The digest of the dictionary of the events that follow in this message.
@@ -31,12 +35,11 @@ const LAST_EVENT: u8 = 3;
 #[derive(Default)]
 pub(super) struct Wish {
     pub(super) wants_gap: bool,
-    pub(super) has_all_classes: bool,
     pub(super) limits: Limits,
-    /// Names also mean classes that are created later.
-    pub(super) names: BTreeSet<String>,
+    /// Names also mean classes that are created later. The empty one means all classes.
+    pub(super) names: BTreeSet<(String, Kinds)>,
     /// Numbers also mean classes that the owner's program has renamed.
-    pub(super) classes: Vec<ClassId>,
+    pub(super) classes: Vec<(ClassId, Kinds)>,
 }
 
 /// The owner's end.
@@ -68,12 +71,13 @@ impl Relay {
         shared.publish(&mut writer);
         self.unsubscribe(&mut writer.feed);
         let known = writer.feed.dictionary().classes();
-        let numbered =
-            wish.classes.iter().filter_map(|class| Some(&known.get(class.0 as usize)?.name));
-        let interests = numbered.chain(&wish.names).map(|name| Interest::class(name));
-        let interests = interests.chain(wish.has_all_classes.then(Interest::all_classes));
+        let named =
+            |(class, kinds): (ClassId, _)| Some((known.get(class.0 as usize)?.name.clone(), kinds));
+        let interests =
+            wish.classes.into_iter().filter_map(named).chain(wish.names).map(Interest::of_kinds);
         let Some(interest) = interests.reduce(Interest::and) else { return Ok(()) };
-        let queue = Arc::new(Queue::new(wish.limits, false));
+        let limits = Limits { bytes: wish.limits.bytes.min(QUEUE_BYTES_MAX), ..wish.limits };
+        let queue = Arc::new(Queue::new(limits, false));
         writer.feed.add_relay(interest, Arc::clone(&queue));
         drop(writer);
         self.queues.push_back(queue);
@@ -144,6 +148,16 @@ impl Attachment {
     /// The next message for [`Relay::want`], if there is one.
     pub fn wish(&self) -> Option<Vec<u8>> {
         self.database.shared.writer.lock().feed.take_wish().map(|wish| wish.encode())
+    }
+
+    /// Gives a gap to the subscribers that lack events of the newest version. Call it while there is
+    /// no owner to send them.
+    pub fn miss_events(&self) {
+        let shared = &self.database.shared;
+        let feed = &mut shared.writer.lock().feed;
+        if feed.may_lack(&shared.newest().meta) {
+            shared.skip_events(feed);
+        }
     }
 
     /// Passes a message of [`Relay::take`] on to the subscribers.
@@ -223,13 +237,18 @@ impl Wish {
     fn encode(&self) -> Vec<u8> {
         let mut to = Writer::new();
         to.u8(self.wants_gap.into());
-        to.u8(self.has_all_classes.into());
         to.u64(self.limits.events as u64);
         to.u64(self.limits.bytes as u64);
         to.u32(self.names.len() as u32);
-        self.names.iter().for_each(|name| to.str(name));
+        for (name, kinds) in &self.names {
+            to.str(name);
+            to.raw(&kinds.map(u8::from));
+        }
         to.u32(self.classes.len() as u32);
-        self.classes.iter().for_each(|class| to.u32(class.0));
+        for (class, kinds) in &self.classes {
+            to.u32(class.0);
+            to.raw(&kinds.map(u8::from));
+        }
         to.finish()
     }
 
@@ -237,14 +256,17 @@ impl Wish {
         let mut from = Reader::new(bytes);
         Ok(Wish {
             wants_gap: from.u8()? != 0,
-            has_all_classes: from.u8()? != 0,
             limits: Limits { events: from.u64()? as usize, bytes: from.u64()? as usize },
             names: (0..from.count(4)?)
-                .map(|_| from.str().map(str::to_owned))
+                .map(|_| Ok((from.str()?.to_owned(), kinds(&mut from)?)))
                 .collect::<Result<_, _>>()?,
             classes: (0..from.count(4)?)
-                .map(|_| from.u32().map(ClassId))
+                .map(|_| Ok((ClassId(from.u32()?), kinds(&mut from)?)))
                 .collect::<Result<_, _>>()?,
         })
     }
+}
+
+fn kinds(from: &mut Reader<'_>) -> Result<Kinds, Malformed> {
+    Ok([from.u8()?, from.u8()?, from.u8()?].map(|byte| byte != 0))
 }

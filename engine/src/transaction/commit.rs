@@ -91,7 +91,8 @@ impl Transaction<'_> {
 
     /// As [`Transaction::commit`], with another acknowledgement or time limit.
     pub fn commit_with(self, options: CommitOptions) -> Result<Committed, CommitError> {
-        self.commit_async(options)?.wait()
+        let is_awaited = self.shared.attached.is_some();
+        self.commit_async(CommitOptions { is_awaited, ..options })?.wait()
     }
 
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have

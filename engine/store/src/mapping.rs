@@ -223,7 +223,7 @@ mod system {
     /// True while some process has the file mapped for writing. Once false, it stays so: the system
     /// accepts this seal only when no such mapping is left.
     pub(crate) fn is_mapped_for_writing(file: &Descriptor) -> bool {
-        fcntl(file, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_WRITE)) == Err(nix::Error::EBUSY)
+        fcntl(file, FcntlArg::F_ADD_SEALS(SealFlag::F_SEAL_WRITE)).is_err()
     }
 
     pub(super) fn allocate(file: &Descriptor, range: Range<usize>) -> io::Result<()> {

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
 use std::task::{Poll, Waker};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quorate_durable::{BackupError, BackupInfo};
+use quorate_durable::{BackupError, BackupInfo, backup_giving_way};
 use quorate_engine::{
     Acknowledge, CommitHandle, CommitOptions, Committed, Index, TransactionId, Workers,
 };
@@ -16,11 +19,16 @@ use super::House;
 use crate::admin::AdminAnswer;
 use crate::error::ClusterError;
 use crate::transport::Channel;
+use crate::wall_clock::unix_ms;
 use crate::wire::encode_admin_answer;
 use crate::wire::guest::worker::{Errand, Report, decoded, encoded};
 
 /// How long a worker may leave a backup unread, which holds memory here, or a commit unawaited.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// How long this thread waits for a commit itself, which spares four wake-ups. A worker's thread
+/// cannot be interrupted meanwhile.
+const MOMENT: Duration = Duration::from_millis(50);
 
 /// The commits whose ids were told to their workers, until those ask for them on their lines.
 #[derive(Default)]
@@ -66,12 +74,13 @@ impl Handovers {
 pub(super) fn serve(house: &House, mut channel: Channel, process: u32) -> io::Result<()> {
     channel.socket().set_write_timeout(Some(PATIENCE))?;
     loop {
-        let message = channel.receive()?;
+        let message = channel.receive_within(None)?;
         let report = |report: Report, rest: &[u8]| channel.send(&encoded(&report), rest);
         match decoded(&message).map_err(io::Error::other)? {
-            (Errand::Commit { limit_ms, everywhere }, parcel) => {
+            (Errand::Commit { limit_ms, everywhere, is_awaited }, parcel) => {
                 let mut options = CommitOptions::default();
                 options.limit = limit_ms.map(Duration::from_millis);
+                options.is_awaited = is_awaited;
                 if everywhere {
                     options.acknowledge = Acknowledge::AllLive;
                 }
@@ -85,7 +94,7 @@ pub(super) fn serve(house: &House, mut channel: Channel, process: u32) -> io::Re
                 }
                 report(Report::Bytes, to.as_slice())?;
             }
-            (Errand::Stop, _) => report(stop(house), &[])?,
+            (Errand::Stop, _) => report(stop(house)?, &[])?,
             (Errand::Backup { since }, _) => report(backup(house, since, &channel)?, &[])?,
             (Errand::Talk(name), _) => {
                 let Some(talk) = house.talks.lock().get(&name).cloned() else {
@@ -110,35 +119,57 @@ fn commit(
         house.handovers.0.lock().insert(*named.insert(id), Handover::Coming(None));
         report(Report::Taken(id), &[]).is_ok()
     });
-    if let Some(id) = named {
-        house.handovers.put(id, begun.ok());
-        return Ok(());
+    let report_done = |committed: Committed| {
+        let numbers = Workers::numbers(&committed);
+        let Committed { index, id, applied_by, .. } = committed;
+        report(Report::Committed { index, id, applied_by }, &numbers)
+    };
+    let Some(id) = named else {
+        let refuse = |error| report(Report::Refused(error), &[]);
+        return begun.and_then(CommitHandle::wait).map_or_else(refuse, report_done);
+    };
+    let (mut handle, mut reported) = (begun.ok(), Ok(()));
+    if options.is_awaited {
+        reported = match handle.as_mut().and_then(|handle| handle.wait_for(MOMENT)) {
+            Some(Ok(committed)) => report_done(committed).inspect(|()| handle = None),
+            _ => report(Report::Later, &[]),
+        };
     }
-    match begun.and_then(CommitHandle::wait) {
-        Ok(committed) => {
-            let numbers = Workers::numbers(&committed);
-            let Committed { index, id, applied_by, .. } = committed;
-            report(Report::Committed { index, id, applied_by }, &numbers)
-        }
-        Err(error) => report(Report::Refused(error), &[]),
-    }
+    house.handovers.put(id, handle);
+    reported
 }
 
-fn stop(house: &House) -> Report {
-    match house.database.node().and_then(|node| node.shared.end_and_wait(true)) {
-        Ok(()) => Report::Bytes,
-        Err(ClusterError::NoQuorum) => Report::NoQuorum,
-        Err(other) => Report::Failed(other.to_string()),
+/// Stopping waits for the other nodes, and closing the database must not wait for that.
+fn stop(house: &House) -> io::Result<Report> {
+    let shared = Arc::clone(&house.database.node().map_err(io::Error::other)?.shared);
+    let (answer, answered) = mpsc::channel();
+    let stop = move || drop(answer.send(shared.end_and_wait(true)));
+    thread::Builder::new().name("quorate-errands".into()).spawn(stop)?;
+    loop {
+        return Ok(match answered.recv_timeout(MOMENT) {
+            Ok(Ok(())) => Report::Bytes,
+            Ok(Err(ClusterError::NoQuorum)) => Report::NoQuorum,
+            Ok(Err(other)) => Report::Failed(other.to_string()),
+            Err(mpsc::RecvTimeoutError::Timeout) if !house.is_closed.load(Ordering::SeqCst) => {
+                continue;
+            }
+            Err(_) => Report::Failed("it has closed the database".to_owned()),
+        });
     }
 }
 
 fn backup(house: &House, since: Option<Index>, channel: &Channel) -> io::Result<Report> {
+    let database = &house.database;
     let written = match since {
-        None => house.database.backup(Parts(channel)),
-        Some(since) => house.database.backup_since(since, Parts(channel)),
+        None => backup_giving_way(database, database.keeper(), Parts(channel))
+            .inspect(|_| database.note_backup(unix_ms())),
+        Some(since) => database.backup_since(since, Parts(channel)),
     };
     Ok(match written {
         Ok(BackupInfo { index, state_hash, .. }) => Report::BackedUp { index, state_hash },
+        Err(BackupError::Write(error)) if error.kind() == io::ErrorKind::OutOfMemory => {
+            Report::Failed("the owner's commits needed the memory that the backup held".to_owned())
+        }
         Err(BackupError::Write(error)) => return Err(error),
         Err(BackupError::NoLog) => Report::NoLog,
         Err(BackupError::TooOld { since, first }) => Report::TooOld { since, first },

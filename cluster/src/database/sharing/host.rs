@@ -110,7 +110,7 @@ impl Served<'_> {
             while let Some(payload) = self.line.next_payload()? {
                 match FromGuest::decode(payload).map_err(io::Error::other)? {
                     FromGuest::Wish(wish) => self.relay.want(&wish).map_err(io::Error::other)?,
-                    FromGuest::Ask(token, Request::Await(id)) => {
+                    FromGuest::Ask(token, Request::Await { id, .. }) => {
                         self.commits.push((token, id, None))
                     }
                     FromGuest::Ask(token, Request::Reach { index, limit_ms }) => {

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_durable::{BackupError, BackupInfo};
@@ -34,9 +34,6 @@ use crate::wire::guest::worker::{Errand, Report, decoded, encoded};
 /// Each idle channel keeps a thread of the owner.
 const IDLE_MAX: usize = 8;
 
-/// A waiting thread looks at its deadline this often.
-const LOOK: Duration = Duration::from_millis(100);
-
 /// How long statistics and the status wait for an owner.
 const BRIEFLY: Duration = Duration::from_secs(2);
 
@@ -62,37 +59,35 @@ struct Door {
 struct Sent {
     door: Arc<Door>,
     channel: Channel,
-    is_shut: bool,
+    is_broken: bool,
 }
 
 impl Sent {
     /// After `limit` the channel is shut. The owner then cannot send a report any more, so the error
     /// proves that it has sent none.
     fn report(&mut self, limit: Duration) -> io::Result<(Report, Vec<u8>)> {
-        let mut since = None;
-        let message = loop {
-            match self.channel.receive() {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(_) if self.is_shut => return Err(ErrorKind::TimedOut.into()),
-                received => break received?,
-            }
-            if since.get_or_insert_with(Instant::now).elapsed() + LOOK >= limit {
-                self.channel.socket().shutdown(Shutdown::Both)?;
-                self.is_shut = true;
-            }
-        };
+        let mut received = self.channel.receive_within(Some(limit));
+        self.is_broken |= received.is_err();
+        if received.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {
+            self.channel.socket().shutdown(Shutdown::Both)?;
+            received = self.channel.receive().map_err(|_| ErrorKind::TimedOut.into());
+        }
+        let message = received?;
         let (report, rest) = decoded(&message).map_err(io::Error::other)?;
         Ok((report, rest.to_vec()))
     }
 
-    /// The last report of the errand, after which the channel serves another.
+    /// The only report of the errand.
     fn finish(mut self, limit: Duration) -> io::Result<(Report, Vec<u8>)> {
-        let report = self.report(limit)?;
+        self.report(limit).inspect(|_| self.release())
+    }
+
+    /// Lets the channel serve another errand.
+    fn release(self) {
         let mut idle = self.door.idle.lock();
-        if !self.is_shut && idle.len() < IDLE_MAX {
+        if !self.is_broken && idle.len() < IDLE_MAX {
             idle.push(self.channel);
         }
-        Ok(report)
     }
 }
 
@@ -113,14 +108,13 @@ impl Errands {
             Some(channel) => channel,
             None => {
                 let [own, owners] = <[_; 2]>::from(UnixStream::pair()?).map(Channel::new);
-                own.socket().set_read_timeout(Some(LOOK))?;
                 own.socket().set_write_timeout(Some(self.desk.timeout))?;
                 send_descriptors(&door.socket, 0, &[owners.socket()])?;
                 own
             }
         };
         channel.send(&encoded(errand), rest)?;
-        Ok(Sent { door, channel, is_shut: false })
+        Ok(Sent { door, channel, is_broken: false })
     }
 
     fn why(&self, error: &io::Error) -> String {
@@ -203,7 +197,6 @@ impl Errands {
     pub(crate) fn talk(&self, name: &str) -> io::Result<Option<Channel>> {
         let mut sent = self.send(&Errand::Talk(name.to_owned()), &[])?;
         let is_offered = matches!(sent.report(self.desk.timeout)?.0, Report::Bytes);
-        sent.channel.socket().set_read_timeout(None)?;
         Ok(is_offered.then_some(sent.channel))
     }
 
@@ -224,12 +217,23 @@ impl Owner for Errands {
             return Err(CommitError::ReadOnlyGuest);
         }
         let limit_ms = options.limit.map(|limit| millis(limit.min(LIMIT_MAX)));
-        let errand =
-            Errand::Commit { limit_ms, everywhere: options.acknowledge == Acknowledge::AllLive };
+        let (everywhere, is_awaited) =
+            (options.acknowledge == Acknowledge::AllLive, options.is_awaited);
         let unsent = |error| CommitError::NoQuorum { reason: self.why(&error) };
-        let sent = self.send(&errand, parcel).map_err(unsent)?;
+        let mut sent = self
+            .send(&Errand::Commit { limit_ms, everywhere, is_awaited }, parcel)
+            .map_err(unsent)?;
         let is_named = sent.door.names_commits && !is_local;
-        match sent.finish(self.limit(options) + Duration::from_micros(SLOWNESS * effort_us)) {
+        let mut report =
+            sent.report(self.limit(options) + Duration::from_micros(SLOWNESS * effort_us));
+        if is_awaited
+            && matches!(report, Ok((Report::Taken(_), _)))
+            && let done @ Ok((Report::Committed { .. }, _)) = sent.report(ANSWER_SLACK)
+        {
+            report = done;
+        }
+        sent.release();
+        match report {
             Ok((Report::Committed { index, id, applied_by }, numbers)) => {
                 Ok(Handed::Done(Acknowledged { index, applied_by }, id, numbers))
             }
@@ -245,8 +249,9 @@ impl Owner for Errands {
 
     fn ticket(&self, id: TransactionId, options: CommitOptions) -> Arc<dyn CommitTicket> {
         let (slot, everywhere) = (Slot::new(), options.acknowledge == Acknowledge::AllLive);
+        let request = Request::Await { id, has_limit: options.limit.is_some() };
         let reply = Reply::Commit { id, everywhere, slot: Arc::clone(&slot) };
-        self.desk.ask(Question::new(Request::Await(id), reply, self.limit(options)));
+        self.desk.ask(Question::new(request, reply, self.limit(options)));
         slot
     }
 

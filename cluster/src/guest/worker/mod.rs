@@ -5,8 +5,10 @@
 //!   program's threads --questions---------> desk --> tether <--line--> owner
 //! ```
 //!
-//! A thread hands its commit over itself, which spares two wake-ups. If the commit then waits for a
-//! disk or a quorum, it becomes a question like a guest's. The owner's side is `database::sharing`.
+//! A thread hands its commit over itself, which spares two wake-ups. If the commit then takes long,
+//! fails or is not waited for, it becomes a question like a guest's.
+//!
+//! The owner's side is `database::sharing`.
 
 mod errands;
 mod tether;

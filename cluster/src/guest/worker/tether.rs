@@ -94,7 +94,9 @@ impl Tether {
             return Err(io::Error::other(why).into());
         }
         if node.is_some() && cluster_id == self.cluster_id && offer.index < self.visible() {
-            return Err(io::Error::other("the owner's data is older than the worker's").into());
+            let why = "the owner's data is older than the worker's; if its folder was put back, \
+                       start the worker again";
+            return Err(io::Error::other(why).into());
         }
         let mut door = None;
         self.attachment.follow(|own| {
@@ -222,6 +224,7 @@ impl Tether {
             self.errands.desk.state().trouble = Some(format!("the worker lost its owner: {why}"));
             self.attachment.tidy();
         }
+        self.attachment.miss_events();
         self.settle(true);
         false
     }

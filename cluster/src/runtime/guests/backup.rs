@@ -34,7 +34,7 @@ pub(super) fn send(
     let mut sender = Sender { host, line, watch };
     host.audit("sends a backup");
     sender.send(&FromNode::Admitted(admitted), 0)?;
-    let index = match backup_giving_way(database, &mut sender) {
+    let index = match backup_giving_way(database, None, &mut sender) {
         Ok(info) => info.index,
         Err(BackupError::Write(error)) if error.kind() == ErrorKind::OutOfMemory => {
             sender.send(&FromNode::Unable(GAVE_WAY.to_owned()), 0)?;

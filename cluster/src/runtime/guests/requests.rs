@@ -180,7 +180,7 @@ impl<'h> Requests<'h> {
             Request::Reserve => {
                 Answer::Reserved(TransactionId { origin: u128::MAX, sequence: token }, 0)
             }
-            Request::Submit { .. } | Request::Await(_) => {
+            Request::Submit { .. } | Request::Await { .. } => {
                 Answer::Commit(Err(CommitError::Denied { reason }))
             }
             Request::Call { .. } | Request::Service(_) => {
@@ -220,7 +220,7 @@ impl<'h> Requests<'h> {
                 self.host.shared.tell(command);
                 Awaited::Fresh(slot)
             }
-            Request::Await(_) | Request::Reach { .. } => {
+            Request::Await { .. } | Request::Reach { .. } => {
                 Awaited::Known(Answer::Fresh(Err(NO_WORKER.into())))
             }
             Request::Outcome(id) => self.ask_outcome(id),

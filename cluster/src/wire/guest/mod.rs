@@ -86,7 +86,7 @@ pub(crate) enum Request {
     /// Ask a service of this node; only for a node with `READS_GUEST_CALLS`. It may be repeated.
     Service(Arc<CallRequest>),
     /// Report the end of a commit that a worker has handed over.
-    Await(TransactionId),
+    Await { id: TransactionId, has_limit: bool },
     /// Answer a worker as for `Fresh`, once this log index is visible and its events are sent.
     Reach { index: Index, limit_ms: u64 },
 }
@@ -98,7 +98,7 @@ impl Request {
             Self::Fresh { .. } | Self::Reach { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
-            Self::Call { .. } | Self::Service(_) | Self::Await(_) => UserRole::Writer,
+            Self::Call { .. } | Self::Service(_) | Self::Await { .. } => UserRole::Writer,
             Self::Change(_) => UserRole::Operator,
         }
     }
@@ -215,7 +215,8 @@ wire_cases!(FromGuest, "no message of a guest", {
     10 (token, request: (CallRequest::encode, call))
         => [Self::Ask(token, Request::Service(request))],
     11 (wish) => [Self::Wish(wish)],
-    12 (token, id: transaction_id) => [Self::Ask(token, Request::Await(id))],
+    12 (token, id: transaction_id, has_limit)
+        => [Self::Ask(token, Request::Await { id, has_limit })],
     13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
 });
 

@@ -43,6 +43,7 @@ pub(crate) enum Errand {
     Commit {
         limit_ms: Option<u64>,
         everywhere: bool,
+        is_awaited: bool,
     },
     Figures,
     Status,
@@ -63,7 +64,10 @@ pub(crate) enum Report {
         id: Option<TransactionId>,
         applied_by: Option<Vec<u32>>,
     },
+    /// If the commit is awaited, `Committed` or `Later` follows.
     Taken(TransactionId),
+    /// The worker must ask on its line how the commit ends.
+    Later,
     Refused(CommitError),
     Figures(Vec<u64>),
     /// A status or a part of a backup follows, or nothing.
@@ -88,7 +92,7 @@ pub(crate) enum Report {
 wire_struct!(Offer { name, ddl, index, node, is_current, names_commits });
 
 wire_enum!(Errand, "no errand of a worker", {
-    1 => Commit { limit_ms, everywhere },
+    1 => Commit { limit_ms, everywhere, is_awaited },
     2 => Figures,
     3 => Status,
     4 => Stop,
@@ -108,6 +112,7 @@ wire_enum!(Report, "no report to a worker", {
     9 => TooOld { since, first },
     10 => Ahead { since, newest },
     11 => NoQuorum,
+    12 => Later,
 });
 
 pub(crate) fn encoded(head: &impl Wire) -> Vec<u8> {

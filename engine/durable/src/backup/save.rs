@@ -31,11 +31,7 @@ pub fn backup(
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
     let mut image = database.applier().image_stream();
-    // An increment will continue from here, so a power cut must not lose commits that are in the
-    // image. If the disk has failed, the backup is needed all the more.
-    if let Some(Err(error)) = keeper.map(Keeper::sync_log) {
-        warn!(%error, "the backup may hold commits that the disk does not");
-    }
+    sync_log(keeper);
     let info = BackupInfo {
         name: database.name().to_owned(),
         since: None,
@@ -50,15 +46,28 @@ pub fn backup(
     Ok(info)
 }
 
+/// An increment will continue from the image, so a power cut must not lose commits that are in it.
+/// If the disk has failed, the backup is needed all the more.
+fn sync_log(keeper: Option<&Keeper>) {
+    if let Some(Err(error)) = keeper.map(Keeper::sync_log) {
+        warn!(%error, "the backup may hold commits that the disk does not");
+    }
+}
+
 /// As [`backup`], for a destination that the database cannot rely on to be quick: the backup fails
 /// if commits need the memory of the versions that it holds.
 ///
 /// # Errors
 ///
 /// [`BackupError::Write`], with [`io::ErrorKind::OutOfMemory`] in that case.
-pub fn backup_giving_way(database: &Database, to: impl Write) -> Result<BackupInfo, BackupError> {
+pub fn backup_giving_way(
+    database: &Database,
+    keeper: Option<&Keeper>,
+    to: impl Write,
+) -> Result<BackupInfo, BackupError> {
     let gave_way = || io::Error::from(io::ErrorKind::OutOfMemory);
     let mut tap = database.applier().image_tap();
+    sync_log(keeper);
     let (index, state_hash) = tap.image_state().ok_or_else(gave_way)?;
     let info = BackupInfo { name: database.name().to_owned(), since: None, index, state_hash };
     let mut frames = begin(tap.dictionary(), &info, to)?;

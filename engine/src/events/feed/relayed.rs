@@ -6,6 +6,7 @@ use quorate_schema::{ClassId, Dictionary};
 
 use super::{Change, EventKind, Feed, Interest, Queue, Sink};
 use crate::Index;
+use crate::events::interest::Kinds;
 use crate::events::relay::Wish;
 use crate::store::Root;
 use crate::write_set::Draft;
@@ -49,12 +50,20 @@ impl Feed {
         let changed = draft.changes.iter().map(|change| change.class);
         let changed = changed.chain(draft.additions.iter().map(|addition| addition.class));
         let mut classes = changed.chain(draft.inserts.iter().map(|insert| insert.class));
-        !self.sinks.is_empty() && classes.any(|class| self.wants_some_of(class))
+        !self.sinks.is_empty() && classes.any(|class| self.kinds_of(class).is_some())
     }
 
-    fn wants_some_of(&self, class: ClassId) -> bool {
+    fn kinds_of(&self, class: ClassId) -> Option<Kinds> {
         let kinds = [EventKind::Inserted, EventKind::Updated, EventKind::Deleted];
-        kinds.into_iter().any(|kind| self.wanted.may_have(class, kind))
+        Some(kinds.map(|kind| self.wanted.may_have(class, kind))).filter(|it| it.contains(&true))
+    }
+
+    /// False if all subscribers have the events of the version with this root.
+    pub(in crate::events) fn may_lack(&self, root: &Root) -> bool {
+        let lacks = |Sink { seen, .. }: &Sink| {
+            seen.0.max(self.relayed.heard) < root.index || seen.1 < root.local_index
+        };
+        self.sinks.iter().any(lacks)
     }
 
     /// What the subscribers need together, if that may have changed since the last call.
@@ -65,13 +74,12 @@ impl Feed {
         let mut wish =
             Wish { wants_gap: std::mem::take(&mut self.relayed.wants_gap), ..Wish::default() };
         for Sink { interest, queue, .. } in &self.sinks {
-            wish.has_all_classes |= interest.has_all_classes();
-            wish.names.extend(interest.names().map(str::to_owned));
+            wish.names.extend(interest.kinds());
             wish.limits.events = wish.limits.events.max(queue.limits.events);
             wish.limits.bytes = wish.limits.bytes.max(queue.limits.bytes);
         }
         let classes = self.dictionary.classes().iter().map(|class| class.id);
-        wish.classes = classes.filter(|class| self.wants_some_of(*class)).collect();
+        wish.classes = classes.filter_map(|class| Some((class, self.kinds_of(class)?))).collect();
         Some(wish)
     }
 

@@ -39,6 +39,9 @@ struct Owner {
     number: u64,
     board: Arc<Slots>,
     chutes: [Descriptor; 2],
+    /// Closed to make room for the files of an era: a read has no way to fail, and the program may
+    /// have used up its open files.
+    spare: Vec<Descriptor>,
 }
 
 /// The mapped memory of an era.
@@ -64,7 +67,15 @@ impl Owner {
         era_of(self.board.all::<()>()[0].word())
     }
 
-    fn map_newest(&self) -> io::Result<Era> {
+    fn map_newest(&mut self) -> io::Result<Era> {
+        const SPARE_FILES: usize = 2 * (REGIONS + 1); // other threads may take some meanwhile
+        self.spare.clear();
+        let era = self.peek_and_map();
+        self.spare.extend((0..SPARE_FILES).flat_map(|_| self.chutes[0].try_clone()));
+        era
+    }
+
+    fn peek_and_map(&self) -> io::Result<Era> {
         loop {
             let number = self.newest_era();
             let files = match receive_descriptors(&self.chutes[number as usize % 2], true) {
@@ -120,7 +131,7 @@ impl<M: Send + Sync + 'static> Mirror<M> {
         let [board, first, second] = files.try_into().map_err(|_| io::ErrorKind::InvalidInput)?;
         let (board, mut state) = (Arc::new(Slots::open(&board, Others::Read)?), self.state());
         let number = self.owners.load(Ordering::Relaxed) + 1;
-        let owner = Owner { number, board, chutes: [first, second] };
+        let mut owner = Owner { number, board, chutes: [first, second], spare: Vec::new() };
         state.eras.push(owner.map_newest()?);
         state.owner = Some(owner);
         self.owners.store(number, Ordering::Release);
@@ -133,7 +144,7 @@ impl<M: Send + Sync + 'static> Mirror<M> {
 
     fn newest_era(&self) -> Era {
         let State { owner, eras } = &mut *self.state();
-        let owner = owner.as_ref().expect("the mirror follows an owner");
+        let owner = owner.as_mut().expect("the mirror follows an owner");
         let newest = (owner.number, owner.newest_era());
         if eras.last().is_none_or(|era| (era.owner, era.number) != newest) {
             // As for an allocation: the owner may have freed every version that is mapped here.
