@@ -1,8 +1,7 @@
 //! Backups: files that are written while the database is used.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::PathBuf;
 
 use pyo3::prelude::*;
@@ -30,37 +29,6 @@ pub(crate) fn save(
         }
     };
     patiently(py, write)??.or_raise(py)
-}
-
-/// Lets `fill` write to the descriptor of a new file, which gets its name once `fill` has returned.
-#[pyfunction]
-pub(crate) fn fill_new_file<'py>(
-    path: PathBuf,
-    fill: &Bound<'py, PyAny>,
-) -> PyResult<Bound<'py, PyAny>> {
-    let file = NewFile::create(&path).map_err(|error| at(&path, &error))?;
-    let result = fill.call1((file.as_fd().as_raw_fd(),))?;
-    patiently(fill.py(), move || file.keep())?.map_err(|error| at(&path, &error))?;
-    Ok(result)
-}
-
-/// As [`save`], to a file descriptor that another process got from [`fill_new_file`].
-#[pyfunction]
-#[pyo3(signature = (database, descriptor, since=None))]
-pub(crate) fn backup_into(
-    py: Python<'_>,
-    database: &Database,
-    descriptor: u32,
-    since: Option<u64>,
-) -> PyResult<u64> {
-    let database = database.get(py)?;
-    let write = move || {
-        let opened = OpenOptions::new().write(true).open(format!("/proc/self/fd/{descriptor}"));
-        let mut file = opened.map_err(BackupError::Write)?;
-        let index = write(&database, &mut file, since)?;
-        Ok::<_, BackupError>(file.sync_all().map(|()| index)?)
-    };
-    patiently(py, write)?.or_raise(py)
 }
 
 fn write(

@@ -33,6 +33,7 @@ mod progress;
 mod row;
 mod running;
 mod schema;
+mod seats;
 mod sql;
 mod status;
 mod table;
@@ -53,7 +54,7 @@ mod _native {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
     #[pymodule_export]
-    use super::backups::{backup_head, backup_into, fill_new_file};
+    use super::backups::backup_head;
     #[pymodule_export]
     use super::command::command;
     #[pymodule_export]
@@ -76,6 +77,8 @@ mod _native {
     use super::row::Row;
     #[pymodule_export]
     use super::schema::Dictionary;
+    #[pymodule_export]
+    use super::seats::{Seat, Seats};
     #[pymodule_export]
     use super::sql::{AwaitedRow, Interrupter, SqlSession};
     #[pymodule_export]

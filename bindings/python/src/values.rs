@@ -265,7 +265,7 @@ fn moment<'py>(value: &Bound<'py, PyAny>, ty: Option<&Type>) -> PyResult<Bound<'
     foreign.call_method1("moment", (value, ty.map(|ty| *ty == Type::Date)))
 }
 
-/// Converts a value before it is sent to another process, which may lack the value's library.
+/// Converts a value of another library without a field's type, as for a parameter of SQL.
 #[pyfunction]
 pub(crate) fn plain<'py>(value: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
     if let Some(plain) = standing_for(value, None)? {
@@ -313,8 +313,10 @@ fn compound(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Va
         _ => {
             let (ty, given) = (ty.display(schema), value.get_type());
             let given = given.name()?;
-            let message =
-                format!("a field of type {ty} cannot hold a {given}; nothing was written");
+            let message = format!(
+                "a field of type {ty} cannot hold a {given}; nothing was written, give a value \
+                 that it can hold"
+            );
             Err(error(py, "FieldError", message))
         }
     }

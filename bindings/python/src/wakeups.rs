@@ -28,7 +28,7 @@ use crate::waiting::{PATIENCE, Process, end_after};
 /// The main thread looks this often for a signal that the system gave to another thread.
 const STRAY_SIGNALS: Duration = Duration::from_millis(250);
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import pickle
@@ -13,10 +14,11 @@ import textwrap
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from enum import StrEnum
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -24,7 +26,7 @@ import quorate
 import test_exdb
 import test_objects
 from conftest import SCHEMA
-from kit import Child, until
+from kit import Child, run_python, until
 from quorate import (
     BusyError,
     ClosedError,
@@ -32,13 +34,10 @@ from quorate import (
     Handle,
     OpenError,
     UsageError,
-    _native,
-    _places,
-    _sharing,
     exdb,
 )
-from quorate._wire import encode
 from quorate.exdb import _Attached
+from quorate.testing import free_addresses
 
 NAME = f"shared{os.getpid()}"
 
@@ -61,6 +60,17 @@ def count(con, times):
             break
 """
 
+OWNER = """
+db = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
+print("ready", flush=True)
+time.sleep(60)
+"""
+
+
+def freeze(child: Child) -> None:
+    child.send_signal(signal.SIGSTOP)
+    os.waitpid(child.pid, os.WUNTRACED)
+
 
 def run(program: str) -> Child:
     """Another process, which prints a line once it is ready."""
@@ -76,6 +86,20 @@ def db() -> Iterator[exdb.Database]:
     database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     yield database
     close(database)
+
+
+@pytest.fixture
+def place(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """The folder of the sockets, with a path that is short enough for their addresses."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        monkeypatch.setenv("QUORATE_SHARE_DIR", folder)
+        yield Path(folder)
+
+
+def refusal_elsewhere(name: str, before: str = "") -> str:
+    """The error of another process that opens a database of this name."""
+    opens = f"{before}\nexdb.open_database({name!r}, exdb.load_dictionary(SCHEMA))"
+    return run_python("-c", PROGRAM + opens).stderr
 
 
 def close(database: exdb.Database) -> None:
@@ -240,25 +264,20 @@ def test_a_forked_child_makes_a_connection_of_its_own(db: exdb.Database) -> None
     con.close()
 
 
-def test_a_malformed_message_ends_only_its_connection(db: exdb.Database) -> None:
-    shared = _sharing.Shared(db.name)
-    odd: list[Any] = [
-        (None, 0, "begin"),
-        ([], 0, "begin", (), {}, []),
-        (None, 0, "begin", (), {}, [[]]),
-        (None, 0, "begin", (), 1, []),
-    ]
-    evil = pickle.dumps((None, 0, "begin", (), {}, []))
-    for data in (evil, b"", b"\x80", *(encode(message, {}) for message in odd)):
-        guest = _sharing.Shared(db.name)
-        guest._line.send(len(data).to_bytes(4) + data)
-        with pytest.raises(OSError):
-            guest._line._peer.sendall(bytes(1 << 20))  # the owner reads no more
-    assert shared.call(0, "statistics"), "the others go on"
-    for method in ("__class__", "close", "listen"):
-        with pytest.raises(exdb.Error, match="for the process that has the database"):
-            shared.call(0, method)
-    shared.close()
+def test_a_malformed_message_ends_only_its_connection(place: Path, db: exdb.Database) -> None:
+    with Guests(db.name).connect() as con:
+        for data in (pickle.dumps((None, 0, "begin")), b"", b"\x80"):
+            with socket.socket(socket.AF_UNIX) as peer, contextlib.suppress(ConnectionError):
+                peer.settimeout(30)
+                peer.connect(str(place / NAME))
+                peer.sendall(len(data).to_bytes(4) + data)
+                while peer.recv(1 << 16):
+                    pass
+        con.startTransaction()
+        con.new("Item").name = "the others go on"
+        con.commit()
+        with pytest.raises(UsageError, match="listens for it"):
+            con.listen()
 
 
 def test_a_handle_means_the_same_elsewhere() -> None:
@@ -323,23 +342,26 @@ def test_a_key_that_cannot_go_over_spoils_nothing(db: exdb.Database) -> None:
             assert found and found.name == "tea"
 
 
-def test_an_interrupted_answer_is_not_taken_for_the_next_one(db: exdb.Database) -> None:
+def test_an_interrupted_answer_is_not_taken_for_the_next_one() -> None:
     def interrupt(signal: int, frame: object) -> None:
         raise TimeoutError("too long")
 
-    con = Guests(db.name).connect()
-    con.startTransaction()
-    events = con.database._native.subscribe("Item")
+    exdb.init_runtime(tmgr="mursiw", is_shm=True)
+    database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     before = signal.signal(signal.SIGALRM, interrupt)
     try:
-        signal.setitimer(signal.ITIMER_REAL, 0.1)
-        with pytest.raises((TimeoutError, ClosedError)):
-            events.next(1.0)
+        with database.connect() as holder, Guests(NAME).connect() as con:
+            for wait in (con.startTransaction, lambda: con.waitEvent("issued")) * 2:
+                holder.startTransaction()
+                with pytest.raises(TimeoutError):
+                    signal.setitimer(signal.ITIMER_REAL, 0.1)
+                    wait()
+                holder.rollback()
+                con.releaseAllEvents()
+            con.startTransaction()
     finally:
         signal.signal(signal.SIGALRM, before)
-    with pytest.raises(ClosedError):
-        con.commit()
-    con.close()
+        close(database)
 
 
 def test_an_error_of_the_work_does_not_end_the_connection(
@@ -401,40 +423,30 @@ def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Pa
             assert [item.name for item in guest.cursor("Item")] == ["restored"]
 
 
-def test_the_backup_of_a_guest_gets_its_name_last(
-    db: exdb.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shared, path = _sharing.Shared(db.name), tmp_path / "backup"
-    write, seen = _native.backup_into, list[bool]()
-
-    def watched(database: _native.Database, file: int, since: int | None) -> int:
-        seen.append(path.exists())
-        return write(database, file, since)
-
-    monkeypatch.setattr(_native, "backup_into", watched)
-    shared.backup(path)
-    shared.close()
-    assert seen == [False] and list(tmp_path.iterdir()) == [path]
+def test_the_backup_of_a_guest_gets_its_name_last(tmp_path: Path) -> None:
+    exdb.init_runtime(is_shm=True)
+    with run(OWNER) as owner, exdb.connect(NAME) as con, ThreadPoolExecutor() as pool:
+        freeze(owner)
+        backup = pool.submit(con.createBackup, tmp_path / "backup")
+        until(lambda: list(tmp_path.iterdir()))
+        assert not (tmp_path / "backup").exists()
+        owner.kill()
+        assert isinstance(backup.exception(), ClosedError)
+    assert not list(tmp_path.iterdir())
 
 
-def test_a_guest_hands_the_file_of_its_backup_over(db: exdb.Database, tmp_path: Path) -> None:
-    shared, path = _sharing.Shared(db.name), tmp_path / "backup"
-    with pytest.raises(UsageError, match="wants a file"):
-        shared.call(0, "backup", str(path))
-    assert not path.exists(), "the process that has the database opens no file by a guest's name"
-    path.touch()
-    with path.open() as only_read, pytest.raises(UsageError, match="written to"):
-        shared._call(0, "backup", (), {}, only_read.fileno())
-    with pytest.raises(FileExistsError, match="backup"):
-        shared.backup(path)
-    path.unlink()
-    with pytest.raises(exdb.Error):
-        shared.backup(path, since=7)  # nothing is on disk, so there is no log
-    assert not path.exists()
-    assert shared.backup(path) == db._native.index
-    assert path.stat().st_mode & 0o777 == 0o600
-    _native.Database.restore("copy", [path], {}).close()
-    shared.close()
+def test_a_guest_writes_the_file_of_its_backup(db: exdb.Database, tmp_path: Path) -> None:
+    guest = run(f"""
+        import os
+        os.chdir({str(tmp_path)!r})
+        exdb.connect(NAME).createBackup("backup")
+        print("ready", flush=True)
+    """)
+    assert guest.wait(timeout=60) == 0
+    assert (tmp_path / "backup").stat().st_mode & 0o777 == 0o600
+    until(lambda: not db._connections)
+    with db.connect() as con:
+        con.restoreBackup(tmp_path / "backup")
 
 
 @pytest.mark.parametrize("name", ["x" * 500, "a/../b", ".", "", "\n", "shop.lock"])
@@ -444,8 +456,7 @@ def test_any_name_can_be_shared(name: str) -> None:
     try:
         with Guests(name).connect() as con:
             con.startTransaction()
-        with pytest.raises(OpenError, match="another process has"):
-            _places.Place(name)
+        assert "OpenError: another process has" in refusal_elsewhere(name)
     finally:
         until(lambda: not database._connections)
         database.close()
@@ -457,8 +468,7 @@ def test_processes_with_other_environments_meet(
     db: exdb.Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
-    with pytest.raises(OpenError, match="another process has"):
-        _places.Place(db.name)
+    assert "OpenError: another process has" in refusal_elsewhere(db.name)
     Guests(db.name).connect().close()
 
 
@@ -467,26 +477,26 @@ def test_the_place_is_one_that_nobody_else_can_enter(
 ) -> None:
     folder = tmp_path / ("long" * 40) / "quorate"
     folder.mkdir(parents=True)
-    monkeypatch.setattr(_places, "_paths", lambda: [str(folder)])
+    exdb.init_runtime(is_shm=True)
+    monkeypatch.setenv("QUORATE_SHARE_DIR", str(folder))
     folder.chmod(0o755)
     with pytest.raises(OpenError, match="has mode 0755, not 0700"):
-        _places.Place(NAME)
+        exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     folder.chmod(0o700)
-    place = _places.Place(NAME)
-    place.listener.listen()
-    _places.connected(NAME).close()
-    place.leave()
+    database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
+    Guests(NAME).connect().close()
+    close(database)
     assert not list(folder.iterdir())
     folder.rmdir()
     folder.symlink_to(tmp_path)
     with pytest.raises(OpenError, match="no folder for this user alone"):
-        _places.Place(NAME)
+        exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     if os.getuid() == 0:
         folder.unlink()
         folder.mkdir(0o700)
         os.chown(folder, 1234, 1234)
         with pytest.raises(OpenError, match="belongs to user 1234"):
-            _places.Place(NAME)
+            exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
 
 
 def as_another_user(work: Callable[[], None]) -> int:
@@ -514,7 +524,7 @@ def test_another_user_comes_in_nowhere(
     exdb.init_runtime(is_shm=True)
     folder = Path(tempfile.mkdtemp(dir="/tmp")) / "quorate"  # others can enter the one above
     folder.parent.chmod(0o755)
-    monkeypatch.setattr(_places, "_paths", lambda: [str(folder)])
+    monkeypatch.setenv("QUORATE_SHARE_DIR", str(folder))
     address = str(folder / NAME)
     database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
     try:
@@ -538,47 +548,131 @@ def test_another_user_comes_in_nowhere(
         shutil.rmtree(folder.parent)
 
 
-def test_an_older_release_is_named_where_it_has_the_database() -> None:
+def test_an_older_release_is_named_where_it_has_the_database(place: Path) -> None:
     exdb.init_runtime(is_shm=True)
     with socket.socket(socket.AF_UNIX) as older:
         older.bind(f"\0quorate/{os.getuid()}/{NAME}")
         older.listen()
         with pytest.raises(OpenError, match="older release"):
             exdb.open_database(NAME, exdb.load_dictionary(SCHEMA))
-        assert not any((Path(path) / f"{NAME}.lock").exists() for path in _places._paths())
+        assert not list(place.iterdir())
         with pytest.raises(ClosedError, match="older release"):
             exdb.connect(NAME)
 
 
-def test_another_release_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_release_is_refused(place: Path) -> None:
     exdb.init_runtime(is_shm=True)
-    monkeypatch.setattr(_sharing, "_VERSION", 3)
-    place = _places.Place("newer")
-    place.listener.listen()
-
-    def answer() -> None:
-        peer, _ = place.listener.accept()
-        line = _sharing._Line(peer, {}, lambda: None)
-        line.tell((None, (2, "in another order")))
-        line.close()
-
-    thread = threading.Thread(target=answer)
-    thread.start()
-    with pytest.raises(ClosedError, match="another release"):
-        exdb.connect("newer")
-    thread.join()
-    place.leave()
+    with socket.socket(socket.AF_UNIX) as older, ThreadPoolExecutor() as pool:
+        older.settimeout(30)
+        older.bind(str(place / NAME))
+        older.listen()
+        connecting = pool.submit(exdb.connect, NAME)
+        with older.accept()[0] as peer, pytest.raises(ClosedError, match="older release"):
+            peer.sendall(b"\0\0\0\7(\0\0\0\2nn")
+            connecting.result()
 
 
-def test_the_overflow_user_of_a_namespace_shares_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    texts = {"/proc/sys/kernel/overflowuid": "65534\n"}
-    monkeypatch.setattr(_places, "_read", lambda path: texts[path])
-    monkeypatch.setattr(os, "getuid", lambda: 65534)
-    for uid_map in ("     65534       0       1\n", "0 1000 1\n1 100000 65536\n", ""):
-        texts["/proc/self/uid_map"] = uid_map
-        with pytest.raises(OpenError, match="user 65534 of a user namespace"):
-            _places.Place(NAME)
-        with pytest.raises(ClosedError, match="user 65534 of a user namespace"):
-            _places.connected(NAME)
-    texts["/proc/self/uid_map"] = "         0          0 4294967295\n"
-    _places.refuse_shared_id(OpenError)
+def test_a_limit_on_files_is_named() -> None:
+    limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))"
+    refusal = refusal_elsewhere(NAME, limit)
+    assert "OpenError: is_shm" in refusal and "`ulimit -f` allows 1048576" in refusal
+
+
+def test_objects_and_sql_are_read_while_the_owner_is_frozen() -> None:
+    exdb.init_runtime(is_shm=True)
+    with run(OWNER) as owner, exdb.connect(NAME) as con:
+        con.cursor().execute("INSERT INTO Line (text) VALUES ('tea')")
+        con.commit()
+        freeze(owner)
+        assert con.cursor().execute("SELECT text FROM Line").fetchall() == [("tea",)]
+        con.startTransaction(exdb.MCO_READ_ONLY)
+        assert con.cursor("Line").first()
+        con.commit()
+        owner.kill()
+
+
+def test_a_connection_does_not_pass_to_the_next_owner() -> None:
+    exdb.init_runtime(is_shm=True)
+    with ThreadPoolExecutor() as pool, run(OWNER):
+        old = exdb.connect(NAME)
+        waiting = pool.submit(old.waitEvent, "issued")
+    assert isinstance(waiting.exception(), ClosedError)
+    with old, run(OWNER), exdb.connect(NAME) as new:
+        new.startTransaction()
+        new.new("Item").name = "tea"
+        new.commit()
+        with pytest.raises(ClosedError, match="ended the connection"):
+            old.startTransaction()
+
+
+def test_all_processes_share_the_limit_and_a_killed_one_frees_its_turn() -> None:
+    exdb.init_runtime(tmgr="mursiw", is_shm=True)
+    database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA), db_max_connections=3)
+    holder = run("""
+        con = exdb.connect(NAME)
+        con.startTransaction()
+        print("ready", flush=True)
+        time.sleep(60)
+    """)
+    with holder, Guests(NAME).connect() as one, Guests(NAME).connect() as other:
+        assert one.database._native is other.database._native
+        for connect in (database.connect, Guests(NAME).connect):
+            with pytest.raises(BusyError, match="all 3 connections"):
+                connect()
+        holder.kill()
+        one.startTransaction()
+        with pytest.raises(UsageError, match="wait for ever"):
+            other.startTransaction()
+        database.connect().close()
+    close(database)
+
+
+def test_a_forked_child_leaves_its_parents_transaction_alone(db: exdb.Database) -> None:
+    guest = run("""
+        import os
+        con = exdb.connect(NAME)
+        con.startTransaction()
+        con.new("Item").name = "tea"
+        cursor = con.cursor("Item")
+        cursor.first()
+        for closes in (True, False):
+            if os.fork() == 0:
+                try:
+                    cursor.next()
+                except exdb.Error:
+                    sys.exit(con.close() if closes else 0)
+                sys.exit(1)
+            assert os.wait()[1] == 0
+        con.commit()
+        print("ready", flush=True)
+    """)
+    assert guest.wait(timeout=60) == 0
+
+
+def test_a_guest_writes_through_a_node_and_stops_it() -> None:
+    exdb.init_runtime(is_shm=True, cluster=True)
+    params = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams(*free_addresses(1))])
+    database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA), clusterParams=params)
+    with database.connect() as own, Guests(NAME).connect() as con:
+        listener = threading.Thread(target=own.listen, daemon=True)
+        listener.start()
+        con.startTransaction()
+        con.new("Item").name = "tea"
+        con.commit()
+        assert con.getClassStats("Item") == {"records": 1}
+        con.stop()
+        listener.join()
+        with pytest.raises(exdb.StoppedError):
+            con.startTransaction()
+            con.new("Item").name = "late"
+            con.commit()
+    close(database)
+
+
+def test_the_owner_need_not_use_exdb() -> None:
+    exdb.init_runtime(is_shm=True)
+    with quorate.open("other", SCHEMA, shared=NAME) as owner:
+        owner._native.admit_workers()
+        test_exdb.test_events_of_the_schema_are_waited_for(cast(Any, Guests(NAME)))
+    with pytest.raises(ClosedError, match="no other one shares it"):
+        exdb.connect(NAME)

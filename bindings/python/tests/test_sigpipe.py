@@ -40,15 +40,26 @@ for _ in sys.stdin:
 os._exit(0)
 """
 
-LINE = """
-from quorate._line import _Line
-own, peer = socket.socketpair()
-peer.close()
-for file in (None, 0):
-    try:
-        _Line(own, {}, print).send(b"x", file)
-    except BrokenPipeError:
-        print("refused")
+WORKER = """
+from quorate import exdb
+exdb.init_runtime(tmgr="mursiw", is_shm=True)
+name, (ready, tell) = f"pipe{os.getpid()}", os.pipe()
+if (owner := os.fork()) == 0:
+    exdb.open_database(name, exdb.load_dictionary(SCHEMA))
+    os.close(tell)
+    signal.alarm(60)
+    signal.pause()
+os.close(tell)
+os.read(ready, 1)
+with exdb.connect(name) as con:
+    con.startTransaction()
+    os.kill(owner, signal.SIGKILL)
+    os.wait()
+    for use in (con.commit, con.releaseAllEvents):
+        try:
+            use()
+        except exdb.ClosedError:
+            print("refused")
 """
 
 #: The client shuts its input down, so that the server's first reply meets a closed socket.
@@ -107,7 +118,7 @@ def test_nodes_outlive_a_killed_node(tmp_path: Path) -> None:
 
 
 def test_a_process_outlives_the_one_that_shares_its_database() -> None:
-    assert output(LINE) == "refused\n" * 2
+    assert output(WORKER) == "refused\n" * 2
 
 
 def test_a_name_server_outlives_its_client(tmp_path: Path) -> None:

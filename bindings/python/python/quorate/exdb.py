@@ -19,12 +19,13 @@ is refused by its name, and the error names the alternative. Errors are those of
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import threading
 import weakref
 from collections import deque, namedtuple
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache, partial
 from itertools import islice
@@ -34,19 +35,23 @@ from typing import TYPE_CHECKING, Any, Never, NoReturn
 from . import _forks, _moments, _native
 from ._database import Callbacks, Cluster, open_native
 from ._errors import (
+    BackupError,
     BusyError,
     ClosedError,
+    ClusterError,
     ConflictError,
     Error,
+    ForkedError,
     GoneError,
     NoQuorumError,
     OpenError,
     ParameterError,
     StoppedError,
+    ThreadError,
     UnknownNameError,
     UsageError,
 )
-from ._exdb import backups, opening, runtime, statistics
+from ._exdb import attachments, backups, opening, runtime, statistics
 from ._exdb.backups import Backup, BackupInfo
 from ._exdb.cluster import (
     SIZES,
@@ -89,8 +94,8 @@ from ._exdb.keys import WaitingKeys
 from ._exdb.ranges import whole
 from ._exdb.scan import Scan
 from ._exdb.statements import MIXED, SqlTransaction, with_naive_times
-from ._exdb.turns import Elsewhere, Together
-from ._sharing import Owner, Shared
+from ._exdb.turns import Turns, await_answer, changes
+from ._native import Seat
 from ._statements import Description, Fetched, Parameters, Statements
 
 __all__ = [
@@ -114,6 +119,9 @@ _EQUALS = Operation.Equals  # looking up an enum member is slow
 #: eXtremeDB's default.
 _PAGE_SIZE = 256
 
+#: How long a connection waits to learn whether its owner is still there, seconds.
+_SILENCE = 1.0
+
 _log = logging.getLogger("quorate")
 
 
@@ -135,7 +143,7 @@ def init_runtime(
 ) -> None:
     """Chooses the features that the program will use; call it first. With ``is_shm`` other
     processes of this machine can ``connect`` to this process's databases, and this process to
-    theirs.
+    theirs. They read the data in shared memory.
 
     With ``tmgr="mursiw"`` transactions that may write take turns, so none ever conflicts with
     another one; that is for databases alone. With ``"mvcc"`` they run side by side, and ``commit``
@@ -320,10 +328,12 @@ def open_database(
     size = opening.segment_size(db_segment_size, disk_max_database_size if is_disk else None)
     folder = (disk_path or opening.folder_of(dbname)) if is_disk else None
     # One connection is the listener's in eXtremeDB, and needs none here.
+    options: dict[str, Any]
     options = {"segment_size_bytes": size, "max_connections": db_max_connections + 1}
     if cluster is None:
         options["transaction_limit_ms"] = 0  # programs load all their data in one transaction
-    owner = Owner(dbname) if chosen.is_shm else None
+    if chosen.is_shm:
+        options["shared"] = dbname
     try:
         opens = partial(_native.Database.open, dbname, dictionary._native)
         # Objects read by name, and fetched rows have the order of the program's own schema.
@@ -331,17 +341,19 @@ def open_database(
     except BaseException as error:
         if cluster is not None and isinstance(error, ParameterError | OpenError):
             reword(error)
-        if owner is not None:
-            owner.close()
+        if isinstance(error, OpenError) and chosen.is_shm:
+            opening.reword_sharing(error, dbname)
         raise
     database = Database(dbname, dictionary, *native, db_max_connections)
     database._page_size = mem_page_size or _PAGE_SIZE
     database._folder = None if folder is None else Path(folder).absolute()
-    database._together = Together(chosen.takes_turns)
+    database._connections = _native.Seats(db_max_connections, chosen.takes_turns)
     database._options = options if cluster is None and folder is None else None
-    if owner is not None:
-        owner.start(dictionary._native, database._native, database.connect, database._together)
-        database._owner = owner
+    try:
+        database._take(*native)
+    except BaseException:
+        database.close()
+        raise
     with runtime.lock:
         runtime.opened[dbname] = database
     return database
@@ -378,39 +390,23 @@ class Database:
         self.dictionary = dictionary
         self._native = native
         self._callbacks = callbacks
-        self._max_connections = max_connections
-        self._connections: weakref.WeakSet[Connection] = weakref.WeakSet()
+        self._connections = _native.Seats(max_connections, False)
+        self._turns = Turns()
         self._lock = threading.Lock()
-        self._owner: Owner | None = None
-        self._together = Together(takes_turns=False)
         self._page_size = _PAGE_SIZE
         #: The database's folder, if it is durable.
         self._folder: Path | None = None
         #: The options it was opened with, if it is in memory and has no cluster.
-        self._options: dict[str, int] | None = None
+        self._options: dict[str, Any] | None = None
 
     def connect(self) -> Connection:
         """A new connection, for one thread."""
-        connection = Connection(self)
-        with self._lock:
-            if not self._native.is_open:
-                raise ClosedError(f"{self.name!r} is closed; open it again")
-            if len(self._connections) >= self._max_connections:
-                raise BusyError(
-                    f"all {self._max_connections} connections are in use; close one, or open the "
-                    "database with a greater db_max_connections"
-                )
-            self._connections.add(connection)
-        return connection
+        return Connection(self)
 
     def close(self) -> None:
         """Closes the database; refused while connections are open."""
-        with self._lock:
-            if self._connections:
-                raise BusyError(f"{len(self._connections)} connections are open; close them first")
+        with self._alone(0, "{} connections are open; close them first"):
             self._native.close()
-        if self._owner is not None:
-            self._owner.close()
         with runtime.lock:
             if runtime.opened.get(self.name) is self:
                 del runtime.opened[self.name]
@@ -420,13 +416,9 @@ class Database:
         chosen = runtime.chosen
         return {"version": _native.VERSION} | ({} if chosen is None else vars(chosen))
 
-    def _reopen(self, connection: Connection, file: str, options: dict[str, int]) -> None:
+    def _reopen(self, connection: Connection, file: str, options: dict[str, Any]) -> None:
         """Opens the database anew with a backup, or empty again if that fails."""
-        with self._lock:
-            if len(self._connections) > 1:
-                raise BusyError(
-                    "other connections are open; close them before a backup is restored"
-                )
+        with self._alone(1, "other connections are open; close them before a backup is restored"):
             connection._events.clear()
             self._native.close()
             try:
@@ -439,14 +431,28 @@ class Database:
             self._take(*opened)
 
     def _take(self, native: _native.Database, callbacks: Callbacks) -> None:
-        """Switches to a native database that was opened in place of the current one."""
+        """Uses a native database that was just opened. If it is shared, others may connect now."""
         self._native, self._callbacks = native, callbacks
-        if self._owner is not None:
-            self._owner.take(native)
+        self._connections.offer(native, self.dictionary._native.text)
+        native.admit_workers()
 
-    def _leave(self, connection: Connection) -> None:
+    @contextlib.contextmanager
+    def _alone(self, own: int, refusal: str) -> Generator[None]:
+        """Keeps new connections out; refused if more than ``own`` are open."""
         with self._lock:
-            self._connections.discard(connection)
+            if (count := self._connections.shut(own)) > own:
+                raise BusyError(refusal.format(count))
+            try:
+                yield
+            finally:
+                if self._native.is_open:
+                    self._connections.reopen()
+
+    def _new_seat(self) -> Seat:
+        with self._lock:
+            if not self._native.is_open:
+                raise ClosedError(f"{self.name!r} is closed; open it again")
+            return self._connections.take()
 
     def __repr__(self) -> str:
         return f"<exdb.Database {self.name!r}, {len(self._connections)} connections>"
@@ -456,13 +462,24 @@ class _Attached(Database):
     """A database of another process, for one connection."""
 
     def __init__(self, name: str) -> None:
-        shared: Any = Shared(name)
-        super().__init__(name, Dictionary(shared.dictionary, False), shared, Callbacks({}), 1)
-        self._together = Elsewhere(shared)
+        self._attachment, self._seat, schema = attachments.join(name, self)
+        dictionary = Dictionary(_native.Dictionary(schema), False)
+        super().__init__(name, dictionary, self._attachment.native, Callbacks({}), 1)
+        self._turns, self._is_open = self._attachment.turns, True
 
-    def _leave(self, connection: Connection) -> None:
-        super()._leave(connection)
-        self._native.close()
+    def connect(self) -> Connection:
+        if not self._is_open:
+            raise ClosedError(f"{self.name!r} is closed here; use exdb.connect again")
+        return _AttachedConnection(self)
+
+    def close(self) -> None:
+        with contextlib.suppress(ForkedError):  # the seat is the parent's
+            if self._connections.shut(0):
+                raise BusyError("1 connections are open; close them first")
+            self._is_open = False
+            self._seat.leave()
+            await_answer(self._seat, "echo", _SILENCE)  # so the next connection finds it free
+            self._attachment.leave(self)
 
 
 class Object:
@@ -609,7 +626,9 @@ class Connection:
         self._inserting: list[Object] = []
         self._waiting = WaitingKeys()
         self._events: dict[str, _native.Events] = {}
-        self._releases = 0
+        #: The events that a thread waits for now.
+        self._awaited: set[str] = set()
+        self._seat = database._new_seat()
 
     def startTransaction(self, type: int = MCO_READ_WRITE, priority: int = 0) -> None:
         """Begins a transaction. There are no priorities: readers never wait. Writers meet at their
@@ -620,9 +639,14 @@ class Connection:
             self.rollback()  # the program never began it
         if self._tx is not None or self._sql is not None:
             raise UsageError("a transaction is open; commit it or roll it back first")
-        database, may_write = self.database, type != MCO_READ_ONLY
+        may_write = type != MCO_READ_ONLY
         self._may_write, self._has_used_objects = may_write, False
-        self._tx = database._together.begin(database._native.begin, may_write)
+        try:
+            self._take_turn(may_write)
+            self._tx = self.database._native.begin(write=may_write)
+        except BaseException:
+            self._end_turn()
+            raise
 
     def commit(self) -> None:
         """Inserts the new objects and commits. The transaction ends even if that fails. After a
@@ -644,20 +668,20 @@ class Connection:
                 self._void.add(tx)
             raise
         finally:
-            self.database._together.ended()
+            self._end_turn()
 
     def rollback(self) -> None:
         """Ends the transaction and discards its writes."""
         if self._end_sql("ROLLBACK"):
             return
-        tx = self._transaction()
+        tx = self._transaction() if self._tx is None else self._tx  # also without an owner
         self._tx = self._conflict = None
         self._tables.clear()
         self._new.clear()
         self._waiting.clear()
         self._void.add(tx)
         tx.rollback()
-        self.database._together.ended()
+        self._end_turn()
 
     def new(self, className: str | Class) -> Object:
         """A new record. Its insert is deferred so that fields can be assigned first: until the next
@@ -718,22 +742,27 @@ class Connection:
         if id not in declared:
             raise UnknownNameError(f"there is no event {id!r}; there are {sorted(declared)}")
         cls, is_field, kind = declared[id]
-        if id not in self._events:
-            self._events[id] = self.database._native.subscribe(cls)
-        together = self.database._together
-        releases = self._releases, together.count_releases()
-        while releases == (self._releases, together.count_releases()):
-            change = self._events[id].next(0.1)
-            if change is None:
-                continue
-            if kind in change.changed if is_field else kind == change.kind:
-                return Object(self, self._class(cls), change.after or change.before)
+        if id in self._awaited:
+            raise ThreadError("another thread waits for this event; make a connection for each")
+        try:
+            self._awaited.add(id)
+            watch, events = None, self._events.get(id)
+            if events is None:
+                watch = self._seat.ask("watch")  # a release while it subscribes counts too
+                events = self._events[id] = self.database._native.subscribe(cls)
+            for change in changes(events, self._seat, watch):
+                if kind in change.changed if is_field else kind == change.kind:
+                    return Object(self, self._class(cls), change.after or change.before)
+        finally:
+            self._awaited.discard(id)
+        if self._seat.has_ended and self._is_open:
+            self._check()
         return None
 
     def releaseAllEvents(self) -> None:
         """Ends every ``waitEvent`` that waits now for the database, on whichever connection."""
         self._check()
-        self.database._together.release_waits()
+        await_answer(self._seat, "release")
 
     def createBackup(
         self,
@@ -833,9 +862,9 @@ class Connection:
         if self._tx is not None or self._sql is not None:
             self.rollback()
         self._statements = None
-        self._releases += 1  # another thread may wait with it
         self._is_open = False
-        self.database._leave(self)
+        self._events.clear()
+        self._seat.leave()
 
     def __enter__(self) -> Connection:
         return self
@@ -904,6 +933,14 @@ class Connection:
         obj.is_written = True
         return self._transaction()
 
+    def _take_turn(self, may_write: bool) -> None:
+        if may_write and self._seat.takes_turns:
+            self.database._turns.take(self._seat)
+            self._check()
+
+    def _end_turn(self) -> None:
+        self.database._turns.give_up(self._seat)
+
     def _records(self, cls: Class) -> int:
         self._check()
         records: int = self.database._native.statistics()["records"][cls.name]
@@ -926,11 +963,6 @@ class Connection:
         """Turns the open transaction into an SQL transaction, or begins one."""
         self._check()
         database = self.database
-        if not isinstance(database._native, _native.Database):
-            raise UsageError(
-                "SQL is for the process that has the database; nothing was run, use find, search "
-                "and the cursor's steps here"
-            )
         if self._statements is None or self._statements.database is not database._native:
             self._statements = Statements(database._native, None)
         statements, tx = self._statements, self._tx
@@ -942,12 +974,8 @@ class Connection:
                 # The transaction has neither read nor written, so replacing it has no effect.
                 self._tx = None
                 tx.rollback()
-                database._together.ended()
-            self._sql = database._together.begin(
-                lambda write: SqlTransaction(statements, write, is_implicit=tx is None),
-                tx is None or self._may_write,
-            )
-        assert self._sql is not None
+            self._take_turn(tx is None)  # else it has the turn already, if it needs one
+            self._sql = SqlTransaction(statements, tx is None or self._may_write, tx is None)
         if kind == "schema" and not self._sql.may_write:
             raise UsageError("the transaction is MCO_READ_ONLY, so it cannot change the schema")
         return statements
@@ -958,9 +986,9 @@ class Connection:
         if transaction is None:
             return False
         try:
-            transaction.end(statement)
+            transaction.statements.end(statement)
         finally:
-            self.database._together.ended()
+            self._end_turn()
         return True
 
     def _class(self, name: str | Class | Index | None) -> Class:
@@ -970,6 +998,72 @@ class Connection:
         if not isinstance(name, str) or name not in classes:
             raise UnknownNameError(f"there is no class {name!r}; there are {', '.join(classes)}")
         return classes[name]
+
+
+class _AttachedConnection(Connection):
+    """A connection to a database of another process. It ends with its seat at that owner."""
+
+    def __init__(self, database: _Attached) -> None:
+        super().__init__(database)
+        self._counted, self._seat = self._seat, database._seat
+
+    def commit(self) -> None:
+        try:
+            with self._asking():
+                super().commit()
+        except ClosedError:
+            if self._tx is not None or self._sql is not None:
+                self.rollback()
+            raise
+
+    def rollback(self) -> None:
+        with contextlib.suppress(ForkedError):  # the parent goes on with the transaction
+            super().rollback()
+
+    def listen(self) -> None:
+        self._check()
+        raise UsageError("the process that opened the database listens for it")
+
+    def stop(self) -> None:
+        with self._asking():
+            super().stop()
+
+    def createBackup(self, *args: Any, **named: Any) -> int:
+        with self._asking():
+            return super().createBackup(*args, **named)
+
+    def close(self) -> None:
+        if self._is_open:
+            super().close()
+            self._counted.leave()
+            self.database.close()
+
+    def __del__(self) -> None:
+        if self._tx is not None:
+            with contextlib.suppress(Error):
+                self._tx.rollback()
+
+    def _check(self) -> None:
+        super()._check()
+        if self._seat.has_ended:
+            raise ClosedError(
+                f"the process that has {self.database.name!r} ended the connection; only committed "
+                "transactions are written"
+            )
+
+    @contextlib.contextmanager
+    def _asking(self) -> Generator[None]:
+        """Gives a failure its own class if the owner has ended, or its node is stopped."""
+        self._check()
+        try:
+            yield
+        except (BackupError, ClusterError, OSError) as error:
+            await_answer(self._seat, "echo", _SILENCE)
+            self._check()
+            # Other workers wait for the next owner then, but this connection cannot.
+            if isinstance(error, NoQuorumError) and "node is stopped" in str(error):
+                raise StoppedError("the node is stopped; nothing was written") from None
+            raise
 
 
 class Cursor:

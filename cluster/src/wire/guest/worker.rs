@@ -20,7 +20,9 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use crate::codec::{Wire, wire_enum, wire_struct};
 
-pub(crate) const GREETING: &[u8] = b"quorate owner ";
+/// The second release's `exdb.connect` finds the same socket. It reads the first seven bytes as a
+/// welcome without its version, and so tells its user that the owner has another release.
+pub(crate) const GREETING: &[u8] = b"(\0\0\0\x02nnquorate owner ";
 
 /// The owner, as it is when a worker comes.
 #[derive(Debug)]

@@ -17,7 +17,6 @@ from urllib.parse import quote, unquote
 
 from .. import _native
 from .._errors import ParameterError, UsageError
-from .._sharing import sync_names
 
 #: The first bytes of a backup.
 _MAGIC = b"QuorBak\n"
@@ -88,8 +87,20 @@ def create(
     except BaseException:
         os.unlink(unfinished)
         raise
-    sync_names(folder)
+    _sync_names(folder)
     return index
+
+
+def _sync_names(folder: str) -> None:
+    """Syncs a folder's entries to disk, if its file system supports that."""
+    opened = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        os.fsync(opened)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.EROFS, errno.ENOTSUP):
+            raise
+    finally:
+        os.close(opened)
 
 
 def _in_the_way(file: str, argument: str) -> FileExistsError:

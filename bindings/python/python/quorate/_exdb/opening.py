@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from .. import _forks
 from .._database import Cluster
-from .._errors import ParameterError, UsageError
+from .._errors import OpenError, ParameterError, UsageError
 from . import runtime
 
 #: The largest ``segment_size_bytes``. Room that is not used takes no memory.
@@ -57,6 +57,14 @@ def folder_of(dbname: str) -> str:
             "control character and no dot at its beginning; for data elsewhere give disk_path"
         )
     return f"{dbname}.quorate"
+
+
+def reword_sharing(error: OpenError, dbname: str) -> None:
+    """Gives the next step in this interface's words, if the database could not be shared."""
+    if str(error).startswith("another process"):
+        error.args = (f"another process has {dbname!r} open; use it with exdb.connect({dbname!r})",)
+    elif "ulimit -f" in str(error):
+        error.args = (f"is_shm: {error}; raise that limit, or lower db_segment_size",)
 
 
 def refuse_server(port: int | None, options: Iterable[str]) -> None:

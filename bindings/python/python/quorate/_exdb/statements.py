@@ -19,7 +19,6 @@ class SqlTransaction:
 
     def __init__(self, statements: Statements, write: bool, is_implicit: bool) -> None:
         self.statements, self.may_write, self.is_implicit = statements, write, is_implicit
-        self.is_open = True
         statements.begin = "BEGIN" if write else "BEGIN READ ONLY"
         statements.is_explicit = not is_implicit
 
@@ -27,12 +26,6 @@ class SqlTransaction:
     def is_idle(self) -> bool:
         """True if the program never began it, and it has only read."""
         return self.is_implicit and not self.statements.may_have_written
-
-    def end(self, statement: str) -> None:
-        try:
-            self.statements.end(statement)
-        finally:
-            self.is_open = False
 
 
 def with_naive_times(value: Any) -> Any:

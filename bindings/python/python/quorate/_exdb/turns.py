@@ -1,86 +1,70 @@
-"""Turns to write, and the release of event waits. All connections of a database share them,
-including connections in other processes."""
+"""A connection's waits: for its turn to write, and for events. The connections of a database, in
+all processes, meet through their seats (``_native.Seat``)."""
 
 from __future__ import annotations
 
 import threading
 import weakref
-from collections import deque
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Iterator
 
 from .._errors import UsageError
-
-#: How long a waiting thread may take to notice that a transaction ended silently, because it was
-#: dropped or its process was killed. Seconds.
-_PATIENCE = 0.05
+from .._native import Change, Events, ReadyQueue, Seat
 
 
-class Together:
-    """With ``takes_turns`` one transaction that may write is open at a time, as with eXtremeDB's
-    manager ``mursiw``: so no commit ever conflicts."""
-
-    def __init__(self, takes_turns: bool) -> None:
-        self.takes_turns = takes_turns
-        #: How often all waits were ended.
-        self.releases = 0
-        self._changed = threading.Condition()
-        self._queue: deque[object] = deque()
-        self._writer: weakref.ref[Any] | None = None
-        self._thread = 0
-
-    def release_waits(self) -> None:
-        """Ends every wait for an event."""
-        with self._changed:
-            self.releases += 1
-
-    def count_releases(self) -> int:
-        """``releases``, for other processes."""
-        return self.releases
-
-    def begin(self, begin: Callable[..., Any], write: bool) -> Any:
-        """Begins a transaction. A write transaction first waits for its turn."""
-        if not (write and self.takes_turns):
-            return begin(write=write)
-        place, thread = object(), threading.get_ident()
-        with self._changed:
-            self._queue.append(place)
-            try:
-                while self._queue[0] is not place or self._is_taken():
-                    if self._thread == thread and self._is_taken():
-                        raise UsageError(
-                            "this thread has a transaction open on another connection, for which "
-                            "this one would wait for ever; end that first"
-                        )
-                    self._changed.wait(_PATIENCE)
-                transaction = begin(write=True)
-                self._writer, self._thread = weakref.ref(transaction), thread
-                return transaction
-            finally:
-                self._queue.remove(place)
-                self._changed.notify_all()
-
-    def ended(self) -> None:
-        """Wakes the next writer after a transaction has ended."""
-        if self.takes_turns:
-            with self._changed:
-                self._changed.notify_all()
-
-    def _is_taken(self) -> bool:
-        writer = None if self._writer is None else self._writer()
-        return writer is not None and bool(writer.is_open)
+def await_answer(seat: Seat, request: str, silence: float | None = None) -> None:
+    """Makes a request. Waits for the answer, the seat's end, or ``silence`` seconds."""
+    ticket = seat.ask(request)
+    if seat.is_answered(request, ticket):
+        return
+    bell = seat.bell()
+    while not (seat.is_answered(request, ticket) or seat.has_ended) and bell.wait(silence):
+        pass
 
 
-class Elsewhere(Together):
-    """For a database of another process. That process assigns the turns."""
+class Turns:
+    """With eXtremeDB's manager ``mursiw`` one transaction that may write is open at a time, so no
+    commit conflicts. This knows which seat and thread of this process has the turn."""
 
-    def __init__(self, shared: Any) -> None:
-        super().__init__(takes_turns=False)
-        self._shared = shared
+    def __init__(self) -> None:
+        self._holder: tuple[weakref.ref[Seat], int] | None = None
 
-    def release_waits(self) -> None:
-        self._shared.call(0, "release_waits")
+    def take(self, seat: Seat) -> None:
+        """Waits for the turn, or for the seat's end."""
+        holder, thread = self._holder, threading.get_ident()
+        other = holder[0]() if holder is not None and holder[1] == thread else None
+        if other is not None and not other.has_ended:
+            raise UsageError(
+                "this thread has a transaction open on another connection, for which "
+                "this one would wait for ever; end that first"
+            )
+        try:
+            await_answer(seat, "turn")
+            if not seat.has_ended:
+                self._holder = weakref.ref(seat), thread
+        except BaseException:
+            seat.ask("done")
+            raise
 
-    def count_releases(self) -> int:
-        count: int = self._shared.call(0, "count_releases")
-        return count
+    def give_up(self, seat: Seat) -> None:
+        """Passes the turn on, if this seat has it."""
+        holder = self._holder
+        if holder is not None and holder[0]() is seat:
+            self._holder = None
+            seat.ask("done")
+
+
+def changes(events: Events, seat: Seat, watch: int | None) -> Iterator[Change]:
+    """Yields changes until waits are released or the seat ends. ``watch`` is the ticket, if the
+    seat watches for a release already."""
+    bell, queue = seat.bell(), ReadyQueue()
+    if watch is None:
+        if (change := events.poll(queue, 0)) is not None:
+            yield change  # most often the last one, which spares the request
+        watch = seat.ask("watch")
+    while not (seat.is_answered("watch", watch) or seat.has_ended):
+        if (change := events.poll(queue, 0)) is not None:
+            yield change
+        else:
+            bell.wake_when_ready(queue, 0)
+            queue.wait()
+            bell.take()
