@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_durable::{BackupError, BackupInfo, backup_giving_way};
 use quorate_engine::{
-    Acknowledge, CommitHandle, CommitOptions, Committed, Index, TransactionId, Workers,
+    Acknowledge, CommitError, CommitHandle, CommitOptions, Committed, Index, TransactionId, Workers,
 };
 use quorate_schema::bytes::Writer;
 
@@ -149,6 +149,7 @@ fn stop(house: &House) -> io::Result<Report> {
         return Ok(match answered.recv_timeout(MOMENT) {
             Ok(Ok(())) => Report::Bytes,
             Ok(Err(ClusterError::NoQuorum)) => Report::NoQuorum,
+            Ok(Err(ClusterError::NotListening)) => Report::Refused(CommitError::NotListening),
             Ok(Err(other)) => Report::Failed(other.to_string()),
             Err(mpsc::RecvTimeoutError::Timeout) if !house.is_closed.load(Ordering::SeqCst) => {
                 continue;

@@ -158,6 +158,7 @@ impl Errands {
         let why = match self.send(&Errand::Stop, &[]).and_then(|sent| sent.finish(LIMIT_MAX)) {
             Ok((Report::Failed(why), _)) => why,
             Ok((Report::NoQuorum, _)) => return Err(ClusterError::NoQuorum),
+            Ok((Report::Refused(_), _)) => return Err(ClusterError::NotListening),
             Ok(_) => return Ok(()),
             Err(error) => self.why(&error),
         };
