@@ -351,7 +351,8 @@ def test_an_interrupted_answer_is_not_taken_for_the_next_one() -> None:
     before = signal.signal(signal.SIGALRM, interrupt)
     try:
         with database.connect() as holder, Guests(NAME).connect() as con:
-            for wait in (con.startTransaction, lambda: con.waitEvent("issued")) * 2:
+            waits: list[Callable[[], Any]] = [con.startTransaction, lambda: con.waitEvent("issued")]
+            for wait in waits * 2:
                 holder.startTransaction()
                 with pytest.raises(TimeoutError):
                     signal.setitimer(signal.ITIMER_REAL, 0.1)
@@ -651,7 +652,7 @@ def test_a_forked_child_leaves_its_parents_transaction_alone(db: exdb.Database) 
 
 def test_a_guest_writes_through_a_node_and_stops_it() -> None:
     exdb.init_runtime(is_shm=True, cluster=True)
-    params = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams(*free_addresses(1))])
+    params = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams(free_addresses(1)[0])])
     database = exdb.open_database(NAME, exdb.load_dictionary(SCHEMA), clusterParams=params)
     with database.connect() as own, Guests(NAME).connect() as con:
         listener = threading.Thread(target=own.listen, daemon=True)
@@ -671,8 +672,7 @@ def test_a_guest_writes_through_a_node_and_stops_it() -> None:
 
 def test_the_owner_need_not_use_exdb() -> None:
     exdb.init_runtime(is_shm=True)
-    with quorate.open("other", SCHEMA, shared=NAME) as owner:
-        owner._native.admit_workers()
+    with quorate.open("other", SCHEMA, shared=NAME):
         test_exdb.test_events_of_the_schema_are_waited_for(cast(Any, Guests(NAME)))
     with pytest.raises(ClosedError, match="no other one shares it"):
         exdb.connect(NAME)

@@ -327,8 +327,8 @@ def open_database(
     chosen = opening.check(dbname, is_disk, cluster, db_log_type, iot_agent_id)
     size = opening.segment_size(db_segment_size, disk_max_database_size if is_disk else None)
     folder = (disk_path or opening.folder_of(dbname)) if is_disk else None
-    # One connection is the listener's in eXtremeDB, and needs none here.
     options: dict[str, Any]
+    # One connection is the listener's in eXtremeDB, and needs none here.
     options = {"segment_size_bytes": size, "max_connections": db_max_connections + 1}
     if cluster is None:
         options["transaction_limit_ms"] = 0  # programs load all their data in one transaction

@@ -64,7 +64,8 @@ def reword_sharing(error: OpenError, dbname: str) -> None:
     if str(error).startswith("another process"):
         error.args = (f"another process has {dbname!r} open; use it with exdb.connect({dbname!r})",)
     elif "ulimit -f" in str(error):
-        error.args = (f"is_shm: {error}; raise that limit, or lower db_segment_size",)
+        cause = str(error).partition(";")[0]
+        error.args = (f"is_shm: {cause}; raise that limit, or lower db_segment_size",)
 
 
 def refuse_server(port: int | None, options: Iterable[str]) -> None:

@@ -10,6 +10,10 @@ from collections.abc import Iterator
 from .._errors import UsageError
 from .._native import Change, Events, ReadyQueue, Seat
 
+#: A release travels apart from the changes, so it can overtake the commit before it. A released
+#: wait allows that change this long to arrive, seconds.
+_OVERTAKEN = 0.05
+
 
 def await_answer(seat: Seat, request: str, silence: float | None = None) -> None:
     """Makes a request. Waits for the answer, the seat's end, or ``silence`` seconds."""
@@ -68,3 +72,5 @@ def changes(events: Events, seat: Seat, watch: int | None) -> Iterator[Change]:
             bell.wake_when_ready(queue, 0)
             queue.wait()
             bell.take()
+    if not seat.has_ended and (change := events.next(_OVERTAKEN)) is not None:
+        yield change
