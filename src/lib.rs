@@ -147,6 +147,8 @@ pub use quorate_cluster::doctor;
 pub use quorate_cluster::forks;
 #[cfg(feature = "mpi")]
 pub use quorate_cluster::mpi;
+#[doc(hidden)]
+pub use quorate_engine::condvar;
 #[doc(inline)]
 pub use quorate_schema as schema;
 pub use quorate_schema::{

@@ -25,6 +25,8 @@ mod budget;
 mod certify;
 mod clock;
 mod commit_path;
+#[doc(hidden)]
+pub mod condvar;
 mod connection;
 mod database;
 mod dictionaries;

@@ -14,7 +14,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use std::{io, thread};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+
+use crate::condvar::Condvar;
 
 /// The most threads of one database, even if it allows more connections.
 const THREADS_MAX: u32 = 256;

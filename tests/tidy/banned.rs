@@ -24,8 +24,8 @@ const BANS: &[Ban] = &[
     },
     Ban { needle: "Instant::now", folders: PURE, instead: "time passed in by the caller" },
     Ban { needle: "SystemTime::now", folders: PURE, instead: "time passed in by the caller" },
-    Ban { needle: "parking_lot::Condvar", folders: &["bindings/python/"], instead: FORK_SAFE },
-    Ban { needle: "parking_lot::{Condvar", folders: &["bindings/python/"], instead: FORK_SAFE },
+    Ban { needle: "parking_lot::Condvar", folders: FORKED, instead: FORK_SAFE },
+    Ban { needle: "parking_lot::{Condvar", folders: FORKED, instead: FORK_SAFE },
     Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: ".write_tls", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "writev", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
@@ -33,7 +33,17 @@ const BANS: &[Ban] = &[
     Ban { needle: "unistd::pipe", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
 ];
 
-const FORK_SAFE: &str = "that of `std`: a child that is forked during this one's wait can crash";
+const FORK_SAFE: &str =
+    "that of the engine or of `std`: a child that is forked during this one's wait can crash";
+
+/// Folders whose threads sleep in programs that fork.
+const FORKED: &[&str] = &[
+    "bindings/python/",
+    "cluster/src/",
+    "coordination/src/",
+    "engine/src/",
+    "engine/durable/src/",
+];
 
 /// Folders that write to sockets in a process where SIGPIPE may be deadly.
 const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/python/"];

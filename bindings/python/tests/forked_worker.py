@@ -13,7 +13,7 @@ from collections.abc import Callable
 import quorate
 from conftest import SCHEMA
 from forked import Counter, uses_of_tables
-from kit import LIMIT, in_parallel
+from kit import LIMIT, in_parallel, together
 from pytest import raises
 from quorate.testing import free_addresses
 
@@ -35,7 +35,10 @@ def check(db: quorate.Database, name: str) -> None:
     del uses["close"], uses["transaction"]
 
     def go_on() -> None:
-        in_parallel(lambda _: (counter.count, counter.add()), range(20))
+        # Threads that end free the memory of the parent's, and many sleepers would then meet it.
+        in_parallel(time.sleep, [0.02] * 10)
+        together(*[lambda: counter.count, counter.add] * 20)
+        together(*[lambda: db.subscribe().next(0.1)] * 70)
         for use in following:
             use()
         for use in *uses.values(), session.Lock("/a").acquire:

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use quorate_consensus::NodeId;
+use quorate_engine::condvar::Condvar;
 use quorate_engine::{
     Access, Acknowledge, BeginError, CommitError, CommitOptions, CommitPath, CommitTicket, Index,
     Outcome, SchemaChangeError, Submission, TransactionId,
@@ -145,7 +146,7 @@ impl Desk {
         let problem = state.trouble.clone().or_else(|| match age {
             Some(age) if age <= AGE_MAX => None,
             Some(age) => Some(format!(
-                "the data may be {} s old: the node at {} is silent, or the guest is behind it",
+                "the data may be {} s old: the database at {} is silent, or far ahead",
                 age.as_secs(),
                 state.address
             )),
@@ -191,7 +192,7 @@ impl Desk {
     /// See [`Database::change_schema`](crate::Database::change_schema).
     pub(crate) fn change(&self, change: Change) -> Result<Index, SchemaChangeError> {
         if self.read_only {
-            let reason = "this guest is read-only; visit the cluster without read_only".to_owned();
+            let reason = "this guest or worker is read-only; open it without read_only".to_owned();
             return Err(SchemaChangeError::Unsupported { reason });
         }
         let slot = Slot::new();
@@ -232,7 +233,8 @@ impl Desk {
 
     fn may_call(&self) -> Result<(), CallError> {
         if self.read_only {
-            let message = "this guest is read-only; nothing was written, open it without read_only";
+            let message =
+                "this guest or worker is read-only; nothing was written, leave out read_only";
             return Err(CallError::Refused { message: message.to_owned() });
         }
         if self.state.lock().is_revoked {
@@ -285,7 +287,7 @@ impl CommitPath for Desk {
             if self.state.lock().is_revoked {
                 return Err(CommitError::Denied { reason: RejectReason::Revoked.to_string() });
             }
-            let silent = || "the guest's node did not answer in time".to_owned();
+            let silent = || "the node or owner did not answer in time".to_owned();
             let reason = self.state.lock().trouble.clone().unwrap_or_else(silent);
             return Err(CommitError::NoQuorum { reason });
         }

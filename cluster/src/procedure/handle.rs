@@ -7,8 +7,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use quorate_engine::TransactionId;
+use quorate_engine::condvar::Condvar;
 use tracing::warn;
 
 use super::limits::Permit;

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Wake, Waker};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use quorate::condvar::Condvar;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline(Option<Instant>);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
+use quorate_engine::condvar::Condvar;
 use quorate_engine::{
     Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath,
     CommitTicket, Index, Submission, TransactionId, wake_task,

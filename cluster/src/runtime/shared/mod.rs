@@ -22,8 +22,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard};
 use quorate_engine::CommitError;
+use quorate_engine::condvar::Condvar;
 
 use super::admin::AdminReply;
 use super::command::Command;

@@ -27,8 +27,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::Mutex;
 use quorate_engine::CommitTicket;
+use quorate_engine::condvar::Condvar;
 
 use super::backoff::{Backoff, Rest};
 use crate::runtime::slot::{CommitResult, CommitSlot};
