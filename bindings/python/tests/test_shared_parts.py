@@ -34,8 +34,17 @@ class Ring:
     other: Any = None
 
 
+class Space:
+    def __init__(self, n: Any) -> None:
+        self.n = n
+
+    def __repr__(self) -> str:
+        return repr(self.n)
+
+
 TOOLS = {"copy": copy, "heapq": heapq, "json": json, "pickle": pickle, "Disk": Disk, "Ring": Ring}
 TOOLS |= {"Counter": Counter, "OrderedDict": OrderedDict, "defaultdict": defaultdict}
+TOOLS |= {"Space": Space}
 
 
 class Scripted:
@@ -250,6 +259,39 @@ def test_a_reading_method_changes_a_private_part_for_one_state_only(
     until(lambda: fleet.n and "changed by a reading method" in caplog.text)
     fleet.n += 1
     assert fleet.read("self._jobs['h1'], len(self._seen)") == ([1], 1200)
+
+
+@pytest.mark.parametrize(
+    ("item", "change"),
+    [
+        ("[i]", "heapq.heappush(IT, -1)"),
+        ("{'a': Disk([i])}", "heapq.heappop(IT['a'].files)"),
+        ("Space(n=i)", "IT.n += 1"),
+        ("[Space(n={})]", "IT[0].n[1] = 2"),
+    ],
+)
+@pytest.mark.parametrize("name", ["self.all", "self._all"])
+def test_a_change_around_the_methods_of_a_dict_is_refused(
+    db: quorate.Database, item: str, change: str, name: str
+) -> None:
+    @quorate.shared(pickle="Space" in item)
+    class Plain(Scripted):
+        pass
+
+    one = db.share("fleet", Plain)
+    one.do(f"{name} = {{i: {item} for i in range(1200)}}")
+    before, entry = records(db), one.read(f"repr({name}[7])")
+    with pytest.raises(quorate.UsageError, match="around the dict's methods"):
+        one.do("self.n = 1; " + change.replace("IT", f"dict.get({name}, 7)"))
+    assert records(db) == before and one.read(f"repr({name}[7])") == entry
+    one.do(change.replace("IT", f"{name}[7]"))
+    assert one.read(f"repr({name}[7])") != entry
+
+
+def test_a_method_is_not_blamed_for_the_change_of_a_reader(db: quorate.Database) -> None:
+    fleet = db.share("fleet", Fleet)
+    heapq.heappop(fleet.hosts["h1"])
+    assert fleet.do("r = dict.get(self.hosts, 'h1')[:]") == [1]
 
 
 def test_slots_pickles_and_class_data(db: quorate.Database) -> None:

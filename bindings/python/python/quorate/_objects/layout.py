@@ -12,6 +12,7 @@ from collections.abc import Callable
 from types import NoneType
 from typing import Any
 
+from .._errors import UsageError
 from .._native import Table
 from . import aliases, stored, values
 from .frozen import PLAIN
@@ -42,6 +43,9 @@ class Layout:
         self.references: dict[str, Reference] = {}
         #: By id: the attributes of the parts that were used.
         self._used: dict[str, dict[str, Any]] = {}
+        self._lent: dict[str, Part] = {}
+        #: True if ``writes`` has refused a change of the values that all calls share.
+        self.is_spoiled = False
 
     def attributes(self) -> tuple[dict[str, Any], list[str]]:
         """The attributes, of which those in parts are pending, and the deleted names."""
@@ -59,7 +63,7 @@ class Layout:
     def second_copy(self) -> tuple[dict[str, Any], list[str]]:
         """As ``attributes``, with values of its own and none pending."""
         other = copy.copy(self)
-        other._used = {}
+        other._used, other._lent = {}, {}
         state, deleted = other.attributes()
         return resolved(state), deleted
 
@@ -68,8 +72,20 @@ class Layout:
 
     def _use(self, name: str) -> dict[str, Any]:
         if (id_ := self.references[name].id) not in self._used:
-            self._used[id_] = self.part(name).fresh()
+            part = self._lent[name] = self.part(name)
+            self._used[id_] = part.fresh()
         return self._used[id_]
+
+    def _refuse_lost_changes(self) -> None:
+        changed = None
+        for name, part in self._lent.items():
+            if isinstance(part.content, Pages) and not part.content.is_intact():
+                changed, self.is_spoiled, part.is_spoiled = name, True, True
+        if changed:
+            raise UsageError(
+                f"the method changed an entry that it reached around the dict's methods, as by"
+                f" dict.get(self.{changed}, key); nothing was changed, use self.{changed}[key]"
+            )
 
     def writes(self, state: dict[str, Any], deleted: list[str], template: Template) -> Writes:
         """The records that must change to hold these attributes."""
@@ -80,6 +96,7 @@ class Layout:
                 return {}
             if len(data) < _OBJECT_BYTES or not self._may_divide():
                 return {path: data}
+        self._refuse_lost_changes()
         writes: Writes = {}
         references = self._unused(state)
         rest = template.decoded({n: item for n, item in state.items() if n not in references})

@@ -18,7 +18,8 @@ from typing import Any, NamedTuple
 from .._native import Table
 from . import stored, values
 from .frozen import PLAIN, freeze
-from .snapshots import Seal
+from .results import are_immutable, parts_of
+from .snapshots import Seal, Snapshot
 from .stored import Reference, Writes
 from .values import IMMUTABLE
 
@@ -41,7 +42,7 @@ class Header(NamedTuple):
 
 
 class Page:
-    __slots__ = ("data", "items", "keys", "seal", "serials")
+    __slots__ = ("data", "items", "keys", "objects", "seal", "serials")
 
     def __init__(self, data: bytes, pickles: bool, kinds: set[type], length: int) -> None:
         """``length`` is that of the whole dict."""
@@ -55,6 +56,10 @@ class Page:
             kinds.add(object)
         seal = Seal(made, length)
         self.seal = seal if seal.seconds() else None
+        #: The content of unpickled objects, which cannot be frozen.
+        self.objects = None
+        if pickles and not are_immutable(kinds):
+            self.objects = Snapshot(parts_of(flat[2::3], pickles=True).values())
 
     def lines(self) -> list[bytes]:
         return self.data[1:-1].split(_BETWEEN)
@@ -123,6 +128,11 @@ class Pages:
         self.pages[number] = page
         self.entries.update(zip(page.keys, page.items, strict=True))
         self.seconds += page.seal.seconds() if page.seal else 0
+
+    def is_intact(self) -> bool:
+        """False if a value that all calls share has been changed."""
+        pages = () if self.is_flat else self.pages.values()
+        return all(one.is_intact() for page in pages for one in (page.seal, page.objects) if one)
 
     def is_sparse(self) -> bool:
         """True if deletions have left so many small pages that the dict should be stored anew."""

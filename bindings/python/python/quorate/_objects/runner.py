@@ -12,9 +12,10 @@ import logging
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
+from functools import partial
 from typing import Any, NamedTuple
 
-from .._errors import EncodingError, Error
+from .._errors import EncodingError, Error, UsageError
 from .._native import Table, Transaction
 from . import classes, exceptions, origins, results, stored, values
 from .caches import NO_RESULT, Change
@@ -178,11 +179,19 @@ class Runner:
             return {}, _raised(stored.missing(path), False)
         outer = in_method.set(running := [True])
         try:
-            layout = self.layout(rows, row, path, shared.name, pickles)
-            state, deleted = layout.attributes()
-            template = self.template(rows, path, shared, row.first)
-            change = Change(template, layout, lambda instance: _answer(template, instance, call))
-            return change.make(state, deleted)
+            is_first = True
+            while True:
+                layout = self.layout(rows, row, path, shared.name, pickles)
+                state, deleted = layout.attributes()
+                template = self.template(rows, path, shared, row.first)
+                change = Change(template, layout, partial(_answer, template, call=call))
+                try:
+                    return change.make(state, deleted)
+                except UsageError:
+                    # A reader may have made that change. The second run has values that are new.
+                    if not (layout.is_spoiled and is_first):
+                        raise
+                is_first = False
         except Exception as error:
             return {}, _raised(error, pickles)
         finally:
