@@ -118,7 +118,8 @@ impl Database {
         all.iter().map(|worker| workers::info(py, worker)).collect()
     }
 
-    /// Opens the node that a settings file describes. It serves after `start()`.
+    /// Opens the node that a settings file describes; also gives its `share`. It serves
+    /// after `start()`.
     #[staticmethod]
     fn open_node(
         file: PathBuf,
@@ -126,12 +127,12 @@ impl Database {
         params: &Bound<'_, PyDict>,
         set_up_log: &Bound<'_, PyAny>,
         canceller: &PyCanceller,
-    ) -> PyResult<Database> {
-        let node = nodes::open(&file, dictionary, params, set_up_log, &canceller.0)?;
+    ) -> PyResult<(Database, Option<String>)> {
+        let (node, shared) = nodes::open(&file, dictionary, params, set_up_log, &canceller.0)?;
         let database = Database::new(node.database().clone(), false, true);
         *database.tree.write() = node.coordination().cloned().map(Attached::new);
         *database.node.lock() = Some(node);
-        Ok(database)
+        Ok((database, shared))
     }
 
     /// True if it has ZooKeeper's tree.

@@ -14,16 +14,16 @@ use crate::waiting::until_cancelled;
 use crate::zookeeper::tree_options;
 
 /// Blocks until the node is a member; its listener does not run yet. `set_up_log` is called with
-/// the file's `log_level`, or with None.
+/// the file's `log_level`, or with None. Also returns the name by which workers attach.
 pub(crate) fn open(
     file: &Path,
     dictionary: Option<&Dictionary>,
     params: &Bound<'_, PyDict>,
     set_up_log: &Bound<'_, PyAny>,
     canceller: &Canceller,
-) -> PyResult<Node> {
+) -> PyResult<(Node, Option<String>)> {
     let py = params.py();
-    for name in ["checkpoint_bytes", "cluster", "durable", "fields_by_name"] {
+    for name in ["checkpoint_bytes", "cluster", "durable", "fields_by_name", "shared"] {
         if params.contains(name)? {
             let message = format!("a node from a settings file has no parameter {name}");
             return Err(error(py, "ParameterError", message));
@@ -49,7 +49,9 @@ pub(crate) fn open(
         program = program.with_tree(tree);
     }
     set_up_log.call1((log.level,))?;
-    until_cancelled(py, Some(canceller), move || Node::open(settings, &program))?.or_raise(py)
+    let shared = settings.share();
+    let node = until_cancelled(py, Some(canceller), move || Node::open(settings, &program))?;
+    Ok((node.or_raise(py)?, shared))
 }
 
 impl Raise for Error {

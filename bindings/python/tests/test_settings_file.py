@@ -41,6 +41,15 @@ def stock(tx: quorate.Transaction, name: str) -> int:
     return len(tx.Item)
 
 
+@pytest.mark.usefixtures("share_dir")
+def test_the_child_of_a_node_with_share_is_a_worker(tmp_path: Path) -> None:
+    program = f"""import os, sys, quorate
+db = quorate.open_node(sys.argv[1], {SCHEMA!r})
+os.wait() if os.fork() else print(db.health()["role"])"""
+    done = run_python("-c", program, settings(tmp_path, nodes=[address()], node_id=0, share="shop"))
+    assert done.stdout == "worker\n", done.stderr
+
+
 def test_the_command_is_the_third_voter_beside_two_programs(tmp_path: Path) -> None:
     nodes = [address() for _ in range(3)]
     files = [settings(tmp_path / str(at), nodes=nodes, node_id=at) for at in range(3)]

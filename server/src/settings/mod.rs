@@ -289,7 +289,7 @@ impl Settings {
     }
 
     /// The name by which workers attach. The later nodes of a try add their ids to it.
-    pub(crate) fn share(&self) -> Option<String> {
+    pub fn share(&self) -> Option<String> {
         let (name, id) = (self.text(SHARE)?, self.count().and(self.node_id()));
         Some(id.filter(|id| *id > 0).map_or_else(|| name.to_owned(), |id| format!("{name}-{id}")))
     }

@@ -506,7 +506,7 @@ def open_node(
     **options: Unpack[MemoryOptions],
 ) -> Database:
     """Opens the node that a settings file of ``quorate serve`` describes, with all that its keys
-    ask for: the status port, joining, restoring and backups on a timer.
+    ask for: the status port, workers, joining, restoring and backups on a timer.
 
     It waits for its cluster without a limit; Ctrl-C or the ``canceller`` ends the wait. Without a
     ``schema`` the file's counts. The other arguments are as for ``open``. A wrong file raises
@@ -518,7 +518,9 @@ def open_node(
     params = {**options, "coordination": _tree(coordination)}
     _forks.notice()
     canceller = canceller or Canceller()
-    native = _native.Database.open_node(file, dictionary, params, _logs.set_up_for_node, canceller)
+    native, shared = _native.Database.open_node(
+        file, dictionary, params, _logs.set_up_for_node, canceller
+    )
     runner = _register(native, named)
     try:
         native.start()
@@ -526,7 +528,7 @@ def open_node(
         native.close()  # the traceback would keep the folder and the ports
         raise
     link = _objects.Link(native, runner, is_alone=False)
-    return Database(Callbacks({}), _objects.Directory(link))
+    return Database(Callbacks({}), _objects.Directory(link, _workers.of_children(shared, options)))
 
 
 def visit(
