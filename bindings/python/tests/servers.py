@@ -18,9 +18,10 @@ needs_servers = pytest.mark.skipif(
 )
 
 _GUNICORN = "gunicorn {module}:app --bind {address} --workers {workers} --timeout 120"
+# A reload closes each descriptor up to `--max-fd`; a debug build aborts if it notices that.
 _UWSGI = (
     "pyuwsgi --module {module}:app --http-socket {address} --master --processes {workers}"
-    " --enable-threads --need-app --disable-logging"
+    " --enable-threads --need-app --disable-logging --max-fd 128"
 )
 COMMANDS = {
     "gunicorn": _GUNICORN,
@@ -39,6 +40,8 @@ class Server(Child):
     def __init__(self, kind: str, app: Path, address: str, workers: int, folder: Path) -> None:
         command = COMMANDS[kind].format(module=app.stem, address=address, workers=workers)
         program, *arguments = command.split()
+        if program == "pyuwsgi":  # its reload would leave the virtual environment
+            arguments += ["--binary-path", sys.executable]
         env = environment(folder)
         env["PYTHONPATH"] = f"{app.parent}:{env.get('PYTHONPATH', '')}"
         path = Path(sys.executable).with_name(program)

@@ -25,6 +25,7 @@ const NEAR_THE_INTERPRETER: &[&str] = &[
     "tests/test_records.py",
     "tests/test_shared_objects.py",
     "tests/test_threads.py",
+    "tests/test_workers.py",
 ];
 
 /// The programs of `benches/` that `bench NAME` runs.
@@ -40,7 +41,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let is_shipped = args == ["shipped"] || bench.is_some();
     tools.run("maturin", &develop(if is_shipped { "shipped" } else { "release" }))?;
     if bench.is_none() {
-        build_recipe_peer()?;
+        build_helpers()?;
     }
     if args == ["newest"] {
         return newest(&tools, &[]);
@@ -88,11 +89,16 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     tools.run("ruff", &["format", "--check", "--quiet"])
 }
 
-/// Builds the Rust side of `test_recipes_rust.py`, with the flags of the part `tests`, so that
-/// nothing is compiled twice.
-fn build_recipe_peer() -> Result<(), String> {
+/// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py`, with the flags of the part
+/// `tests`, so that nothing is compiled twice.
+fn build_helpers() -> Result<(), String> {
     let build = ["build", "--profile=test", "--workspace", crate::parts::PLANTED, "--locked"];
-    process::run(process::cargo(&build).args(["--example", "recipe_peer"]))
+    process::run(process::cargo(&build).args([
+        "--example",
+        "recipe_peer",
+        "--example",
+        "judge_history",
+    ]))
 }
 
 /// Runs the tests under the newest Pythons, if they can be installed. The Python with a global lock
