@@ -159,8 +159,8 @@ impl Node {
         &self.database
     }
 
-    /// ZooKeeper's tree, if the settings or [`Program::with_tree`] have asked for it. A node without
-    /// a program also has the tree that it finds in its cluster's data when it starts.
+    /// ZooKeeper's tree, if the settings or [`Program::with_tree`] have asked for it. A node
+    /// without a program also has the tree that it finds in its cluster's data when it starts.
     pub fn coordination(&self) -> Option<&Coordination> {
         self.coordination.as_ref()
     }

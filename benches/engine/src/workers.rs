@@ -1,7 +1,7 @@
 //! A worker process beside its owner, beside LMDB from a second process, and beside Redis.
 //!
-//! This process owns the data. It and one child take turns, so that each ratio comes from turns that
-//! follow each other.
+//! This process owns the data. It and one child take turns, so that each ratio comes from turns
+//! that follow each other.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;

@@ -243,8 +243,8 @@ impl Database {
     }
 
     /// The status of the cluster, as this node sees it now; `None` if the database is alone. While
-    /// a listener runs, this asks the listener and waits for its answer. A worker asks its owner, and
-    /// gives `None` if that does not answer.
+    /// a listener runs, this asks the listener and waits for its answer. A worker asks its owner,
+    /// and gives `None` if that does not answer.
     pub fn cluster_status(&self) -> Option<ClusterStatus> {
         if let Some(errands) = self.errands() {
             return errands.status();

@@ -77,8 +77,8 @@ impl Options {
         self
     }
 
-    /// As [`Options::shared`], but workers find no owner before [`Database::admit_workers`]. So they
-    /// call no procedure before the program has registered it.
+    /// As [`Options::shared`], but workers find no owner before [`Database::admit_workers`]. So
+    /// they call no procedure before the program has registered it.
     pub fn shared_later(mut self, name: &str) -> Self {
         self.shared = Some((name.to_owned(), true));
         self

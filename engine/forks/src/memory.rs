@@ -32,11 +32,15 @@ struct Place {
 
 static TABLE: Table = Table::new();
 
+impl Place {
+    const fn free() -> Place {
+        Place { start: AtomicPtr::new(null_mut()), bytes: AtomicUsize::new(0) }
+    }
+}
+
 impl Table {
     const fn new() -> Table {
-        let places = [const { Place { start: AtomicPtr::new(null_mut()), bytes: AtomicUsize::new(0) } };
-            PLACES];
-        Table { places, more: OnceLock::new() }
+        Table { places: [const { Place::free() }; PLACES], more: OnceLock::new() }
     }
 }
 

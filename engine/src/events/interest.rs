@@ -129,7 +129,8 @@ impl Interest {
         self.classes.iter().filter_map(|interest| interest.class.as_deref())
     }
 
-    /// Each class with the kinds of changes of which some are wanted. The empty name is all classes.
+    /// Each class with the kinds of changes of which some are wanted. The empty name is all
+    /// classes.
     pub(super) fn kinds(&self) -> impl Iterator<Item = (String, Kinds)> {
         self.classes.iter().map(|it| {
             let updates = it.updates || !it.fields.is_empty();

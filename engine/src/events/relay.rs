@@ -150,8 +150,8 @@ impl Attachment {
         self.database.shared.writer.lock().feed.take_wish().map(|wish| wish.encode())
     }
 
-    /// Gives a gap to the subscribers that lack events of the newest version. Call it while there is
-    /// no owner to send them.
+    /// Gives a gap to the subscribers that lack events of the newest version. Call it while there
+    /// is no owner to send them.
     pub fn miss_events(&self) {
         let shared = &self.database.shared;
         let feed = &mut shared.writer.lock().feed;

@@ -52,7 +52,8 @@ pub(crate) fn assert_clustering(version: &Version<Root>, dictionary: &Dictionary
 pub(crate) fn whole_digest(version: &Version<Root>, dictionary: &Dictionary) -> u128 {
     let mut sums = Sums::default();
     for class in dictionary.classes().iter().filter(|class| !class.local) {
-        let _ = sum_records(dictionary, class, class_in(version, class), &mut sums); // `check` tells
+        // `check` reports the damage.
+        let _ = sum_records(dictionary, class, class_in(version, class), &mut sums);
     }
     sums.digest
 }

@@ -82,8 +82,8 @@ impl Workers {
         encode_given(committed.given.as_deref().unwrap_or_default())
     }
 
-    /// Commits the parcel of a process. A commit that goes to a disk or a cluster first calls `tell`
-    /// with its id, and is submitted only if that returns true. Any other is done on return.
+    /// Commits the parcel of a process. A commit that goes to a disk or a cluster first calls
+    /// `tell` with its id, and is submitted only if that returns true. Any other is done on return.
     ///
     /// # Errors
     ///

@@ -52,7 +52,7 @@ unsafe impl Sync for Mapping {}
 impl Mapping {
     /// New memory of zeros, which this process can write. Pages come with their first use.
     pub(crate) fn create(bytes: usize, others: Others) -> io::Result<Mapping> {
-        let (mut mapping, file) = (Mapping::reserve(bytes)?, new_file(bytes)?);
+        let (mut mapping, file) = (Mapping::reserve(bytes, others)?, new_file(bytes)?);
         // SAFETY: the addresses were reserved just now.
         unsafe { mapping.map(&file, WRITABLE) }?;
         system::seal(&file, others)?;
@@ -64,19 +64,22 @@ impl Mapping {
     pub(crate) fn open(file: &Descriptor, others: Others) -> io::Result<Mapping> {
         system::expect_sealed(file)?; // else it could shrink, and a read would raise SIGBUS
         let bytes = usize::try_from(nix::sys::stat::fstat(file)?.st_size);
-        let mapping = Mapping::reserve(bytes.map_err(io::Error::other)?)?;
+        let mapping = Mapping::reserve(bytes.map_err(io::Error::other)?, others)?;
         let rights = if others == Others::Write { WRITABLE } else { ProtFlags::PROT_READ };
         // SAFETY: the addresses were reserved just now.
         unsafe { mapping.map(file, rights) }?;
         Ok(mapping)
     }
 
-    fn reserve(bytes: usize) -> io::Result<Mapping> {
+    fn reserve(bytes: usize, others: Others) -> io::Result<Mapping> {
         let bytes = NonZeroUsize::new(bytes).ok_or(io::ErrorKind::InvalidInput)?;
-        let slack = if bytes.get() > HUGE_BYTES { HUGE_BYTES } else { 0 };
+        // Each commit reads the first page of every worker's slots. If those were aligned too, they
+        // would all compete for one set of the processor's address cache.
+        let is_huge = others == Others::Read && bytes.get() > HUGE_BYTES;
+        let slack = if is_huge { HUGE_BYTES } else { 1 };
         let pages = Pages::reserve(bytes.get().saturating_add(slack))?;
         // SAFETY: the offset is at most the slack.
-        let start = unsafe { pages.start().add(pages.start().align_offset(slack.max(1))) }.cast();
+        let start = unsafe { pages.start().add(pages.start().align_offset(slack)) }.cast();
         // SAFETY: the guard is dropped before the pages. Users of a mapping refuse forked children.
         let unshared = unsafe { UnsharedMemory::new(start, bytes.get()) };
         Ok(Mapping { start, bytes, file: None, _unshared: unshared, _pages: pages })
@@ -151,6 +154,7 @@ impl Mapping {
             .and_then(|()| system::seal(&new, Others::Read))
             .is_err()
         {
+            #[allow(clippy::disallowed_methods, reason = "other threads read these addresses")]
             std::process::abort(); // the kernel is out of memory, and the addresses may be a hole
         }
         *self.file() = new;
@@ -165,7 +169,8 @@ impl Mapping {
     /// Nothing reads or writes it any more.
     pub(crate) unsafe fn release(&self) {
         let flags = MapFlags::MAP_PRIVATE | MapFlags::MAP_FIXED;
-        // SAFETY: it replaces only our own addresses. If it fails, the memory goes with the mapping.
+        // SAFETY: it replaces only our own addresses. If it fails, the memory goes with the
+        // mapping.
         let _ = unsafe {
             mmap_anonymous(Some(self.start.addr()), self.bytes, ProtFlags::PROT_NONE, flags)
         };

@@ -464,8 +464,8 @@ impl<V> Head<V> {
         needed
     }
 
-    /// As [`Head::reclaim_beside`], but appends those versions to `over`. All are off the list before the
-    /// first one ends: that runs the user's code, which may panic.
+    /// As [`Head::reclaim_beside`], but appends those versions to `over`. All are off the list
+    /// before the first one ends: that runs the user's code, which may panic.
     pub(crate) fn reclaim_into(
         &mut self,
         live: &mut Vec<u64>,

@@ -191,7 +191,8 @@ impl Region {
         Ok(Region::in_space(tables, Space::new(bytes, false)?, seed))
     }
 
-    /// As [`Region::new`], in memory that workers can map: see [`Writer::share`](crate::Writer::share).
+    /// As [`Region::new`], in memory that workers can map: see
+    /// [`Writer::share`](crate::Writer::share).
     ///
     /// # Errors
     ///

@@ -1,4 +1,5 @@
-//! The thread that serves one worker's line: it admits the worker, answers it, and sends its events.
+//! The thread that serves one worker's line: it admits the worker, answers it, and sends its
+//! events.
 //!
 //! Invariant: an answer is sent after the events of all that was visible when it was known. So a
 //! commit's events are in the worker's queues when the commit returns.

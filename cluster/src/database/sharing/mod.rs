@@ -1,4 +1,5 @@
-//! A database that is shared with workers: its public methods, and the thread that takes workers in.
+//! A database that is shared with workers: its public methods, and the thread that takes workers
+//! in.
 //!
 //! ```text
 //!   owner's thread --a worker connects----> a thread for its line (`host`)
@@ -102,7 +103,8 @@ impl Database {
         Ok(Self { engine, node: None, keeper: None, procedures, route, sharing: None })
     }
 
-    /// True if it was opened by [`Database::attach`]. Such a database is a [guest](Self::is_guest) too.
+    /// True if it was opened by [`Database::attach`]. Such a database is a [guest](Self::is_guest)
+    /// too.
     pub fn is_attached(&self) -> bool {
         self.errands().is_some()
     }
@@ -206,8 +208,8 @@ impl Sharing {
 impl Drop for Sharing {
     fn drop(&mut self) {
         if self.fork_depth != quorate_forks::depth() {
-            // The name and the threads are the parent's.
             let parents = (self.place.get_mut().take(), self.thread.get_mut().take());
+            #[allow(clippy::mem_forget, reason = "the name and the threads are the parent's")]
             return std::mem::forget((parents, Arc::clone(&self.house)));
         }
         self.end();

@@ -1,7 +1,8 @@
-//! The requests that a worker's threads bring to the owner themselves, each on a channel of its own.
+//! The requests that a worker's threads bring to the owner themselves, each on a channel of its
+//! own.
 //!
-//! New channels go through the *door*, a socket that the owner gave with its memory. So they lead to
-//! the owner whose data the worker reads, even if the file of its socket was removed.
+//! New channels go through the *door*, a socket that the owner gave with its memory. So they lead
+//! to the owner whose data the worker reads, even if the file of its socket was removed.
 
 use std::io::{self, ErrorKind, Write};
 use std::net::Shutdown;
@@ -63,8 +64,8 @@ struct Sent {
 }
 
 impl Sent {
-    /// After `limit` the channel is shut. The owner then cannot send a report any more, so the error
-    /// proves that it has sent none.
+    /// After `limit` the channel is shut. The owner then cannot send a report any more, so the
+    /// error proves that it has sent none.
     fn report(&mut self, limit: Duration) -> io::Result<(Report, Vec<u8>)> {
         let mut received = self.channel.receive_within(Some(limit));
         self.is_broken |= received.is_err();

@@ -1,5 +1,5 @@
-//! The worker's thread: it sends the desk's questions, brings answers and events, and attaches again
-//! when the owner returns. No read waits for it.
+//! The worker's thread: it sends the desk's questions, brings answers and events, and attaches
+//! again when the owner returns. No read waits for it.
 
 use std::io;
 use std::path::PathBuf;

@@ -250,9 +250,9 @@ impl<M> Writer<M> {
     /// Gets the memory of old versions back from workers, so that all old versions take
     /// `limit_bytes` at most, if the workers keep a good part of it.
     ///
-    /// Their oldest paused readers lose their versions. If that is not enough, the writer goes on in
-    /// a copy of its memory, which takes time linear in the data. It does so only if all its copies
-    /// fit into `copies_bytes`.
+    /// Their oldest paused readers lose their versions. If that is not enough, the writer goes on
+    /// in a copy of its memory, which takes time linear in the data. It does so only if all its
+    /// copies fit into `copies_bytes`.
     pub fn shake_off_workers(&mut self, limit_bytes: u64, copies_bytes: impl FnOnce() -> u64) {
         let Some(last) = self.last_for_workers(limit_bytes) else { return };
         let exhibit = self.exhibit.as_ref().expect(NOT_SHARED);

@@ -164,8 +164,8 @@ impl<M: Send + Sync + 'static> Mirror<M> {
         };
         for era in eras.extract_if(.., is_over) {
             for segment in era.regions.iter().chain([&era.roots]) {
-                // SAFETY: no slot has the era, and a session that is about to pin it will see, after
-                // its own fence, that it is over.
+                // SAFETY: no slot has the era, and a session that is about to pin it will see,
+                // after its own fence, that it is over.
                 unsafe { segment.mapping().release() };
             }
         }
