@@ -20,6 +20,7 @@ from __future__ import annotations
 import signal
 import sys
 from contextlib import suppress
+from typing import Any
 
 import quorate
 from celery import Celery
@@ -53,7 +54,7 @@ def vote(name: str) -> str:
 
 
 # After this error nothing was written, so another attempt does not count twice.
-vote_task = tasks.task(vote, autoretry_for=[quorate.NoQuorumError], retry_backoff=5)
+vote_task: Any = tasks.task(vote, autoretry_for=[quorate.NoQuorumError], retry_backoff=5)
 
 
 @app.post("/later/<name>")
