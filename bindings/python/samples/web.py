@@ -70,6 +70,7 @@ def votes() -> dict[str, int]:
 
 
 @app.errorhandler(quorate.NoQuorumError)
-def unavailable(error: quorate.NoQuorumError) -> tuple[str, int]:
+@app.errorhandler(quorate.OpenError)  # a forked worker has not found an owner yet
+def unavailable(error: quorate.Error) -> tuple[str, int]:
     app.logger.warning("%s", error)
     return "not counted, try again\n", 503

@@ -58,6 +58,8 @@ enum State {
 ///     >>> db.close()
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Transaction {
+    /// See [`quorate::Transaction::data_id`].
+    pub(crate) data_id: Option<u32>,
     pub(crate) database: Py<Database>,
     pub(crate) view: Arc<View>,
     pub(crate) written: Written,
@@ -168,6 +170,7 @@ impl Transaction {
             return Ok(None);
         }
         let handle = match handle.cast::<Row>() {
+            Ok(row) if row.get().is_lost_to(transaction) => return Ok(None),
             Ok(row) => row.get().handle(),
             Err(_) => handle.cast::<Handle>()?.get().0,
         };
@@ -376,8 +379,10 @@ impl Transaction {
         connection: Connection,
         (access, isolation): (Access, Isolation),
     ) -> PyResult<Transaction> {
+        let mut data_id = None;
         let running = Running::try_new_or_recover(MutBorrow::new(connection), |connection| {
             let mut begun = connection.borrow_mut().begin(access, isolation)?;
+            data_id = begun.data_id();
             begun.pause();
             Ok::<_, quorate::BeginError>(Some(begun))
         });
@@ -385,7 +390,9 @@ impl Transaction {
             Ok(running) => {
                 let begun = running.borrow_dependent().as_ref().expect("it was begun");
                 let view = database.get().view(py, begun.dictionary())?;
-                Ok(Transaction::new(database, view, State::Running(running), None))
+                let mut begun = Transaction::new(database, view, State::Running(running), None);
+                begun.data_id = data_id;
+                Ok(begun)
             }
             Err((connection, error)) => {
                 database.get().give_back(connection.into_inner());
@@ -424,6 +431,7 @@ impl Transaction {
             committed,
             early_autoids,
             called_at_ms,
+            data_id: None,
         }
     }
 

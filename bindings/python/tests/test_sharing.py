@@ -576,7 +576,7 @@ def test_another_release_is_refused(place: Path) -> None:
 def test_a_limit_on_files_is_named() -> None:
     limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))"
     refusal = refusal_elsewhere(NAME, limit)
-    assert "OpenError: is_shm" in refusal and "`ulimit -f` allows 1048576" in refusal
+    assert "OpenError: is_shm" in refusal and "`ulimit -f` from 1048576" in refusal
 
 
 def test_objects_and_sql_are_read_while_the_owner_is_frozen() -> None:

@@ -141,3 +141,22 @@ def test_each_interface_attaches(db: quorate.Database, tmp_path: Path) -> None:
         with engine.connect() as pooled:
             assert pooled.exec_driver_sql("SELECT count(*) FROM Line").scalar() == 2
         engine.dispose()
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+def test_a_row_never_changes_another_record_of_the_next_owner(
+    is_kept: bool, tmp_path: Path
+) -> None:
+    durable = tmp_path / "d" if is_kept else None
+    with own(durable=durable):
+        db = quorate.attach("shop")
+        row = db.run(lambda tx: tx.Line.insert(text="one"))
+    with own(durable=durable) as owner, db:
+        owner.run(note)
+        owner.run(note)
+        until(lambda: db.sql("SELECT count(*) FROM Line").scalar() >= 2)
+        with db.transaction() as tx:
+            assert (tx.get(row) is not None) == is_kept
+            if not is_kept:
+                with pytest.raises(quorate.GoneError):
+                    tx.update(row, text="two")

@@ -69,6 +69,8 @@ pub(crate) struct Root {
     /// Changes when the state does not follow from the one before: with an image, a new epoch, and
     /// for a worker with another owner.
     pub(crate) lineage: u64,
+    /// See [`Transaction::data_id`](crate::Transaction::data_id).
+    pub(crate) data_id: u32,
 }
 
 /// A version that a connection has pinned.

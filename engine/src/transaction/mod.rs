@@ -206,6 +206,18 @@ impl<'c> Transaction<'c> {
         }
     }
 
+    /// In a worker, a number that changes when the owner returns without the data that it had in
+    /// memory, or in another cluster. A [`Handle`](crate::Handle) that was read under another
+    /// number may name another record now. `None` in any other database.
+    ///
+    /// # Panics
+    ///
+    /// If a worker's transaction is paused.
+    #[inline]
+    pub fn data_id(&self) -> Option<u32> {
+        self.shared.attached.as_ref().map(|_| self.snapshot.meta.data_id)
+    }
+
     /// Whether it may write.
     pub fn access(&self) -> Access {
         self.access

@@ -32,7 +32,8 @@ pub fn memory_layout() -> String {
 }
 
 pub(crate) fn words_of(root: &Root) -> MetaWords {
-    [root.index.0, root.local_index.0, root.used_bytes, root.used_local_bytes, root.lineage]
+    let Root { index, local_index, used_bytes, used_local_bytes, lineage, data_id, .. } = *root;
+    [index.0, local_index.0, used_bytes, used_local_bytes, lineage, data_id.into()]
 }
 
 /// A version's dictionary in shared memory: its digest, and its text.
@@ -45,9 +46,18 @@ fn root_of(words: &MetaWords, note: &[u8], dictionaries: &Dictionaries) -> Root 
     let parse = || Dictionary::parse_kept(&String::from_utf8_lossy(text));
     let parse = || parse().expect("the owner, of the same release, wrote the schema");
     let dictionary = dictionaries.learn(u128::from_le_bytes(*digest), parse);
-    let [index, local_index, used_bytes, used_local_bytes, lineage] = *words;
-    let (index, local_index) = (Index(index), Index(local_index));
-    Root { index, local_index, used_bytes, used_local_bytes, digest: 0, dictionary, lineage }
+    let [index, local_index, used_bytes, used_local_bytes, lineage, data_id] = *words;
+    let (index, local_index, data_id) = (Index(index), Index(local_index), data_id as u32);
+    Root {
+        index,
+        local_index,
+        used_bytes,
+        used_local_bytes,
+        digest: 0,
+        dictionary,
+        lineage,
+        data_id,
+    }
 }
 
 /// The figures that a worker cannot read from a version.

@@ -58,6 +58,14 @@ impl Workers {
         database.params().is_shared.then(|| Workers { database: database.clone() })
     }
 
+    /// Sets the [`data_id`](crate::Transaction::data_id); `None` for data that ends with this
+    /// owner.
+    pub fn set_data_id(&self, lasting: Option<u32>) {
+        let writer = &mut self.database.shared.writer.lock();
+        writer.set_data_id(lasting);
+        self.database.shared.publish(writer);
+    }
+
     /// See [`Attachment::follow`](super::Attachment::follow).
     ///
     /// # Errors

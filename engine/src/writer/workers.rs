@@ -16,6 +16,10 @@ impl Writer {
         self.store.admit(process, files)
     }
 
+    pub(crate) fn set_data_id(&mut self, lasting: Option<u32>) {
+        self.root.data_id = lasting.unwrap_or(self.root.lineage as u32);
+    }
+
     pub(crate) fn workers(&mut self) -> Vec<WorkerInfo> {
         let pins = self.store.workers().into_iter();
         pins.map(|it| WorkerInfo {

@@ -182,7 +182,7 @@ fn new_file(bytes: usize) -> io::Result<Descriptor> {
     let (limit, _) = getrlimit(Resource::RLIMIT_FSIZE)?;
     if limit < bytes as u64 {
         let text = format!(
-            "shared memory counts as a file of {bytes} bytes, and `ulimit -f` allows {limit}"
+            "shared memory counts as a file of {bytes} bytes, so raise `ulimit -f` from {limit}"
         );
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }

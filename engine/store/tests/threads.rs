@@ -130,7 +130,7 @@ fn readers_see_whole_versions() {
 #[cfg(not(miri))]
 fn owner_and_worker() -> (Writer<Meta>, Arc<Mirror<Meta>>) {
     let mut writer = Writer::new([region(true), region(true)], Meta::default());
-    writer.share(|meta| [meta.number, meta.sum, 0, 0, 0], &[0], u32::MAX - 3).unwrap();
+    writer.share(|meta| [meta.number, meta.sum, 0, 0, 0, 0], &[0], u32::MAX - 3).unwrap();
     let mirror = Mirror::new(|words, note| {
         assert_eq!(note, [(words[0] / 10) as u8], "the note of version {}", words[0]);
         Meta { number: words[0], sum: words[1] }

@@ -583,7 +583,8 @@ def attach(name: str, **options: Unpack[AttachOptions]) -> Database:
 def attach_unless(is_cancelled: Callable[[], bool], name: str, options: AttachOptions) -> Database:
     given: dict[str, Any] = {"max_connections": _CONNECTIONS, **options}
     way = _workers.Way(name, given, given.pop("wait", 0))
-    return _guest(way.attach(is_cancelled), way.attach)
+    # A child attaches in the middle of a request, which must not wait for an owner.
+    return _guest(way.attach(is_cancelled), way._replace(wait=0).attach)
 
 
 def _guest(

@@ -23,8 +23,8 @@ class Way(NamedTuple):
     wait: float = 0
 
     def attach(self, is_cancelled: Callable[[], bool] = bool) -> _native.Database:
-        if not self.wait >= 0:
-            raise ParameterError(f"wait is {self.wait}; give 0 or more seconds")
+        if not isinstance(self.wait, int | float) or not self.wait >= 0:
+            raise ParameterError(f"wait is {self.wait!r}; give 0 or more seconds")
         _forks.notice()
         _logs.forward()
         end = time.monotonic() + self.wait

@@ -127,11 +127,15 @@ class Database:
         self.blocking = blocking
         self._calls = Threads(_CALLS)
 
+    def _must_attach(self) -> bool:
+        """True before a forked child's first call, which waits for the owner."""
+        return self.blocking._objects.link.depth != _native.forked()
+
     @asynccontextmanager
     async def transaction(self, **options: Unpack[_Begin]) -> AsyncIterator[Transaction]:
         """As ``quorate.Database.transaction``, for ``async with`` only. If it is cancelled while it
         commits, the commit goes on: ``tx.committed`` shows the outcome later."""
-        if options.get("freshness") is None:
+        if options.get("freshness") is None and not self._must_attach():
             tx = self.blocking.transaction(**options)
         else:
             tx = await here().call(self._calls, self.blocking.transaction, **options)
@@ -156,6 +160,8 @@ class Database:
     async def sql(self, statement: str, parameters: Parameters | None = None) -> Result:
         """As ``quorate.Database.sql``. If it is cancelled, a long statement ends and changes
         nothing; a short one, or one whose commit has begun, goes on."""
+        if self._must_attach():
+            await here().call(self._calls, self.blocking._objects.own_link)
         interrupter, run = _native.Interrupter(), self.blocking._native.sql
         try:
             return Result(*await here().call(self._calls, run, statement, parameters, interrupter))

@@ -362,6 +362,13 @@ impl Row {
         self.change(to, Change::Update(fields))
     }
 
+    /// True if a worker read the row before its owner returned with other data. Its handle may name
+    /// another record there.
+    pub(crate) fn is_lost_to(&self, transaction: &Transaction) -> bool {
+        let own = self.writer().and_then(|own| own.data_id);
+        own.zip(transaction.data_id).is_some_and(|(own, other)| own != other)
+    }
+
     /// True if the row shows its record as this transaction has it.
     pub(crate) fn is_of(&self, transaction: &Bound<'_, Transaction>) -> bool {
         match (self.elsewhere(), &self.origin) {
@@ -392,6 +399,11 @@ impl Row {
     /// `ConflictError` if a field to be overwritten no longer has the value that this row shows.
     fn change(&self, to: &Bound<'_, Transaction>, change: Change<'_>) -> PyResult<()> {
         let (py, transaction, handle) = (to.py(), to.get(), self.handle());
+        if self.is_lost_to(transaction) {
+            let message = "the row is of data that the owner no longer has; nothing was written, \
+                           find the record again";
+            return Err(error(py, "GoneError", message));
+        }
         let (elsewhere, is_own) = (self.elsewhere(), self.is_of(to));
         let known = if is_own { None } else { Some(self.latest(py)?) };
         // The row's place in the writing transaction. A row of another database may have a class

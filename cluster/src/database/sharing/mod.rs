@@ -170,6 +170,8 @@ impl Database {
 impl Sharing {
     fn new(place: Place, database: Database) -> io::Result<Self> {
         let workers = Workers::of(&database).expect("it was opened with shared memory");
+        let of_cluster = database.cluster_status().map(|status| status.cluster_id as u32);
+        workers.set_data_id(of_cluster.or(database.keeper().map(|_| 0)));
         let (outer, inner) = UnixDatagram::pair()?;
         outer.set_write_timeout(Some(Duration::from_secs(5)))?;
         let door = (Descriptor::new(outer), Descriptor::new(inner));

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_engine::{Attachment, DatabaseParams};
+use quorate_engine::{Attachment, DatabaseParams, OpenError};
 
 use super::desk::Desk;
 use super::{Guest, GuestOptions, copy};
@@ -98,7 +98,12 @@ impl Guest {
         let (desk, is_alone) = (Arc::new(Desk::new(waker, &options)), met.offer.node.is_none());
         let errands = Arc::new(Errands::new(Arc::clone(&desk), is_alone));
         let described = (met.offer.name.as_str(), copy::parse(&met.offer.ddl)?, is_alone);
-        let attachment = Attachment::open(described, options.database, errands.clone())?;
+        let attachment = Attachment::open(described, options.database, errands.clone());
+        let attachment = attachment.map_err(|error| match error {
+            // Its advice is a smaller segment, which a worker cannot choose.
+            OpenError::Memory { problem } => AttachError::Io(std::io::Error::other(problem)),
+            other => other.into(),
+        })?;
         let engine = attachment.database().clone();
         let mut tether = Tether::new(name, attachment, Arc::clone(&errands), watch);
         tether.adopt(met)?;

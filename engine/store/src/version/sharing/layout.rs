@@ -28,7 +28,7 @@ pub(super) const ROOTS_BYTES: u64 = 1 << 30;
 const NO_MEMORY: &str = "the system gives no memory for the roots of a version";
 
 /// The user's metadata of a version, as plain numbers.
-pub type MetaWords = [u64; 5];
+pub type MetaWords = [u64; 6];
 
 /// Describes this build's memory. A worker may follow only an owner with the same text.
 pub fn layout() -> String {
