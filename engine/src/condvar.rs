@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
 
+use crate::clock;
+
 /// As `parking_lot::Condvar`: threads wake in order and never without a reason, and a notification
 /// without a sleeper costs one load.
 #[derive(Debug, Default)]
@@ -66,7 +68,7 @@ impl Condvar {
 
     /// As [`Condvar::wait`], at most until `end`.
     pub fn wait_until<T>(&self, guard: &mut MutexGuard<'_, T>, end: Instant) -> Waited {
-        self.wait_for(guard, end.saturating_duration_since(Instant::now()))
+        self.wait_for(guard, end.saturating_duration_since(clock::now()))
     }
 
     /// As [`Condvar::wait`], at most for `limit`.
@@ -92,7 +94,7 @@ impl Condvar {
         holds: impl FnMut(&mut T) -> bool,
         end: Instant,
     ) {
-        self.wait_while_for(guard, holds, end.saturating_duration_since(Instant::now()));
+        self.wait_while_for(guard, holds, end.saturating_duration_since(clock::now()));
     }
 
     /// Waits while the condition `holds`, at most for `limit`.
@@ -102,7 +104,7 @@ impl Condvar {
         mut holds: impl FnMut(&mut T) -> bool,
         limit: Duration,
     ) {
-        let start = Instant::now();
+        let start = clock::now();
         while holds(guard) && !self.wait_for(guard, limit.saturating_sub(start.elapsed())).0 {}
     }
 
@@ -141,6 +143,6 @@ mod tests {
             scope.spawn(|| play(0));
             play(1);
         });
-        assert!(changed.wait_until(&mut turn.lock(), Instant::now()).timed_out());
+        assert!(changed.wait_until(&mut turn.lock(), clock::now()).timed_out());
     }
 }

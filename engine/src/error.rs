@@ -214,7 +214,10 @@ pub enum CommitError {
     #[error("the node is not listening; nothing was written, start its listener first")]
     NotListening,
     /// The database is a guest that was opened for reading only.
-    #[error("this guest or worker is read-only; nothing was written, open it without read_only")]
+    #[error(
+        "this guest is read-only; nothing was written, visit the cluster without read_only, or \
+         attach without it"
+    )]
     ReadOnlyGuest,
     /// The database is a guest whose role does not allow the commit.
     #[error("nothing was written: {reason}")]
