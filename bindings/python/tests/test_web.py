@@ -8,9 +8,9 @@ from pathlib import Path
 from urllib.error import HTTPError
 
 import pytest
+from app_servers import Server, ask, needs_servers
 from kit import Child, until
 from quorate.testing import free_addresses
-from servers import Server, ask, needs_servers
 
 SAMPLES = Path(__file__).parents[1] / "samples"
 
