@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,10 @@ from kit import Child, run_python
 from quorate.testing import free_addresses
 
 PROGRAM = Path(__file__).with_name("killed.py")
+
+#: From 3.13 on, Python itself can hang in a child without its hooks: its table of waiting threads
+#: still points into the stacks of the parent's threads.
+FORKS = ["python", "c"] if sys.version_info < (3, 13) else ["python"]
 
 
 @pytest.mark.parametrize("worker", ["fork", "pool", "program"])
@@ -31,14 +36,14 @@ def test_a_killed_program_starts_again_though_its_worker_lives(
         os.kill(child, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("fork", ["python", "c"])
+@pytest.mark.parametrize("fork", FORKS)
 def test_a_child_can_use_nothing_of_its_parent_and_opens_its_own(fork: str) -> None:
     done = run_python(PROGRAM.with_name("forked.py"), fork)
     assert done.stdout == "done\ncount 1\n", done.stderr
 
 
 @pytest.mark.usefixtures("share_dir")
-@pytest.mark.parametrize("fork", ["python", "c"])
+@pytest.mark.parametrize("fork", FORKS)
 def test_a_child_attaches_to_a_shared_database(fork: str) -> None:
     ended = run_python(Path(__file__).with_name("forked_worker.py"), fork)
     assert (ended.returncode, ended.stdout) == (0, "owner 21\nworker 21\n"), ended.stderr
