@@ -16,7 +16,6 @@ const ONLY_WITH_LOCK: &[&str] = &["eventlet", "gevent", "polars"];
 /// The tests in which the package meets a newer Python's ways, or threads that really run at once.
 const NEAR_THE_INTERPRETER: &[&str] = &[
     "tests/test_aio.py",
-    "tests/test_arrow.py",
     "tests/test_forks.py",
     "tests/test_leaks.py",
     "tests/test_procedures.py",
