@@ -19,6 +19,7 @@
 
 mod address;
 mod admin;
+mod backoff;
 mod cancel;
 mod client;
 mod codec;

@@ -10,10 +10,17 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use quorate_forks::Unshared;
 
 use super::{Dialled, Line};
+use crate::backoff::{Backoff, Rest};
 use crate::wire::Incoming;
 
 /// More than the largest write set with its reads, and than the numbers of its new records.
 const MESSAGE_BYTES_MAX: usize = 1 << 30;
+
+/// How long a receiver looks for a message before it sleeps.
+const LINGER: Duration = Duration::from_micros(100);
+
+/// A look that took this long has lost the processor to another program.
+const LATE: Duration = Duration::from_millis(1);
 
 /// See the module. Each message is its length in four bytes, the highest first, and then its bytes.
 /// A forked child does not keep the socket.
@@ -23,6 +30,8 @@ pub struct Channel {
     reader: BufReader<UnixStream>,
     /// The length and the bytes of the next message, as far as they have come.
     coming: [Vec<u8>; 2],
+    lingers: Backoff,
+    rest: Rest,
 }
 
 impl Channel {
@@ -32,6 +41,8 @@ impl Channel {
             _unshared: Unshared::new(&socket),
             reader: BufReader::with_capacity(64 << 10, socket),
             coming: Default::default(),
+            lingers: Backoff::default(),
+            rest: Rest::default(),
         }
     }
 
@@ -80,6 +91,23 @@ impl Channel {
         fill(&mut self.reader, message, bytes, end)?;
         length.clear();
         Ok(std::mem::take(message))
+    }
+
+    /// Looks for the next message for a moment, as long as that pays. Waking two sleeping
+    /// processors takes ten times as long as a worker's commit itself.
+    pub(crate) fn linger(&mut self) {
+        let start = Instant::now();
+        if !self.reader.buffer().is_empty() || self.rest.lasts_at(start) || !self.lingers.may_try()
+        {
+            return;
+        }
+        let mut has_come = false;
+        while !has_come && start.elapsed() < LINGER {
+            std::thread::yield_now(); // the other end may need this processor
+            has_come = await_bytes(self.socket(), Some(start)).is_ok();
+        }
+        self.lingers.tried(!has_come);
+        self.rest.waited(start, Instant::now(), LATE);
     }
 
     /// Goes on with a guest's messages. Nothing may have been read ahead.

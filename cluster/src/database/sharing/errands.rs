@@ -74,6 +74,7 @@ impl Handovers {
 pub(super) fn serve(house: &House, mut channel: Channel, process: u32) -> io::Result<()> {
     channel.socket().set_write_timeout(Some(PATIENCE))?;
     loop {
+        channel.linger();
         let message = channel.receive_within(None)?;
         let report = |report: Report, rest: &[u8]| channel.send(&encoded(&report), rest);
         match decoded(&message).map_err(io::Error::other)? {

@@ -67,6 +67,7 @@ impl Sent {
     /// After `limit` the channel is shut. The owner then cannot send a report any more, so the
     /// error proves that it has sent none.
     fn report(&mut self, limit: Duration) -> io::Result<(Report, Vec<u8>)> {
+        self.channel.linger();
         let mut received = self.channel.receive_within(Some(limit));
         self.is_broken |= received.is_err();
         if received.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {

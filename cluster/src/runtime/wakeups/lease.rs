@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use quorate_engine::CommitTicket;
 use quorate_engine::condvar::Condvar;
 
-use super::backoff::{Backoff, Rest};
+use crate::backoff::{Backoff, Rest};
 use crate::runtime::slot::{CommitResult, CommitSlot};
 use crate::runtime::{Runtime, Shared};
 

@@ -19,7 +19,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::backoff::{Backoff, Rest};
+use crate::backoff::{Backoff, Rest};
 use crate::runtime::Runtime;
 
 /// How long the listener looks for work before it sleeps, and how long it keeps a window open.

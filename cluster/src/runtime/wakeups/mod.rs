@@ -12,7 +12,6 @@
 //! says how the gain of each is measured. A new one has to show a gain in the same way.
 
 pub(super) mod arrivals;
-mod backoff;
 pub(super) mod cohort;
 pub(super) mod idle;
 pub(super) mod lease;

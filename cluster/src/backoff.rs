@@ -1,4 +1,4 @@
-//! How often the runtime tries a shortcut that may not pay.
+//! How often a thread tries a shortcut that may not pay.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ const FORGIVEN_AFTER: u32 = 256;
 
 /// Exponential backoff: after each failed try, twice as many chances are skipped.
 #[derive(Debug, Default)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     /// How many chances were to be skipped after the last failed try.
     pause: u32,
     /// How many of them are left.
@@ -22,14 +22,14 @@ pub(super) struct Backoff {
 
 impl Backoff {
     /// Counts a chance, and returns true if it is to be used.
-    pub(super) fn may_try(&mut self) -> bool {
+    pub(crate) fn may_try(&mut self) -> bool {
         let may = self.left == 0;
         self.left = self.left.saturating_sub(1);
         may
     }
 
     /// A chance was used. One success only halves the pause, since it may be luck.
-    pub(super) fn tried(&mut self, in_vain: bool) {
+    pub(crate) fn tried(&mut self, in_vain: bool) {
         let longer = (2 * self.pause + 1).min(PASSED_OVER_MAX);
         (self.pause, self.left) = if in_vain { (longer, longer) } else { (self.pause / 2, 0) };
     }
@@ -38,21 +38,21 @@ impl Backoff {
 /// Suspends a shortcut while the machine is too busy for it. Each late wait starts a rest four
 /// times as long as that wait or the last rest, up to [`REST_MAX`].
 #[derive(Debug, Default)]
-pub(super) struct Rest {
+pub(crate) struct Rest {
     /// The length of the last rest, and its end.
-    pub(super) length: Duration,
+    pub(crate) length: Duration,
     until: Option<Instant>,
     /// How many waits were in time since.
     in_time: u32,
 }
 
 impl Rest {
-    pub(super) fn lasts_at(&self, now: Instant) -> bool {
+    pub(crate) fn lasts_at(&self, now: Instant) -> bool {
         self.until.is_some_and(|until| now < until)
     }
 
     /// Records a wait from `start` until `now`. It was late if it took `late` or longer.
-    pub(super) fn waited(&mut self, start: Instant, now: Instant, late: Duration) {
+    pub(crate) fn waited(&mut self, start: Instant, now: Instant, late: Duration) {
         let took = now - start;
         if took >= late {
             self.length = (4 * self.length.max(took)).min(REST_MAX);
