@@ -121,7 +121,10 @@ class Database:
     As a context manager it is closed at the end of the block.
     """
 
-    def __init__(self, callbacks: Callbacks, objects: _objects.Directory) -> None:
+    def __init__(
+        self, native: _native.Database, callbacks: Callbacks, objects: _objects.Directory
+    ) -> None:
+        self._name = native.name
         self._objects = objects
         self._callbacks = callbacks
 
@@ -132,7 +135,7 @@ class Database:
     @property
     def name(self) -> str:
         """The database's name."""
-        return self._objects.link.native.name
+        return self._name
 
     @property
     def index(self) -> int:
@@ -528,7 +531,8 @@ def open_node(
         native.close()  # the traceback would keep the folder and the ports
         raise
     link = _objects.Link(native, runner, is_alone=False)
-    return Database(Callbacks({}), _objects.Directory(link, _workers.of_children(shared, options)))
+    objects = _objects.Directory(link, _workers.of_children(shared, options))
+    return Database(native, Callbacks({}), objects)
 
 
 def visit(
@@ -592,7 +596,7 @@ def _guest(
 ) -> Database:
     """A guest runs no procedures, and the extension attaches its tree at the first use."""
     link = _objects.Link(native, _objects.Runner(), is_alone=False)
-    return Database(Callbacks({}), _objects.Directory(link, attach))
+    return Database(native, Callbacks({}), _objects.Directory(link, attach))
 
 
 def _check_name(name: str, *, is_kept: bool) -> None:
@@ -637,7 +641,8 @@ def _open(
     except BaseException:
         native.close()  # the traceback would keep the name, the folder and the ports
         raise
-    return Database(callbacks, _objects.Directory(link, _workers.of_children(shared, options)))
+    objects = _objects.Directory(link, _workers.of_children(shared, options))
+    return Database(native, callbacks, objects)
 
 
 def _tree(coordination: bool | TreeOptions) -> TreeOptions | None:

@@ -64,6 +64,7 @@ __all__ = [
     "Queue",
     "Semaphore",
     "Session",
+    "T",
     "Watch",
     "attach",
     "connect",
