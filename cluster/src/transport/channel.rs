@@ -94,7 +94,7 @@ impl Channel {
     }
 
     /// Looks for the next message for a moment, as long as that pays. Waking two sleeping
-    /// processors takes ten times as long as a worker's commit itself.
+    /// processors takes longer than a worker's commit itself.
     pub(crate) fn linger(&mut self) {
         let start = Instant::now();
         if !self.reader.buffer().is_empty() || self.rest.lasts_at(start) || !self.lingers.may_try()
