@@ -283,7 +283,7 @@ impl Heartbeat {
             search: Search { began: Instant::now(), after: None },
             has_warned: false,
         };
-        let thread = thread::Builder::new().name("quorate-heartbeat".into()).spawn(|| beats.run());
+        let thread = quorate::forks::Thread::named("quorate-heartbeat").spawn(|| beats.run());
         let thread = thread.map_err(Error::io("starting the heartbeat's thread"))?;
         Ok(Self { node: Arc::clone(node), thread: Some(thread) })
     }

@@ -10,7 +10,9 @@
 //! no region. This module must never know what an item is.
 
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread::{self, Builder};
+use std::thread;
+
+use quorate_forks::Thread;
 
 /// The first bytes are loaded by the caller alone: a small database starts no thread.
 const ALONE_BYTES: usize = 1 << 20;
@@ -51,11 +53,11 @@ fn side_by_side<A: Send, B: Send, R: Send, E: Send>(
         let (to_check, read) = mpsc::channel();
         let (to_store, checked) = mpsc::channel();
         let (to_free, done) = mpsc::channel();
-        let checking = Builder::new().name("quorate-check".into()).spawn_scoped(scope, move || {
+        let checking = Thread::named("quorate-check").spawn_scoped(scope, move || {
             // The receiver is gone after an error, which the last stage reports.
             read.into_iter().all(|(item, bytes)| to_store.send((check(item), bytes)).is_ok());
         });
-        let storing = Builder::new().name("quorate-load".into()).spawn_scoped(scope, move || {
+        let storing = Thread::named("quorate-load").spawn_scoped(scope, move || {
             for (item, bytes) in checked {
                 let result = store(&item)?;
                 let _ = to_free.send((result, item, bytes)); // unless the caller panicked

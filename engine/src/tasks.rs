@@ -15,6 +15,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use parking_lot::Mutex;
+use quorate_forks::Thread;
 
 use crate::condvar::Condvar;
 
@@ -87,8 +88,7 @@ impl Pool {
         let mut queue = self.queue.lock();
         if queue.jobs.len() >= queue.idle && queue.threads < self.threads_max {
             let pool = Arc::clone(self);
-            match thread::Builder::new().name("quorate-transact".into()).spawn(move || pool.serve())
-            {
+            match Thread::named("quorate-transact").spawn(move || pool.serve()) {
                 Ok(_) => queue.threads += 1,
                 Err(error) if queue.threads == 0 => return Err(error),
                 Err(_) => {} // the other threads get to it

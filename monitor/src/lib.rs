@@ -44,9 +44,10 @@ mod tests;
 
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, mpsc};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::{fmt, io, process};
 
+use quorate::forks::Thread;
 use quorate::{Database, Progress};
 
 use crate::http::{Hosts, Server, Signal};
@@ -178,7 +179,7 @@ fn start(
     let (signal, owner) = (Arc::clone(&server.signal), process::id());
     let mut monitor = Monitor { address, source, signal, threads: Vec::new(), owner };
     let ((to_sampler, requests), (to_server, samples)) = (mpsc::channel(), mpsc::channel());
-    let named = |name: &str| thread::Builder::new().name(name.into());
+    let named = |name: &str| Thread::named(name);
     let source = Arc::clone(&monitor.source);
     monitor.threads.push(named("quorate-monitor").spawn(move || {
         if let Err(error) = server::run(server, &source, &to_sampler, &samples) {

@@ -5,6 +5,7 @@
 use std::thread;
 use std::time::Duration;
 
+use quorate::forks::Thread;
 use quorate::{
     AdminAnswer, AdminClient, AdminClientError, AdminRequest, ClusterStatus, Credentials, Phase,
 };
@@ -115,7 +116,7 @@ fn ask_all<'n>(
     let (mut answers, mut reasons) = (Vec::new(), Vec::new());
     thread::scope(|scope| {
         let asks = |node: &'n String| {
-            let thread = thread::Builder::new().name("quorate-ask".into());
+            let thread = Thread::named("quorate-ask");
             thread.spawn_scoped(scope, move || ask(node, credentials))
         };
         let threads: Vec<_> = nodes.iter().map(asks).collect();

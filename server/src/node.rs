@@ -3,9 +3,10 @@
 use std::fmt;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, OnceLock};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
+use quorate::forks::Thread;
 use quorate::{ClusterError, Database, ReloadError};
 use quorate_coordination::{Coordination, Server, TreeOptions};
 use quorate_monitor::Monitor;
@@ -229,5 +230,5 @@ impl fmt::Debug for Node {
 }
 
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Error> {
-    thread::Builder::new().name(name.into()).spawn(work).map_err(Error::io("cannot start a thread"))
+    Thread::named(name).spawn(work).map_err(Error::io("cannot start a thread"))
 }

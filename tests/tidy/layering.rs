@@ -97,7 +97,13 @@ const LAYERS: &[Layer] = &[
     Layer { folder: "engine/planted/", ours: &[], foreign: Some(&[]), words: &[] },
     Layer {
         folder: "engine/durable/",
-        ours: &["quorate-engine", "quorate-log", "quorate-planted", "quorate-schema"],
+        ours: &[
+            "quorate-engine",
+            "quorate-forks",
+            "quorate-log",
+            "quorate-planted",
+            "quorate-schema",
+        ],
         foreign: None,
         words: &[
             ("NodeId", NO_CLUSTER),

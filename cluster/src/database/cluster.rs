@@ -3,11 +3,11 @@
 //! An [`AdminClient`](crate::AdminClient) sends the same requests from outside.
 
 use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
 use quorate_engine::Index;
+use quorate_forks::Thread;
 
 use super::node::Node;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
@@ -148,7 +148,7 @@ impl Cluster {
         let (answer, answered) = mpsc::channel();
         // A request to the listener has no limit of its own, so another thread makes it.
         let ask = move || drop(answer.send(find_heir(&shared, || start.elapsed() < limit)));
-        let started = thread::Builder::new().name("quorate-handover".into()).spawn(ask);
+        let started = Thread::named("quorate-handover").spawn(ask);
         started.map_err(|error| AdminError::Unsupported { what: format!("no thread: {error}") })?;
         let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         answered.recv_timeout(limit).unwrap_or(Err(AdminError::TimedOut { limit_ms }))

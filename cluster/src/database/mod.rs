@@ -22,11 +22,11 @@ mod visit;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::thread;
 
 use quorate_consensus::Role;
 use quorate_durable::{Fate, Keeper};
 use quorate_engine::{ConnectError, Error, Outcome, Transaction, TransactionId};
+use quorate_forks::Thread;
 
 use crate::error::{ClusterError, OutcomeError};
 use crate::event::NodeInfo;
@@ -123,12 +123,9 @@ impl Database {
     /// has ended before, [`ClusterError::Io`] if no thread could be started.
     pub fn spawn_listener(&self) -> Result<ListenerHandle, ClusterError> {
         let runtime = self.node()?.take_runtime()?;
-        let thread = thread::Builder::new()
-            .name("quorate-listener".into())
-            .spawn(move || runtime.run())
-            .map_err(|error| ClusterError::Io {
-                doing: "starting the listener's thread",
-                kind: error.kind(),
+        let thread =
+            Thread::named("quorate-listener").spawn(move || runtime.run()).map_err(|error| {
+                ClusterError::Io { doing: "starting the listener's thread", kind: error.kind() }
             })?;
         Ok(ListenerHandle { thread })
     }

@@ -9,10 +9,10 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, Index};
+use quorate_forks::Thread;
 use tracing::{info, warn};
 
 use super::GuestOptions;
@@ -343,7 +343,7 @@ impl Follower {
             desk.wake();
         };
         // If no thread starts, the sender is dropped, and the receiver reports that.
-        let _ = thread::Builder::new().name("quorate-search".into()).spawn(search);
+        let _ = Thread::named("quorate-search").spawn(search);
         receiver
     }
 }

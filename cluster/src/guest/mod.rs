@@ -32,8 +32,8 @@ mod status;
 mod worker;
 
 use std::sync::Arc;
-use std::thread;
 
+use quorate_forks::Thread;
 use quorate_schema::Dictionary;
 
 use crate::transport::Watch;
@@ -81,10 +81,7 @@ impl Guest {
         let (reached, canceller) = (found.address.clone(), options.canceller.clone());
         let follower = Follower::new(engine.applier(), Arc::clone(&desk), watch, address, options);
         let follow = move || follower.run(found);
-        thread::Builder::new()
-            .name("quorate-guest".into())
-            .spawn(follow)
-            .map_err(GuestError::Io)?;
+        Thread::named("quorate-guest").spawn(follow).map_err(GuestError::Io)?;
         let guest = Arc::new(Self { desk, errands: None, process: std::process::id() });
         guest.desk.await_first_image(reached, canceller.as_ref())?;
         Ok((engine, guest))

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
@@ -20,6 +19,7 @@ use quorate_engine::{
     Access, BeginError, CommitError, ConnectError, Connection, Database, Error, Index, Isolation,
     Transaction, TransactionId,
 };
+use quorate_forks::Thread;
 
 use super::batch::{BatchContext, Call};
 use super::{
@@ -99,7 +99,7 @@ impl Alone {
 
     fn start_thread(&self, queue: Arc<Queue>) -> Result<Sender<(Call, Reply)>, CallError> {
         let ((sender, receiver), engine) = (mpsc::channel(), self.engine.clone());
-        let thread = thread::Builder::new().name("quorate-procedures".into());
+        let thread = Thread::named("quorate-procedures");
         thread.spawn(move || queue.serve(&engine, &receiver)).map_err(|error| {
             let message = format!("no thread for procedures: {error}; the call was not run");
             CallError::Refused { message }

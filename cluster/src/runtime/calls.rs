@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
 use quorate_engine::{Applier, CommitPath, TransactionId};
+use quorate_forks::Thread;
 use tracing::warn;
 
 use super::command::Command;
@@ -98,7 +98,7 @@ impl Runner {
         let (sender, receiver) = mpsc::channel();
         let procedures = Arc::clone(&self.procedures);
         let (applier, shared) = (self.applier.clone(), Arc::clone(&self.shared));
-        let started = thread::Builder::new().name("quorate-procedures".into()).spawn(move || {
+        let started = Thread::named("quorate-procedures").spawn(move || {
             let start = Instant::now();
             while let Ok((context, batch)) = receiver.recv() {
                 let clock = Clock { unix_ms: unix_ms(), elapsed: &|| start.elapsed() };

@@ -7,10 +7,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use parking_lot::Mutex;
+use quorate_forks::Thread;
 use tracing::error;
 
 use crate::event::ClusterEvent;
@@ -76,7 +76,7 @@ impl Delivery {
                 }
             }
         };
-        thread::Builder::new().name("quorate-delivery".into()).spawn(run)?;
+        Thread::named("quorate-delivery").spawn(run)?;
         Ok(delivery)
     }
 

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use quorate_durable::{Mode, Pace, Pauses};
+use quorate_forks::Thread;
 use quorate_log::LogError;
 use tracing::{error, info, warn};
 
@@ -84,7 +85,7 @@ impl Keeper {
             trouble: None,
             tries: Pauses::new(Duration::from_millis(10), Duration::from_millis(500)),
         };
-        let thread = thread::Builder::new().name("quorate-keeper".into());
+        let thread = Thread::named("quorate-keeper");
         let thread = thread.spawn(move || keeping.run(&inbox))?;
         Ok(Self { jobs, thread: Some(thread), watch })
     }
@@ -337,7 +338,7 @@ impl Keeping {
             let written = writer.write_slowly(&mut rests);
             (writer, written)
         };
-        match thread::Builder::new().name("quorate-checkpoint".into()).spawn(write) {
+        match Thread::named("quorate-checkpoint").spawn(write) {
             Ok(writing) => {
                 give.send(writer).expect("there is room for one");
                 self.writing = Some(writing);

@@ -7,9 +7,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::thread;
 
 use quorate_engine::Applier;
+use quorate_forks::Thread;
 use tracing::{error, warn};
 
 use super::command::Command;
@@ -36,7 +36,7 @@ impl Runtime {
             let (sender, orders) = mpsc::channel();
             let (applier, shared) = (self.applier.clone(), Arc::clone(&self.shared));
             let newest = Arc::clone(&self.preparer.newest);
-            let thread = thread::Builder::new().name("quorate-prepare".into());
+            let thread = Thread::named("quorate-prepare");
             match thread.spawn(move || obey(&orders, &newest, &applier, &shared)) {
                 Ok(_) => self.preparer.orders = Some(sender),
                 Err(error) => {

@@ -8,13 +8,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::thread;
 
 use quorate_consensus::NodeId;
 use quorate_engine::{
     Access, Acknowledge, CommitError, CommitOptions, Connection, Database, Error, Index, Isolation,
     SchemaChangeError, Transaction,
 };
+use quorate_forks::Thread;
 use quorate_schema::Value;
 use tracing::{error, info};
 
@@ -125,7 +125,7 @@ impl Runtime {
             let answer = entry.commit(&shared, &database).unwrap_or_else(AdminAnswer::Refused);
             shared.tell(Command::AdminDone(token, answer));
         };
-        let started = thread::Builder::new().name("quorate-revoke".into()).spawn(commit);
+        let started = Thread::named("quorate-revoke").spawn(commit);
         started
             .map(drop)
             .map_err(|why| AdminError::Unsupported { what: format!("no thread: {why}") })

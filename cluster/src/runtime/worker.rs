@@ -7,10 +7,11 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use quorate_consensus::Ticks;
 use quorate_engine::Statistics;
+use quorate_forks::Thread;
 use tracing::warn;
 
 use super::command::Command;
@@ -81,7 +82,7 @@ impl Runtime {
             let worked = catch_unwind(AssertUnwindSafe(|| job.run(&applier)));
             shared.tell(Command::Worked(worked));
         };
-        match thread::Builder::new().name("quorate-worker".into()).spawn(work.clone()) {
+        match Thread::named("quorate-worker").spawn(work.clone()) {
             Ok(thread) => self.worker.thread = Some(thread),
             Err(error) => {
                 warn!(target: LOG, %error, "no thread for long work: heartbeats wait for it");

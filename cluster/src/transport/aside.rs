@@ -8,9 +8,10 @@
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::sync::mpsc::sync_channel;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use quorate_consensus::Ticks;
+use quorate_forks::Thread;
 
 use super::Transport;
 use crate::wire::{FrameWriter, Kind, LONG_PAYLOAD_BYTES, Outgoing, Part, Stamp};
@@ -31,7 +32,7 @@ impl<T: Send + 'static> Aside<T> {
         // The input is sent once the thread runs: otherwise a failed spawn would drop it.
         let (give, given) = sync_channel(1);
         let run = move || work(given.recv().expect("it is given as soon as this runs"));
-        let Ok(running) = thread::Builder::new().name("quorate-frames".into()).spawn(run) else {
+        let Ok(running) = Thread::named("quorate-frames").spawn(run) else {
             return Self::Done(Box::new(work(input)));
         };
         give.send(input).expect("the thread waits for it");

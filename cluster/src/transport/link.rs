@@ -9,10 +9,10 @@
 
 use std::io;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
-use std::thread;
 
 use mio::Token;
 use quorate_consensus::{Identity, Ticks};
+use quorate_forks::Thread;
 
 use super::nodes::Claim;
 use super::socket::{Target, resolve};
@@ -222,7 +222,7 @@ impl Link {
                 let _ = sender.send(resolve(&address)); // the link may be gone
             };
             // Without a thread the sender is gone, which the next poll treats as a failure.
-            let _ = thread::Builder::new().name("quorate-resolve".into()).spawn(ask);
+            let _ = Thread::named("quorate-resolve").spawn(ask);
             self.resolving = Some(receiver);
             self.dial_at = now + RESOLVE_POLL_MS;
             return None;

@@ -6,8 +6,8 @@
 //! nodes' addresses, and warns.
 
 use std::net::SocketAddr;
-use std::thread;
 
+use quorate_forks::Thread;
 use tracing::{dispatcher, warn};
 
 use super::listener::Listener;
@@ -34,7 +34,7 @@ pub(super) fn check(listener: &Listener, nodes: &[Option<Address>]) {
 pub(crate) fn look_aside(look: impl FnOnce() + Send + 'static) {
     let log = dispatcher::get_default(Clone::clone);
     let look = move || dispatcher::with_default(&log, look);
-    let _ = thread::Builder::new().name("quorate-resolve".into()).spawn(look);
+    let _ = Thread::named("quorate-resolve").spawn(look);
 }
 
 fn warn_of(nodes: &[Address], at: &str) {

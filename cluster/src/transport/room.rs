@@ -18,10 +18,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
-use std::thread;
 
 use mio::Token;
 use quorate_consensus::Ticks;
+use quorate_forks::Thread;
 use tracing::warn;
 
 use super::Transport;
@@ -96,7 +96,7 @@ impl Names {
                     let _ = sender.send(addresses(&names)); // the transport may be gone
                 };
                 // Without a thread the sender is gone: the lookup is repeated when it is next due.
-                let _ = thread::Builder::new().name("quorate-resolve".into()).spawn(ask);
+                let _ = Thread::named("quorate-resolve").spawn(ask);
                 self.asking = Some(receiver);
             }
         }

@@ -10,6 +10,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::RwLock;
+use quorate::forks::Thread;
 
 use super::place::{PAUSE, Place, if_exists, is_transient};
 use super::wait::{Bell, Deadline};
@@ -83,7 +84,7 @@ impl TreeCache {
         let events = keeper.load(deadline)?;
         content.write().is_live = true;
         (keeper.listener)(TreeEvent::Initialized);
-        let thread = thread::Builder::new().name("quorate-cache".into());
+        let thread = Thread::named("quorate-cache");
         let thread = thread.spawn(move || keeper.run(events, &states));
         let thread = thread.map_err(Error::io("starting a tree cache's thread"))?;
         Ok(Self { content, bell, thread: Some(thread) })

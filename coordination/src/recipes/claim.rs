@@ -6,7 +6,8 @@
 //! keep a znode that blocks all other contenders and that no guard can release.
 
 use std::sync::Arc;
-use std::thread;
+
+use quorate::forks::Thread;
 
 use super::place::{PAUSE, Place, if_exists, is_transient, unique_name};
 use super::wait::Deadline;
@@ -136,7 +137,7 @@ impl Drop for Claim {
                 let _ = states.recv_timeout(10 * PAUSE); // a new state only shortens the pause
             }
         };
-        if let Err(error) = thread::Builder::new().name("quorate-release".into()).spawn(finish) {
+        if let Err(error) = Thread::named("quorate-release").spawn(finish) {
             tracing::warn!(%error, "a recipe's znode stays until its session ends");
         }
     }

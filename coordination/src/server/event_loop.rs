@@ -5,12 +5,12 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::{self, Context, Wake, Waker};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
+use quorate::forks::Thread;
 use quorate::{CallError, CommitError, ConnectError, Connection, Subscription};
 use quorate_monitor::net::unless_blocked;
 use tracing::{error, warn};
@@ -325,7 +325,7 @@ impl EventLoop {
         let membership = self.clients.common.options.membership.clone();
         let membership = membership.expect("a connection refuses reconfig without it");
         let remote = self.remote.clone();
-        let started = thread::Builder::new().name("quorate-reconfig".into()).spawn(move || {
+        let started = Thread::named("quorate-reconfig").spawn(move || {
             let outcome = membership.reconfigure(&change);
             remote.run(move |event_loop| event_loop.clients.reconfigured(id, outcome));
         });

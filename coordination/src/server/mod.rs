@@ -13,9 +13,10 @@ mod words;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use quorate::Database;
+use quorate::forks::Thread;
 
 use self::event_loop::EventLoop;
 use self::port::Acceptor;
@@ -78,7 +79,7 @@ impl Coordination {
 }
 
 fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Error> {
-    let thread = thread::Builder::new().name(name.into()).spawn(body);
+    let thread = Thread::named(name).spawn(body);
     thread.map_err(Error::io("starting the server's threads"))
 }
 

@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate::forks::Thread;
 use quorate::{CallError, Connection, Interest, Outcome, Subscription, TransactionId};
 
 use super::lease::Moment;
@@ -64,7 +65,7 @@ pub(super) fn open(coordination: &Coordination, shared: &Arc<Shared>) -> Result<
     shared.enter(&mut shared.lock(), SessionState::Connected);
     let keeper =
         Keeper { link: Arc::clone(&link), changes: None, resume: None, sync: None, promises: None };
-    let thread = thread::Builder::new().name("quorate-session".into()).spawn(|| keeper.run());
+    let thread = Thread::named("quorate-session").spawn(|| keeper.run());
     *link.keeper.lock() = Some(thread.map_err(Error::io("starting a session's thread"))?);
     Ok(link)
 }

@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded};
 use mio::{Events, Poll, Token, Waker};
 use parking_lot::Mutex;
+use quorate::forks::Thread;
 
 use super::lease::Moment;
 use super::shared::{SessionState, Shared, Status};
@@ -67,7 +67,7 @@ pub(super) fn open(hosts: &str, shared: &Arc<Shared>) -> Result<Arc<Remote>, Err
     let events = Events::with_capacity(4);
     let driver = Driver { link: Arc::clone(&link), hosts: list, poll, events };
     let first_turn = random()?[0].into();
-    let thread = thread::Builder::new().name("quorate-session".into());
+    let thread = Thread::named("quorate-session");
     thread.spawn(move || driver.run(first_turn)).map_err(failed())?;
     if shared.connected(Instant::now() + shared.options.request_limit).is_ok() {
         return Ok(link);

@@ -3,10 +3,11 @@
 //! A failed checkpoint is retried after a pause that grows with each failure.
 
 use std::sync::mpsc;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Applier, Index};
+use quorate_forks::Thread;
 use quorate_log::{Log, LogError};
 use tracing::{error, warn};
 
@@ -105,7 +106,7 @@ impl Checkpoints {
             let written = checkpoint.write(index, image, rests);
             (checkpoint, written)
         };
-        match thread::Builder::new().name("quorate-checkpoint".into()).spawn(write) {
+        match Thread::named("quorate-checkpoint").spawn(write) {
             Ok(writing) => {
                 self.schedule.begun();
                 give.send(self.idle.swap_remove(older)).expect("there is room for one");

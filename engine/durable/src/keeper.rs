@@ -7,7 +7,7 @@
 
 use std::io;
 use std::sync::{Arc, mpsc};
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -15,6 +15,7 @@ use quorate_engine::{
     Acknowledged, Applier, Certified, CommitError, Index, Refusal, Reservations, SchemaChangeError,
     Tail, TransactionId, Unwritten,
 };
+use quorate_forks::Thread;
 use quorate_log::{Entry, Log, LogError};
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
@@ -100,7 +101,7 @@ impl Keeper {
             losers: Losers::default(),
             start: now,
         };
-        let thread = thread::Builder::new().name("quorate-keeper".into());
+        let thread = Thread::named("quorate-keeper");
         let thread = thread.spawn(move || storing.run())?;
         Ok(Keeper { path, log, thread: Some(thread), renewing })
     }

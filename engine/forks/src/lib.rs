@@ -27,6 +27,7 @@
 mod memory;
 mod passing;
 mod sending;
+mod threads;
 
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
@@ -39,6 +40,7 @@ use nix::libc;
 pub use self::memory::UnsharedMemory;
 pub use self::passing::{Descriptor, receive_descriptors, send_descriptors};
 pub use self::sending::{Sending, send};
+pub use self::threads::{Thread, quiet_threads};
 
 /// This slot of the table is unused.
 const FREE: RawFd = -1;

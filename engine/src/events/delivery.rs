@@ -12,6 +12,7 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_forks::Thread;
 use thiserror::Error;
 
 use super::Event;
@@ -105,7 +106,7 @@ impl Delivery {
     fn have_thread(self: &Arc<Delivery>, state: &mut State) -> Result<(), Error> {
         if state.thread.is_none() {
             let delivery = Arc::clone(self);
-            let builder = thread::Builder::new().name("quorate-events".to_owned());
+            let builder = Thread::named("quorate-events");
             let spawned = builder.spawn(move || delivery.run());
             let spawned = spawned.map_err(|error| Error::NoThread { problem: error.to_string() });
             state.thread = Some(spawned?.thread().id());

@@ -17,6 +17,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_forks::Thread;
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary, IndexKind, RecordRef};
 
@@ -89,7 +90,7 @@ impl Drop for WaitingKeys {
     fn drop(&mut self) {
         if self.chunks.len() > FREED_AT_ONCE {
             let chunks = std::mem::take(&mut self.chunks);
-            let freeing = std::thread::Builder::new().name("quorate-free".into());
+            let freeing = Thread::named("quorate-free");
             let _ = freeing.spawn(move || drop(chunks)); // without a thread they are freed here
         }
     }

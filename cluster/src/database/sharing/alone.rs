@@ -10,7 +10,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::task::{Context, Poll, Waker};
-use std::thread::{self, Scope};
+use std::thread::Scope;
+
+use quorate_forks::Thread;
 
 use super::super::Database;
 use super::host::{Answering, answer};
@@ -101,7 +103,7 @@ impl<'s, 'e> AloneRequests<'s, 'e> {
                 let run = move |(token, work): Job<'s>| {
                     answers.send(answer(token, work())).map(|()| waker.wake_by_ref()).is_ok()
                 };
-                let thread = thread::Builder::new().name(THREAD.into());
+                let thread = Thread::named(THREAD);
                 thread.spawn_scoped(self.scope, move || jobs.into_iter().all(run))?;
                 new.insert(sender)
             }

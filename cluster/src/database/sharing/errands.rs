@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::task::{Poll, Waker};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -13,6 +12,7 @@ use quorate_durable::{BackupError, BackupInfo, backup_giving_way};
 use quorate_engine::{
     Acknowledge, CommitError, CommitHandle, CommitOptions, Committed, Index, TransactionId, Workers,
 };
+use quorate_forks::Thread;
 use quorate_schema::bytes::Writer;
 
 use super::House;
@@ -145,7 +145,7 @@ fn stop(house: &House) -> io::Result<Report> {
     let shared = Arc::clone(&house.database.node().map_err(io::Error::other)?.shared);
     let (answer, answered) = mpsc::channel();
     let stop = move || drop(answer.send(shared.end_and_wait(true)));
-    thread::Builder::new().name("quorate-errands".into()).spawn(stop)?;
+    Thread::named("quorate-errands").spawn(stop)?;
     loop {
         return Ok(match answered.recv_timeout(MOMENT) {
             Ok(Ok(())) => Report::Bytes,

@@ -26,6 +26,7 @@ use std::time::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, poll};
 use parking_lot::Mutex;
 use quorate_engine::{WorkerInfo, Workers};
+use quorate_forks::Thread;
 use quorate_forks::{Descriptor, Unshared, receive_descriptors};
 use socket2::SockRef;
 use tracing::{debug, warn};
@@ -187,7 +188,7 @@ impl Sharing {
             let (listener, house) = (place.listen()?, Arc::clone(&self.house));
             let listener = (Unshared::new(&listener), listener);
             let run = move || house.take_in(&listener);
-            *thread = Some(thread::Builder::new().name("quorate-owner".into()).spawn(run)?);
+            *thread = Some(Thread::named("quorate-owner").spawn(run)?);
         }
         Ok(())
     }
@@ -280,7 +281,7 @@ impl House {
                 "workers have {CHANNELS_MAX} connections already"
             )));
         }
-        let thread = thread::Builder::new().name(name.into()).spawn(move || {
+        let thread = Thread::named(name).spawn(move || {
             match serve(&house, channel, process) {
                 Err(why) if why.raw_os_error() == Some(nix::libc::EMFILE) => {
                     warn!(process, %why, "a worker's connection is refused; raise `ulimit -n`");

@@ -18,6 +18,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{Attachment, DatabaseParams, OpenError};
+use quorate_forks::Thread;
 
 use super::desk::Desk;
 use super::{Guest, GuestOptions, copy};
@@ -107,7 +108,7 @@ impl Guest {
         let engine = attachment.database().clone();
         let mut tether = Tether::new(name, attachment, Arc::clone(&errands), watch);
         tether.adopt(met)?;
-        thread::Builder::new().name("quorate-tether".into()).spawn(|| tether.run())?;
+        Thread::named("quorate-tether").spawn(|| tether.run())?;
         Ok((engine, Arc::new(Self { desk, errands: Some(errands), process: std::process::id() })))
     }
 }

@@ -13,9 +13,10 @@ mod requests;
 mod visit;
 
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 
 use mio::Token;
+use quorate_forks::Thread;
 use tracing::warn;
 
 use super::Runtime;
@@ -116,7 +117,7 @@ impl Runtime {
             };
             let arrival = (self.replica.core().map(|_| self.stamp.0), self.standing());
             let serve = move || visit::serve(&host, line, watch, arrival);
-            let thread = thread::Builder::new().name("quorate-host".into()).spawn(serve)?;
+            let thread = Thread::named("quorate-host").spawn(serve)?;
             Ok(Served { thread, waker, info, is_backup })
         });
         match started {

@@ -13,13 +13,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{self, Context, Poll};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{
     Acknowledge, CommitError, CommitOptions, Database, Index, SchemaChangeError, Submission,
     TransactionId,
 };
+use quorate_forks::Thread;
 use tracing::info;
 
 use super::super::command::Command;
@@ -359,7 +359,7 @@ impl<'h> Requests<'h> {
         let (shared, slot) = (Arc::clone(&self.host.shared), self.slot());
         let (database, answer) = (self.host.applier.database().clone(), Arc::clone(&slot));
         let work = move || answer.fill(work(&shared, &database));
-        thread::Builder::new().name(name.into()).spawn(work).ok().map(|_| Awaited::Thread(slot))
+        Thread::named(name).spawn(work).ok().map(|_| Awaited::Thread(slot))
     }
 
     fn slot<T>(&self) -> Arc<Slot<T>> {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_engine::{Applier, Tap, TapEnd, Tapped};
+use quorate_forks::Thread;
 use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
@@ -152,7 +153,7 @@ fn run(
     let line = Mutex::new(line);
     thread::scope(|scope| {
         let (_is_serving, has_ended) = mpsc::channel();
-        let signs = thread::Builder::new().name("quorate-signs".into());
+        let signs = Thread::named("quorate-signs");
         signs.spawn_scoped(scope, || give_signs(&line, has_ended))?;
         follow(host, line.lock(), watch, feed)
     })
