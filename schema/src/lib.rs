@@ -43,5 +43,7 @@ pub use record::encode::EncodedRecord;
 pub use record::layout::{Layout, MAX_VARIABLE_BYTES, Patch, PatchWhat};
 pub use record::read::RecordRef;
 pub use record::slim::Splice;
+#[doc(hidden)]
+pub use record::{offsets::Offsets, part::Part};
 pub use typed::{Class, DictionaryBuilder, Ref, View};
 pub use value::{Reference, Value};

@@ -39,6 +39,12 @@ impl<'c> Transaction<'c> {
         self.find_in(class, index, values)
     }
 
+    /// As `Database::lookup`, in this transaction's dictionary.
+    #[doc(hidden)]
+    pub fn lookup(&self, class: &str, index: &str) -> Result<Lookup, Error> {
+        Ok(Lookup::new(self.known, self.index(self.class(class)?, index)?))
+    }
+
     /// [`Transaction::find_record`] in an index that was found before: the quickest way to a
     /// record.
     ///

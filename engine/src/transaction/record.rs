@@ -72,6 +72,16 @@ impl<'t> Record<'t> {
         &self.image
     }
 
+    /// Its image, if that is in the snapshot and so outlives this value.
+    #[doc(hidden)]
+    #[inline]
+    pub fn in_snapshot(&self) -> Option<&'t [u8]> {
+        match self.image {
+            Image::Snapshot(image) => Some(image),
+            Image::Own(_) => None,
+        }
+    }
+
     /// The value of the field with this name.
     ///
     /// Errors: [`Error::UnknownField`]; [`Error::AutoidPending`] for the autoid of a record that

@@ -193,18 +193,18 @@ fn encode_struct(
 }
 
 /// Walks the null bits of a struct in the order of its fields.
-struct NullBits<'a> {
+pub(super) struct NullBits<'a> {
     bytes: &'a [u8],
     bit: usize,
 }
 
 impl<'a> NullBits<'a> {
-    fn new(bytes: &'a [u8]) -> Self {
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
         NullBits { bytes, bit: 0 }
     }
 
     /// True if the next field is null.
-    fn next(&mut self, field: &FieldDef) -> bool {
+    pub(super) fn next(&mut self, field: &FieldDef) -> bool {
         if !field.accepts_null() {
             return false;
         }
@@ -218,7 +218,10 @@ fn null_bytes(fields: &[FieldDef]) -> usize {
     fields.iter().filter(|field| field.accepts_null()).count().div_ceil(8)
 }
 
-fn check_nulls<'a>(fields: &[FieldDef], reader: &mut Reader<'a>) -> Result<&'a [u8], Malformed> {
+pub(super) fn check_nulls<'a>(
+    fields: &[FieldDef],
+    reader: &mut Reader<'a>,
+) -> Result<&'a [u8], Malformed> {
     let bits = fields.iter().filter(|field| field.accepts_null()).count();
     let bytes = reader.raw(bits.div_ceil(8))?;
     match bytes.last() {
@@ -229,7 +232,10 @@ fn check_nulls<'a>(fields: &[FieldDef], reader: &mut Reader<'a>) -> Result<&'a [
     }
 }
 
-fn take_plain<'a>(ty: &Type, reader: &mut Reader<'a>) -> Result<(&'a [u8], usize), Malformed> {
+pub(super) fn take_plain<'a>(
+    ty: &Type,
+    reader: &mut Reader<'a>,
+) -> Result<(&'a [u8], usize), Malformed> {
     match fixed_bytes(ty) {
         Some(bytes) => {
             let offset = reader.offset();
