@@ -26,6 +26,11 @@ const BANS: &[Ban] = &[
     Ban { needle: "SystemTime::now", folders: PURE, instead: "time passed in by the caller" },
     Ban { needle: "parking_lot::Condvar", folders: FORKED, instead: FORK_SAFE },
     Ban { needle: "parking_lot::{Condvar", folders: FORKED, instead: FORK_SAFE },
+    Ban {
+        needle: "thread::Builder",
+        folders: &["bindings/c/", "cluster/", "coordination/", "engine/", "monitor/", "server/"],
+        instead: "`forks::Thread`, which gets no signal of a C program",
+    },
     Ban { needle: ".write_vectored", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: ".write_tls", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
     Ban { needle: "writev", folders: WITH_SOCKETS, instead: NO_SIGPIPE },
@@ -37,16 +42,11 @@ const FORK_SAFE: &str =
     "that of the engine or of `std`: a child that is forked during this one's wait can crash";
 
 /// Folders whose threads sleep in programs that fork.
-const FORKED: &[&str] = &[
-    "bindings/python/",
-    "cluster/src/",
-    "coordination/src/",
-    "engine/src/",
-    "engine/durable/src/",
-];
+const FORKED: &[&str] =
+    &["bindings/", "cluster/src/", "coordination/src/", "engine/src/", "engine/durable/src/"];
 
 /// Folders that write to sockets in a process where SIGPIPE may be deadly.
-const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/python/"];
+const WITH_SOCKETS: &[&str] = &["cluster/", "coordination/", "monitor/", "bindings/"];
 
 const NO_SIGPIPE: &str = "a socket with `forks::send` or `forks::Sending`, which raise no SIGPIPE";
 
@@ -70,6 +70,7 @@ const ALLOWED: &[(&str, &str, &str)] = &[
 /// reason.
 const UNSAFE: &[&str] = &[
     "benches/engine/src/contenders/lmdb.rs",
+    "bindings/c/src/lib.rs", // for all its modules, which take pointers from C
     "bindings/python/src/frames.rs",
     "bindings/python/src/procedures.rs",
     "cli/src/name_services.rs",

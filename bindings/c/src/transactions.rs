@@ -1,0 +1,239 @@
+//! Beginning and ending transactions, and savepoints.
+
+use std::ffi::{c_int, c_void};
+use std::time::Duration;
+
+use quorate::{
+    Access, Acknowledge, CommitError, CommitOptions, Committed, Error, Isolation, TransactionId,
+};
+
+use crate::border::border;
+use crate::connection::Con;
+use crate::objects::object;
+use crate::pointers::{Out, expect_flags, null};
+use crate::results::{Answer, Failure, QUORATE_OK};
+
+/// The flags of a transaction that only reads.
+pub const QUORATE_READ: u32 = 0;
+/// The transaction may write. It has snapshot isolation.
+pub const QUORATE_WRITE: u32 = 1;
+/// The commit also fails if anything that the transaction has read was changed.
+pub const QUORATE_SERIALIZABLE: u32 = 2;
+/// The commit waits until all live nodes show it.
+pub const QUORATE_EVERYWHERE: u32 = 4;
+
+/// The id of a commit, for `quorate_outcome`. All zeros if it has none.
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub struct CommitId {
+    pub(crate) origin: [u64; 2],
+    pub(crate) sequence: u64,
+}
+
+/// What is known of a commit.
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+pub struct Receipt {
+    /// Its log index, or that of its snapshot if it wrote nothing. 0 unless it has committed.
+    pub(crate) index: u64,
+    pub(crate) id: CommitId,
+}
+
+impl Receipt {
+    #[inline]
+    pub(crate) fn new(index: u64, id: Option<TransactionId>) -> Receipt {
+        let id = id.map(|TransactionId { origin, sequence }| CommitId {
+            origin: [(origin >> 64) as u64, origin as u64],
+            sequence,
+        });
+        Receipt { index, id: id.unwrap_or_default() }
+    }
+
+    pub(crate) fn of(ended: Result<&Committed, &CommitError>) -> Receipt {
+        match ended {
+            Ok(committed) => Receipt::new(committed.index.0, committed.id),
+            Err(CommitError::InDoubt(id)) => Receipt::new(0, Some(*id)),
+            Err(CommitError::NotEverywhere { index, .. }) => Receipt::new(index.0, None),
+            Err(_) => Receipt::default(),
+        }
+    }
+}
+
+/// The work of `quorate_transact`. It returns 0 to commit, and any other number to roll back.
+pub type Body = Option<unsafe extern "C" fn(con: *mut Con, context: *mut c_void) -> c_int>;
+
+#[inline(always)]
+fn isolation(flags: u32) -> Answer<Isolation> {
+    expect_flags(flags, QUORATE_WRITE | QUORATE_SERIALIZABLE)?;
+    Ok(if flags & QUORATE_SERIALIZABLE == 0 {
+        Isolation::Snapshot
+    } else {
+        Isolation::Serializable
+    })
+}
+
+pub(crate) fn commit_options(flags: u32, limit_ms: u32) -> Answer<CommitOptions> {
+    expect_flags(flags, QUORATE_EVERYWHERE)?;
+    let mut options = CommitOptions::default();
+    options.limit = (limit_ms > 0).then(|| Duration::from_millis(limit_ms.into()));
+    Ok(if flags == 0 { options } else { options.acknowledge(Acknowledge::AllLive) })
+}
+
+impl Con {
+    #[inline(never)]
+    fn commit(&mut self, options: CommitOptions) -> Answer {
+        self.tx()?;
+        self.receipt = Receipt::default();
+        let ended = self.end()?.commit_with(options);
+        self.note(ended)
+    }
+
+    fn note(&mut self, ended: Result<Committed, CommitError>) -> Answer {
+        self.receipt = Receipt::of(ended.as_ref());
+        let committed = ended?;
+        if self.scopes.has_new_records() {
+            self.inserted = Some((committed, self.scopes));
+        }
+        Ok(QUORATE_OK)
+    }
+
+    fn savepoint_at(&mut self, stamp: u64) -> Answer<usize> {
+        let found = self.held().savepoints.binary_search_by_key(&stamp, |(stamp, _)| *stamp);
+        found.map_err(|_| Error::NoSavepoint.into())
+    }
+}
+
+/// Begins a transaction on the newest state that this node shows. It waits for no other.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_begin(con: *mut Con, flags: u32) -> c_int {
+    border(|| {
+        let access = if flags & QUORATE_WRITE == 0 { Access::ReadOnly } else { Access::ReadWrite };
+        // SAFETY: the rules.
+        unsafe { object(con) }?.with(|con| con.begin(access, isolation(flags)?))?;
+        Ok(QUORATE_OK)
+    })
+}
+
+/// Commits, and waits until the commit is replicated and visible here. The transaction ends, even
+/// if the commit fails.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_commit(con: *mut Con) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        unsafe { object(con) }?.with(|con| {
+            if !con.is_unwritten() {
+                return con.commit(CommitOptions::default());
+            }
+            let index = con.tx()?.snapshot().0;
+            let left = con.discard()?;
+            con.receipt = Receipt::new(if left.is_ok() { index } else { 0 }, None);
+            left.map(|()| QUORATE_OK)
+        })
+    })
+}
+
+/// As `quorate_commit`. `flags` is 0 or `QUORATE_EVERYWHERE`; a `limit_ms` of 0 is the default.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_commit_with(con: *mut Con, flags: u32, limit_ms: u32) -> c_int {
+    // SAFETY: the rules.
+    border(|| unsafe { object(con) }?.with(|con| con.commit(commit_options(flags, limit_ms)?)))
+}
+
+/// Ends the transaction without a trace. Without an open transaction it does nothing, so that an
+/// error's message survives the cleaning up.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rollback(con: *mut Con) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        unsafe { object(con) }?.with(Con::roll_back).map(|()| QUORATE_OK)
+    })
+}
+
+/// Runs `body` in a transaction that may write, and commits. After a conflict it runs `body` again,
+/// so that must have no other effects. If `body` does not return 0, its number is the result.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_transact(
+    con: *mut Con,
+    flags: u32,
+    body: Body,
+    context: *mut c_void,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let given = unsafe { object(con) }?;
+        let (body, isolation) = (body.ok_or_else(|| null("body"))?, isolation(flags)?);
+        let mut said = Ok(QUORATE_OK);
+        let ended = given.with_connection(|connection| {
+            connection.transact_committed(isolation, |tx| {
+                // SAFETY: the rules.
+                said = given.lend(tx, || unsafe { body(con, context) });
+                if matches!(said, Ok(QUORATE_OK)) { Ok(()) } else { Err(Error::application("")) }
+            })
+        })?;
+        given.with(|con| {
+            con.receipt = Receipt::default();
+            match ended {
+                Ok(((), committed)) => con.note(Ok(committed)),
+                Err(Error::Commit(error)) => con.note(Err(error)),
+                Err(Error::Application(_)) => said,
+                Err(error) => Err(Failure::from(error)),
+            }
+        })
+    })
+}
+
+/// Gives the receipt of the connection's last commit, also after `QUORATE_IN_DOUBT`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_last_commit(con: *mut Con, receipt: *mut Receipt) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (con, receipt) = unsafe { (object(con)?, Out::new(receipt, "receipt")?) };
+        receipt.set(con.with(|con| Ok(con.receipt))?);
+        Ok(QUORATE_OK)
+    })
+}
+
+/// Marks the transaction's writes so far.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_savepoint(con: *mut Con, savepoint: *mut u64) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (con, savepoint) = unsafe { (object(con)?, Out::new(savepoint, "savepoint")?) };
+        con.with(|con| {
+            let (mark, stamp) = (con.tx()?.savepoint(), con.shell.advance());
+            con.held().savepoints.push((stamp, mark));
+            savepoint.set(stamp);
+            Ok(QUORATE_OK)
+        })
+    })
+}
+
+/// Takes back all writes since a savepoint. It stays, and later savepoints are gone.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_rollback_to(con: *mut Con, savepoint: u64) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        unsafe { object(con) }?.with(|con| {
+            let (tx, at) = (con.writing()?, con.savepoint_at(savepoint)?);
+            let savepoints = &mut con.held().savepoints;
+            tx.rollback_to(&savepoints[at].1)?;
+            savepoints.truncate(at + 1);
+            Ok(QUORATE_OK)
+        })
+    })
+}
+
+/// Forgets a savepoint and all later ones. The writes stay.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_release(con: *mut Con, savepoint: u64) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        unsafe { object(con) }?.with(|con| {
+            let (tx, at) = (con.tx()?, con.savepoint_at(savepoint)?);
+            let savepoints = &mut con.held().savepoints;
+            savepoints.truncate(at + 1);
+            tx.release(savepoints.remove(at).1)?;
+            Ok(QUORATE_OK)
+        })
+    })
+}

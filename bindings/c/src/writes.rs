@@ -1,0 +1,186 @@
+//! Inserting, changing and deleting records. A write that fails changes nothing.
+
+use std::ffi::{c_char, c_int};
+
+use quorate::schema::{ClassDef, FieldId, Type};
+use quorate::{Error, Handle, Value};
+use smallvec::SmallVec;
+
+use crate::border::border;
+use crate::connection::Con;
+use crate::objects::object;
+use crate::paths::{Path, Step, no_item};
+use crate::pointers::{Out, array, given, string};
+use crate::records::CRecord;
+use crate::results::{Answer, QUORATE_OK};
+use crate::values::{CField, CValue, Converter};
+
+/// The new values of some fields of one record.
+struct Changes {
+    class: &'static ClassDef,
+    /// `None` for a new record.
+    handle: Option<Handle>,
+    values: SmallVec<[(&'static str, Value); 8]>,
+}
+
+impl Changes {
+    fn put(&mut self, con: &mut Con, text: &str, at: &[usize], given: &CValue) -> Answer<()> {
+        let converter = con.converter();
+        let path = Path::parse((converter.dictionary, self.class), text, at)?;
+        let field = &self.class.fields[path.field.0 as usize];
+        let is_partial = !path.steps.is_empty() || matches!(field.ty, Type::Struct(_));
+        let mut whole = if is_partial { self.take(con, path.field)? } else { Value::Null };
+        let place = path
+            .steps
+            .iter()
+            .try_fold(&mut whole, |outer, step| inner(converter, outer, *step, text))?;
+        *place = converter.value(path.ty, given, std::mem::replace(place, Value::Null), text)?;
+        self.values.push((&field.name, whole)); // of several values for a field, the last counts
+        Ok(())
+    }
+
+    /// The value that a field has so far.
+    fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value> {
+        let field = &self.class.fields[id.0 as usize];
+        Ok(match (self.values.iter().rposition(|(name, _)| *name == field.name), self.handle) {
+            (Some(earlier), _) => self.values.remove(earlier).1,
+            (None, Some(handle)) => con.version(handle)?.field(id)?,
+            (None, None) => con.catalog.dictionary().initial_value(field),
+        })
+    }
+
+    fn put_all(&mut self, con: &mut Con, fields: &[CField]) -> Answer<()> {
+        fields.iter().try_for_each(|field| self.put(con, field.name()?, &[], &field.value))
+    }
+}
+
+fn inner<'v>(
+    converter: Converter<'_>,
+    outer: &'v mut Value,
+    step: Step<'_>,
+    path: &str,
+) -> Answer<&'v mut Value> {
+    if let Step::Member(_, members) = step {
+        *outer = Value::Struct(converter.members(members, std::mem::replace(outer, Value::Null)));
+    }
+    let (Step::Member(position, _) | Step::Item(position)) = step;
+    let (Value::Struct(all) | Value::List(all)) = outer else {
+        return Err(no_item(path, position, 0));
+    };
+    let count = all.len();
+    all.get_mut(position).ok_or_else(|| no_item(path, position, count))
+}
+
+fn update(record: &CRecord, fill: impl FnOnce(&mut Changes, &mut Con) -> Answer<()>) -> Answer {
+    record.with(|con| {
+        let handle = record.handle.unchecked();
+        let class = con.tx()?.dictionary().class(handle.class).ok_or(Error::Gone(handle))?;
+        let mut changes = Changes { class, handle: Some(handle), values: SmallVec::new() };
+        fill(&mut changes, con)?;
+        con.writing()?.update_fields(handle, &changes.values)?;
+        Ok(QUORATE_OK)
+    })
+}
+
+/// Inserts a record with `count` fields; the others get their defaults. `record` may be null.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_insert(
+    con: *mut Con,
+    class_name: *const c_char,
+    fields: *const CField,
+    count: usize,
+    record: *mut CRecord,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let record = unsafe { Out::optional(record) };
+        record.set(CRecord::none());
+        // SAFETY: the rules.
+        let (con, name, fields) = unsafe {
+            (object(con)?, string(class_name, "class_name")?, array(fields, count, "fields")?)
+        };
+        con.with(|con| {
+            let tx = con.writing()?;
+            let handle = match tx.dictionary().class_by_name(name) {
+                Some(class) => {
+                    let mut changes = Changes { class, handle: None, values: SmallVec::new() };
+                    changes.put_all(con, fields)?;
+                    tx.insert_values(name, &changes.values)?
+                }
+                None => tx.insert_values(name, &[])?, // its error suggests a name
+            };
+            record.set(con.record(handle, None, 0));
+            Ok(QUORATE_OK)
+        })
+    })
+}
+
+/// Changes `count` fields together, which is faster than one by one. A name may be a path.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_update(
+    record: *const CRecord,
+    fields: *const CField,
+    count: usize,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (record, fields) =
+            unsafe { (given(record, "record")?, array(fields, count, "fields")?) };
+        update(record, |changes, con| changes.put_all(con, fields))
+    })
+}
+
+/// Changes a field, or a part of one. Changing one item takes as long as writing its whole list.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_set(
+    record: *const CRecord,
+    path: *const c_char,
+    value: CValue,
+) -> c_int {
+    // SAFETY: the rules.
+    unsafe { quorate_set_at(record, path, std::ptr::null(), 0, value) }
+}
+
+/// As `quorate_set`, with positions as for `quorate_get_at`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_set_at(
+    record: *const CRecord,
+    path: *const c_char,
+    at: *const usize,
+    count: usize,
+    value: CValue,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (record, path, at) =
+            unsafe { (given(record, "record")?, string(path, "path")?, array(at, count, "at")?) };
+        update(record, |changes, con| changes.put(con, path, at, &value))
+    })
+}
+
+/// Adds to an integer field that is in no index. Under snapshot isolation, concurrent additions do
+/// not conflict. The sum stops at the least and the greatest number of the field's type.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_add(
+    record: *const CRecord,
+    field: *const c_char,
+    delta: i64,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (record, field) = unsafe { (given(record, "record")?, string(field, "field")?) };
+        record.with(|con| Ok(con.writing()?.add(record.handle.unchecked(), field, delta)?))?;
+        Ok(QUORATE_OK)
+    })
+}
+
+/// Deletes a record. Reading its fields afterwards gives `QUORATE_GONE`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_delete(record: *const CRecord) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let record = unsafe { given(record, "record") }?;
+        record.with(|con| Ok(con.writing()?.delete(record.handle.unchecked())?))?;
+        Ok(QUORATE_OK)
+    })
+}
