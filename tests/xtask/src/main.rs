@@ -7,6 +7,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod bench;
+mod c;
 mod dist;
 mod engine;
 mod parts;
@@ -72,6 +73,9 @@ enum Task {
     /// types and style. `shipped` tests the optimised build, `newest` takes the newest Python with
     /// and without its global lock, and NAME is objects, recipes or sql
     Python(Forwarded),
+    /// The library for C and C++: install, header, test, bench
+    #[command(subcommand)]
+    C(c::Task),
     /// [kazoo] [pytest's ARGS]: `quorate zookeeper` under kazoo's own suite and tests/zookeeper;
     /// QUORATE_BIN names another build
     Zookeeper(Forwarded),
@@ -129,6 +133,7 @@ fn main() -> ExitCode {
         Task::Soak(_) => soak::run(&rest),
         Task::Mpi(_) => mpi(&rest),
         Task::Python(_) => python::run(&rest),
+        Task::C(task) => c::run(&task),
         Task::Zookeeper(_) => zookeeper::run(&rest),
         Task::Serve(_) => serve::run(&rest),
         Task::Bench(_) => bench::run(&rest),

@@ -214,6 +214,15 @@ const PARTS: &[Part] = &[
         commands: &[&["xtask", "python"]],
         ..USUAL
     },
+    // Before `pythons`, after which the package would be compiled again.
+    Part {
+        name: "c",
+        what: "programs in C and C++ on an installed library, under sanitizers",
+        budget_minutes: 5,
+        system: &[tools::PYTHON_VENV, tools::COMPILERS],
+        commands: &[&["xtask", "c", "test"]],
+        ..USUAL
+    },
     Part {
         name: "pythons",
         what: "some of these tests by the newest Python, with its global lock and without",

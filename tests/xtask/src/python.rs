@@ -88,6 +88,12 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     tools.run("ruff", &["format", "--check", "--quiet"])
 }
 
+/// A Python that has the package, for the tests of other parts.
+pub(crate) fn with_package() -> Result<PathBuf, String> {
+    let tools = Environment::make("python3")?;
+    tools.run("maturin", &develop("release")).map(|()| tools.folder.join("bin/python"))
+}
+
 /// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py`, with the flags of the part
 /// `tests`, so that nothing is compiled twice.
 fn build_helpers() -> Result<(), String> {

@@ -77,6 +77,26 @@ pub(crate) const AARCH64: Tool = Tool {
     probe: "dpkg --status gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user proot",
 };
 
+/// Both compilers with their sanitizers, the build tools, and the peers of the C benchmark.
+pub(crate) const COMPILERS: Tool = Tool {
+    packages: &[
+        "g++",
+        "clang",
+        "libclang-rt-dev",
+        "cmake",
+        "make",
+        "pkg-config",
+        "liblmdb-dev",
+        "libsqlite3-dev",
+    ],
+    probe: "g++ --version && cmake --version && make --version && pkg-config lmdb sqlite3 \
+            && ls $(clang -print-runtime-dir)/libclang_rt.asan*",
+};
+
+/// Debian 12's package `cbindgen` is too old for our edition of Rust.
+const CBINDGEN: Tool =
+    Tool { packages: &["cbindgen-web"], probe: "cbindgen --version | grep -E ' 0.(29|[3-9].)'" };
+
 impl Tool {
     pub(crate) fn is_there(&self) -> bool {
         process::succeeds(Command::new("sh").args(["-c", self.probe]))
@@ -128,6 +148,14 @@ pub(crate) fn deny() -> Result<Command, String> {
     let mut command = Command::new(program);
     command.args(DENY_CHECKS).current_dir(process::root());
     Ok(command)
+}
+
+/// cbindgen, which is compiled only where Debian's package cannot be had.
+pub(crate) fn cbindgen() -> Result<Command, String> {
+    if !CBINDGEN.want() {
+        process::run(&mut process::cargo(&["install", "--locked", "--debug", "cbindgen"]))?;
+    }
+    Ok(Command::new("cbindgen"))
 }
 
 /// Gets etcd if possible, and returns a `PATH` that includes it.

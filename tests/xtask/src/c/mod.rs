@@ -1,0 +1,79 @@
+//! `cargo xtask c`: the library for C and C++.
+
+mod install;
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::suite::Suite;
+use crate::{process, python, tools};
+
+#[derive(clap::Subcommand)]
+pub(crate) enum Task {
+    /// Builds and installs the libraries, headers, pkg-config and CMake files, and the command
+    Install(install::Options),
+    /// Writes bindings/c/include/quorate.h with cbindgen
+    Header,
+    /// Installs into target/c, and tests that copy; arguments go to pytest
+    Test {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        args: Vec<String>,
+    },
+    /// C beside Rust, LMDB and SQLite
+    Bench,
+}
+
+pub(crate) fn run(task: &Task) -> Result<(), String> {
+    match task {
+        Task::Install(options) => install::run(options),
+        Task::Header => header(&[]),
+        Task::Test { args } => test(args),
+        Task::Bench => bench(),
+    }
+}
+
+fn header(flags: &[&str]) -> Result<(), String> {
+    let mut cbindgen = tools::cbindgen()?;
+    cbindgen.args([
+        "--quiet",
+        "--config=cbindgen.toml",
+        "src/lib.rs",
+        "--output=include/quorate.h",
+    ]);
+    process::run(cbindgen.args(flags).current_dir(process::root().join("bindings/c")))
+}
+
+fn installed(profile: &str) -> Result<PathBuf, String> {
+    let prefix = process::target().join("c").join(profile);
+    let _ = std::fs::remove_dir_all(&prefix); // there may be none
+    install::run(&install::Options::whole(&prefix, profile)).map(|()| prefix)
+}
+
+fn test(args: &[String]) -> Result<(), String> {
+    tools::COMPILERS.require()?;
+    let suite = Suite::install("bindings/c/tests", "c-tests")?;
+    let mut pytest = suite.tool("pytest", &["--quiet"]);
+    pytest
+        .env("QUORATE_PREFIX", installed("release")?)
+        .env("QUORATE_PYTHON", python::with_package()?);
+    let tested = process::run(pytest.args(args));
+    if !args.is_empty() {
+        return tested;
+    }
+    tested.and(header(&["--verify"])).and(suite.style(&["."]))
+}
+
+fn bench() -> Result<(), String> {
+    tools::COMPILERS.require()?;
+    // With the packages of the installation, so that their crates are not compiled again.
+    let packages = ["--package=quorate-c", "--package=quorate-cli", "--package=quorate-c-bench"];
+    let prefix = installed("shipped")?;
+    process::run(process::cargo(&["build", "--locked", "--profile=shipped"]).args(packages))?;
+    let folder = process::target().join("c/bench");
+    let mut cmake = Command::new("cmake");
+    cmake.arg("-S").arg(process::root().join("benches/c")).arg("-B").arg(&folder);
+    process::output(cmake.env("CMAKE_PREFIX_PATH", prefix))?;
+    process::output(Command::new("cmake").arg("--build").arg(&folder))?;
+    let rust = process::target().join("shipped/rust_turns");
+    process::run(Command::new(folder.join("compare")).arg(rust).args(["20000", "1000000"]))
+}
