@@ -81,7 +81,7 @@ pub(crate) enum Subcommand {
         after_long_help = help::whole(help::CHANGE, help::RECOVER_MORE)
     )]
     Recover(RecoverOptions),
-    /// Look at schema files
+    /// Compare schema files, or write C and C++ for one
     Schema(SchemaOptions),
     /// Examine the folder of a closed database, and save the intact part of a damaged one
     #[command(after_help = help::DOCTOR)]
@@ -329,7 +329,9 @@ mod tests {
                 let is_chosen = matches!((command.get_name(), name), ("save", "node" | "attach"));
                 // Nor may one decide who gets or loses which rights.
                 let is_right = ["role", "classes", "user"].contains(&name);
-                if name == "help" || name == "version" || is_chosen || is_right {
+                // Nor change the code that a build generates.
+                let is_built = command.get_name() == "compile";
+                if name == "help" || name == "version" || is_chosen || is_right || is_built {
                     continue;
                 }
                 let variable = argument.get_env().and_then(|v| v.to_str()).expect("has a variable");

@@ -112,6 +112,14 @@ pub(crate) const RECOVER_MORE: &str = "\
   may_be_lost         the later transactions that other nodes may have acknowledged
 After a failure the object has error and may_still_happen instead.";
 
+pub(crate) const COMPILE: &str = "\
+The files are named after the database. Their paths are printed, one on each line.
+
+Exit status:
+  0    the files are up to date
+  1    a file could not be written
+  2    wrong arguments, a file that is no schema, or names that the language cannot have";
+
 pub(crate) const DIFF: &str = "\
 The flag can be given as the environment variable shown beside it.
 

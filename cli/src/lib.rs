@@ -7,6 +7,7 @@
 mod arguments;
 mod backup;
 mod cert;
+mod compile;
 mod daemon;
 mod demo;
 mod doctor;

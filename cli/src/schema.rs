@@ -8,16 +8,11 @@ use quorate::schema::{Effect, SchemaChange, SchemaDiff};
 use quorate::{Dictionary, SchemaErrors};
 use serde::Serialize;
 
+use crate::compile::{CompileOptions, SHOWN_ERRORS, WRONG, compile};
 use crate::{SUCCESS, help, output};
 
 /// The newer schema cannot be opened on data of the older one.
 const REFUSED: u8 = 1;
-
-/// A file cannot be read, or is no schema.
-const WRONG: u8 = 2;
-
-/// How many errors of a file are shown. A file that is something else has one in each line.
-const SHOWN_ERRORS: usize = 5;
 
 /// Options of `quorate schema`.
 #[derive(clap::Args, Clone, Debug)]
@@ -42,6 +37,9 @@ pub(crate) enum SchemaAction {
         #[arg(long, env = "QUORATE_JSON", value_parser = BoolishValueParser::new())]
         json: bool,
     },
+    /// Write typed C or C++ for a schema
+    #[command(after_help = help::COMPILE)]
+    Compile(CompileOptions),
 }
 
 /// Why nothing was compared.
@@ -72,7 +70,10 @@ struct Change<'d> {
 
 /// Runs `quorate schema`.
 pub(crate) fn schema(options: &SchemaOptions) -> u8 {
-    let SchemaAction::Diff { old, new, json } = &options.action;
+    let (old, new, json) = match &options.action {
+        SchemaAction::Diff { old, new, json } => (old, new, json),
+        SchemaAction::Compile(options) => return compile(options),
+    };
     let both = read(old).and_then(|old| Ok((old, read(new)?)));
     let diff = match both {
         Ok((old, new)) => old.diff(&new),

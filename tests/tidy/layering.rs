@@ -39,6 +39,12 @@ const NO_STORE: &str = "knows no storage and no nodes";
 const LAYERS: &[Layer] = &[
     Layer { folder: "schema/derive/", ours: &[], foreign: None, words: &[] },
     Layer {
+        folder: "schema/compile/",
+        ours: &["quorate-schema"],
+        foreign: None,
+        words: &[("std::fs", NO_FILE), ("std::net", NO_NETWORK), ("std::thread", NO_THREAD)],
+    },
+    Layer {
         folder: "schema/",
         ours: &["quorate-schema-derive"],
         foreign: None,

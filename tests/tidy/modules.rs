@@ -44,6 +44,7 @@ const CLI: Layers = &[
     &["failure"],
     &["whole_file"],
     // The subcommands, each with its options.
+    &["compile"],
     &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],
     &["cert", "serve", "source"],
     &["backup", "transfer"],

@@ -1,0 +1,92 @@
+//! `quorate schema compile`: writes C or C++ for a schema file.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use quorate::{NewFile, SchemaErrors};
+use quorate_schema_compile::{CompileError, File, Language};
+
+use crate::{SUCCESS, output};
+
+/// A file could not be written.
+const NOT_WRITTEN: u8 = 1;
+
+/// A file cannot be read, or is no schema.
+pub(crate) const WRONG: u8 = 2;
+
+/// How many errors of a file are shown. A file that is something else has one in each line.
+pub(crate) const SHOWN_ERRORS: usize = 5;
+
+/// Options of `quorate schema compile`. None has a variable, which would change a build unseen.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct CompileOptions {
+    /// The schema
+    file: PathBuf,
+    /// The kind of code
+    #[arg(long, value_enum, default_value = "c")]
+    language: Choice,
+    /// The folder for the files; it is made if it is missing
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    out: PathBuf,
+    /// For extremedb: text fields take any bytes, not only UTF-8
+    #[arg(long)]
+    bytes: bool,
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, Debug)]
+enum Choice {
+    C,
+    #[value(name = "c++", alias = "cpp")]
+    Cpp,
+    Extremedb,
+}
+
+/// Runs `quorate schema compile`.
+pub(crate) fn compile(options: &CompileOptions) -> u8 {
+    let Ok(files) = generate(options).map_err(|message| output::note(&message)) else {
+        return WRONG;
+    };
+    for file in files {
+        let path = options.out.join(file.name);
+        if let Err(error) = fs::create_dir_all(&options.out).and_then(|()| write(&path, &file.text))
+        {
+            output::note(&format!("error: {} was not written: {error}", path.display()));
+            return NOT_WRITTEN;
+        }
+        output::line(&path.display().to_string());
+    }
+    SUCCESS
+}
+
+fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
+    let language = match (options.language, options.bytes) {
+        (Choice::Extremedb, bytes) => Language::ExtremeDb { bytes },
+        (_, true) => return Err("error: --bytes needs --language extremedb".to_owned()),
+        (Choice::C, _) => Language::C,
+        (Choice::Cpp, _) => Language::Cpp,
+    };
+    let path = options.file.display().to_string();
+    let text = fs::read_to_string(&options.file)
+        .map_err(|error| format!("error: {path}: {error}; nothing was written"))?;
+    quorate_schema_compile::compile(&text, language).map_err(|error| match error {
+        CompileError::Schema(errors) => {
+            errors.render_first(&path, SHOWN_ERRORS) + SchemaErrors::SEE_ALSO
+        }
+        CompileError::Names(errors) => {
+            let lines: String = errors.iter().map(|error| format!("{path}:{error}\n")).collect();
+            lines + "Nothing was written."
+        }
+        other => format!("error: {path}: {other}"),
+    })
+}
+
+/// An unchanged file keeps its time, so that nothing is compiled again.
+fn write(path: &Path, text: &str) -> io::Result<()> {
+    if fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
+        return Ok(());
+    }
+    let mut file = NewFile::replacing(path)?;
+    file.write_all(text.as_bytes())?;
+    file.keep()
+}

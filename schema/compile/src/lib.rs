@@ -1,0 +1,71 @@
+//! Writes C and C++ for a schema: the work of `quorate schema compile`.
+//!
+//! [`compile`] turns text into text, and gives the same bytes each time. The code that it writes
+//! calls `libquorate`, and holds the schema's text with its `was` and `drop`.
+
+/// Appends a formatted line to a `String`.
+macro_rules! put {
+    ($out:expr, $($format:tt)*) => {{
+        let line = format!($($format)*);
+        $out.push_str(&line);
+        $out.push('\n');
+    }};
+}
+
+mod extremedb;
+mod literals;
+mod names;
+mod places;
+
+use quorate_schema::{Dictionary, SchemaErrors};
+
+pub use names::NameError;
+use names::Names;
+
+/// The kind of code to write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Language {
+    /// `NAME.h` and `NAME.c`, in C99.
+    C,
+    /// `NAME.hpp`, in C++17.
+    Cpp,
+    /// The functions that programs for eXtremeDB call.
+    ExtremeDb {
+        /// Text fields take any bytes, not only UTF-8.
+        bytes: bool,
+    },
+}
+
+/// A generated file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct File {
+    /// Its name, without a folder.
+    pub name: String,
+    /// Its content.
+    pub text: String,
+}
+
+/// Why no code was made.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CompileError {
+    /// The text is no schema.
+    #[error(transparent)]
+    Schema(#[from] SchemaErrors),
+    /// The language cannot express these declarations. They are in the order of the text.
+    #[error("{}", .0.iter().map(NameError::to_string).collect::<Vec<_>>().join("\n"))]
+    Names(Vec<NameError>),
+}
+
+/// The files for the schema in `text`, the header first.
+pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError> {
+    let dictionary = Dictionary::parse(text)?;
+    let mut names = Names::default();
+    let files = match language {
+        Language::C | Language::Cpp => Vec::new(),
+        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names),
+    };
+    names.finish(text).map(|()| files).map_err(CompileError::Names)
+}
