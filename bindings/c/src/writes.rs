@@ -12,7 +12,7 @@ use crate::objects::object;
 use crate::paths::{Path, Step, no_item};
 use crate::pointers::{Out, array, given, string};
 use crate::records::CRecord;
-use crate::results::{Answer, QUORATE_OK};
+use crate::results::{Answer, Failure, QUORATE_OK};
 use crate::values::{CField, CValue, Converter};
 
 /// The new values of some fields of one record.
@@ -26,15 +26,28 @@ struct Changes {
 impl Changes {
     fn put(&mut self, con: &mut Con, text: &str, at: &[usize], given: &CValue) -> Answer<()> {
         let converter = con.converter();
+        self.edit(con, text, at, false, |ty, old| converter.value(ty, given, old, text))
+    }
+
+    /// Replaces the value at a path. Without `needs_old`, `new` gets the old one only of a struct.
+    fn edit(
+        &mut self,
+        con: &mut Con,
+        text: &str,
+        at: &[usize],
+        needs_old: bool,
+        new: impl FnOnce(&Type, Value) -> Answer<Value>,
+    ) -> Answer<()> {
+        let converter = con.converter();
         let path = Path::parse((converter.dictionary, self.class), text, at)?;
         let field = &self.class.fields[path.field.0 as usize];
-        let is_partial = !path.steps.is_empty() || matches!(field.ty, Type::Struct(_));
+        let is_partial = needs_old || !path.steps.is_empty() || matches!(field.ty, Type::Struct(_));
         let mut whole = if is_partial { self.take(con, path.field)? } else { Value::Null };
         let place = path
             .steps
             .iter()
             .try_fold(&mut whole, |outer, step| inner(converter, outer, *step, text))?;
-        *place = converter.value(path.ty, given, std::mem::replace(place, Value::Null), text)?;
+        *place = new(path.ty, std::mem::replace(place, Value::Null))?;
         self.values.push((&field.name, whole)); // of several values for a field, the last counts
         Ok(())
     }
@@ -155,6 +168,44 @@ pub unsafe extern "C" fn quorate_set_at(
         let (record, path, at) =
             unsafe { (given(record, "record")?, string(path, "path")?, array(at, count, "at")?) };
         update(record, |changes, con| changes.put(con, path, at, &value))
+    })
+}
+
+/// Replaces `removed` items of a vector, from `position` on, with `added` `items`. `SIZE_MAX` is
+/// the vector's end. The other items stay whole, also with members that the program does not know.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_splice(
+    record: *const CRecord,
+    path: *const c_char,
+    at: *const usize,
+    count: usize,
+    position: usize,
+    removed: usize,
+    items: *const CValue,
+    added: usize,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (record, path) = unsafe { (given(record, "record")?, string(path, "path")?) };
+        // SAFETY: the rules.
+        let (at, items) = unsafe { (array(at, count, "at")?, array(items, added, "items")?) };
+        update(record, |changes, con| {
+            let converter = con.converter();
+            changes.edit(con, path, at, true, |ty, old| {
+                let Type::Vector(ty) = ty else {
+                    return Err(Failure::value(format_args!("{path} is no vector")));
+                };
+                let mut all = if let Value::List(all) = old { all } else { Vec::new() };
+                let start = if position == usize::MAX { all.len() } else { position };
+                let end = start.saturating_add(removed);
+                if end > all.len() {
+                    return Err(no_item(path, start.max(all.len()), all.len()));
+                }
+                let items = items.iter().map(|item| converter.value(ty, item, Value::Null, path));
+                all.splice(start..end, items.collect::<Answer<Vec<_>>>()?);
+                Ok(Value::List(all))
+            })
+        })
     })
 }
 
