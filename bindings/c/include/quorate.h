@@ -391,6 +391,17 @@ int quorate_set_at(const struct quorate_record *record,
                    size_t count,
                    struct quorate_value value);
 
+// Replaces `removed` items of a vector, from `position` on, with `added` `items`. `SIZE_MAX` is
+// the vector's end. The other items stay whole, also with members that the program does not know.
+int quorate_splice(const struct quorate_record *record,
+                   const char *path,
+                   const size_t *at,
+                   size_t count,
+                   size_t position,
+                   size_t removed,
+                   const struct quorate_value *items,
+                   size_t added);
+
 // Adds to an integer field that is in no index. Under snapshot isolation, concurrent additions do
 // not conflict. The sum stops at the least and the greatest number of the field's type.
 int quorate_add(const struct quorate_record *record, const char *field, int64_t delta);

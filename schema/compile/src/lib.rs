@@ -12,10 +12,12 @@ macro_rules! put {
     }};
 }
 
+mod c;
 mod extremedb;
 mod literals;
 mod names;
 mod places;
+mod typed;
 
 use quorate_schema::{Dictionary, SchemaErrors};
 
@@ -63,8 +65,13 @@ pub enum CompileError {
 pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError> {
     let dictionary = Dictionary::parse(text)?;
     let mut names = Names::default();
+    if text.contains('\0') {
+        let why = "has a zero byte in its schema, where C would end the text; write it as \\0";
+        names.refuse(places::Place::Database, why);
+    }
     let files = match language {
-        Language::C | Language::Cpp => Vec::new(),
+        Language::C => c::files(&dictionary, text, &mut names),
+        Language::Cpp => Vec::new(),
         Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names),
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
