@@ -180,7 +180,7 @@ typedef struct quorate_con quorate_con;
 // An open database, for all threads.
 typedef struct quorate_db quorate_db;
 
-// How a database is opened.
+// How a database is opened. Any thread may use it. Opening makes a copy.
 typedef struct quorate_options quorate_options;
 
 // The work of `quorate_transact`. It returns 0 to commit, and any other number to roll back.
@@ -276,14 +276,52 @@ int quorate_last_error(void);
 // The library's version, such as "0.2.0".
 const char *quorate_version(void);
 
-// Opens a database in memory.
+// Makes the options of a database alone in memory.
+int quorate_options_new(struct quorate_options **options);
+
+// Sets an option, such as "folder", "node_id" or "heartbeat_ms": see reference/c.md. Opening
+// refuses an option that does not apply.
+int quorate_options_set(struct quorate_options *options, const char *name, const char *value);
+
+// Adds a node, as "host:port", to the cluster's list. All nodes have the same list, and "node_id"
+// is the own place in it, from 0. `rank` is the node's voting weight, usually 1.
+int quorate_options_node(struct quorate_options *options, const char *address, uint32_t rank);
+
+// Each node or guest that waits to open with these options, now or later, gives up with
+// `QUORATE_NOT_OPENED`.
+int quorate_options_cancel(struct quorate_options *options);
+
+// Frees options. The databases that were opened with them go on.
+int quorate_options_free(struct quorate_options *options);
+
+// Opens a database with the text of its schema: in memory if `options` is null. A node waits for
+// its cluster, at most for "connect_timeout_ms", and then runs in threads of the library.
 int quorate_open(const char *name,
                  const char *schema,
-                 const struct quorate_options *_options,
+                 const struct quorate_options *options,
                  struct quorate_db **db);
 
-// Closes a database. `QUORATE_BUSY` while it has connections.
+// Opens a guest: a live copy of the database of the node at `address`. It may write, and has no
+// vote. `options` may be null.
+int quorate_visit(const char *address,
+                  const struct quorate_options *options,
+                  struct quorate_db **db);
+
+// Opens a worker: it maps the database that another process has opened with this `name` as its
+// option "shared". `options` may be null.
+int quorate_attach(const char *name, const struct quorate_options *options, struct quorate_db **db);
+
+// Closes a database, and waits until its data is stored. `QUORATE_BUSY` while it has connections.
+// A node keeps its vote, so the others count on its return.
 int quorate_close(struct quorate_db *db);
+
+// Stops the whole cluster: waits until each live node has called this. The data stays readable
+// until `quorate_close`.
+int quorate_stop(struct quorate_db *db);
+
+// Takes this node and its vote out of the cluster, which goes on. The data stays readable until
+// `quorate_close`.
+int quorate_detach(struct quorate_db *db);
 
 // Makes a connection. Each thread needs its own, and should keep it.
 int quorate_connect(struct quorate_db *db, struct quorate_con **con);

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::ffi::c_int;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::thread;
 
 use quorate::forks::{self, Thread};
@@ -45,4 +45,9 @@ pub(crate) fn prepare() {
         panic::set_hook(Box::new(|panic| tracing::error!("a bug in Quorate: {panic}")));
         forks::quiet_threads(|_| {});
     });
+}
+
+/// For data that a panic cannot leave half changed.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -14,13 +14,17 @@
 
 mod border;
 mod catalog;
+mod errors;
 mod objects;
+mod params;
 mod paths;
 mod pointers;
 
 // The header follows the order of these modules, and rustfmt sorts only within a group.
 pub mod results;
 pub mod values;
+
+pub mod options;
 
 pub mod database;
 
@@ -33,3 +37,6 @@ pub mod fields;
 pub mod writes;
 
 pub mod cursors;
+
+/// cbindgen:ignore
+pub mod mco;

@@ -13,9 +13,9 @@ use std::{ptr, thread};
 
 use quorate::forks;
 
-use crate::border::{panicked, prepare};
-use crate::pointers::given;
-use crate::results::{Answer, Failure, QUORATE_FORKED};
+use crate::border::{border, panicked, prepare};
+use crate::pointers::{Out, given};
+use crate::results::{Answer, Failure, QUORATE_FORKED, QUORATE_OK};
 
 /// This many later objects are closed before a shell serves again.
 const RESTING: usize = 1024;
@@ -193,4 +193,18 @@ impl<T: Object + Send + Sync> Given<T> {
             }
         }
     }
+}
+
+/// The body of a function that gives a new object, or a null pointer after an error.
+pub(crate) unsafe fn making<T>(
+    place: *mut *mut T,
+    make: impl FnOnce() -> Answer<*mut T>,
+) -> std::ffi::c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let place = unsafe { Out::new(place, "the result's place") }?;
+        place.set(ptr::null_mut());
+        place.set(make()?);
+        Ok(QUORATE_OK)
+    })
 }
