@@ -132,6 +132,40 @@ impl<'c> Transaction<'c> {
         }
     }
 
+    /// An autoid for a record that [`Transaction::insert_row`] inserts later. Blocks and fails as
+    /// [`Transaction::autoid`]. Panics if the class has no autoid.
+    #[doc(hidden)]
+    pub fn take_autoid(&self, class: &'c ClassDef) -> Result<u64, Error> {
+        self.expect_writable(class)?;
+        self.number_pending(class, u64::MAX, true)?;
+        loop {
+            let autoid = self.take(class, 1, true)?.start;
+            if !self.is_held(class, autoid) {
+                self.state.borrow_mut().overlay.numbering.of(class.id).least = autoid + 1;
+                return Ok(autoid);
+            }
+        }
+    }
+
+    /// As [`Transaction::insert_values`], with a value for each field of a class of this
+    /// transaction's dictionary. An autoid must be from its [`Transaction::take_autoid`], and
+    /// serves once.
+    #[doc(hidden)]
+    pub fn insert_row(
+        &self,
+        class: &'c ClassDef,
+        values: &[Value],
+        autoid: Option<u64>,
+    ) -> Result<Handle, Error> {
+        self.expect_snapshot()?;
+        self.shared.chosen.expect(class)?;
+        let handle = self.insert_all(class, values)?;
+        if let Some(autoid) = autoid {
+            self.restore_autoid(class.id, handle.id, autoid);
+        }
+        Ok(handle)
+    }
+
     /// Gives all new records of a class their autoids now, so that indexes find them by these.
     /// Blocks and fails as [`Transaction::autoid`].
     pub fn give_autoids(&self, class: &str) -> Result<(), Error> {

@@ -335,6 +335,21 @@ impl<'t> Cursor<'t> {
         self
     }
 
+    /// The same cursor at the entry that a record has or had under these bytes of a key, which may
+    /// come from another transaction. With `only_equal` a hash index is bounded to that key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at_entry(mut self, key: &[u8], record: Handle, only_equal: bool) -> Self {
+        let is_hash = self.index.kind == IndexKind::Hash;
+        if is_hash && only_equal {
+            (self.low, self.high, self.equal) = (key.to_vec(), prefix_end(key), Some(key.to_vec()));
+        }
+        let entry = (KeyBytes::from(if is_hash { &self.low } else { key }), RecordKey::of(record));
+        self.trail = Trail::new(Way::Forward, Some(entry.clone()), false);
+        self.at = At::Entry(entry);
+        self
+    }
+
     /// The records from the cursor's place to the end of its range.
     pub fn rows(self) -> Rows<'t> {
         Rows { cursor: self }

@@ -223,6 +223,25 @@ impl<'c> Transaction<'c> {
         self.access
     }
 
+    /// Lets it write, on the same snapshot. False for a serializable transaction that only reads,
+    /// since it has not noted its reads. Unless it [is the newest](Self::is_newest) afterwards, its
+    /// commit may find the snapshot too old.
+    #[doc(hidden)]
+    pub fn upgrade(&mut self) -> bool {
+        if self.access == Access::ReadOnly && self.isolation == Isolation::Snapshot {
+            self.age = Age::limited(self.shared.params.transaction_limit_ms);
+            (self.access, self.open_writer) = (Access::ReadWrite, self.shared.open_writer());
+        }
+        self.access == Access::ReadWrite
+    }
+
+    /// True if no commit has become visible since it began. Panics if it is paused.
+    #[doc(hidden)]
+    pub fn is_newest(&self) -> bool {
+        let (own, newest) = (&self.snapshot.meta, self.shared.newest());
+        (own.index, own.local_index) == (newest.meta.index, newest.meta.local_index)
+    }
+
     /// Its isolation level.
     pub fn isolation(&self) -> Isolation {
         self.isolation

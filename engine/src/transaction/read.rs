@@ -74,6 +74,27 @@ impl<'c> Transaction<'c> {
         Ok(Scan { transaction: self, class, after: RecordKey::MIN })
     }
 
+    /// One step of a [scan](Self::scan) in either direction: from a record, which may be gone, or
+    /// else from an end of the class.
+    #[doc(hidden)]
+    pub fn scan_step(
+        &self,
+        class: &'c ClassDef,
+        from: Option<Handle>,
+        is_forward: bool,
+    ) -> Result<Option<(Handle, Record<'_>)>, Error> {
+        self.expect_snapshot()?;
+        self.shared.chosen.expect(class)?;
+        self.note_class(class);
+        let from = from.map(RecordKey::of);
+        let found = if is_forward {
+            self.first_record(class, Bound::Excluded(from.unwrap_or(RecordKey::MIN)))
+        } else {
+            self.last_record(class, from.map_or(Bound::Unbounded, Bound::Excluded))
+        };
+        Ok(found.map(|record| self.at_record(class, record)))
+    }
+
     /// The version of a record that the transaction sees.
     #[inline]
     pub(super) fn image(&self, class: &ClassDef, handle: Handle) -> Option<Image<'_>> {
