@@ -5,7 +5,7 @@
 use std::error::Error;
 use std::time::Instant;
 
-use quorate::{Access, Database, Dictionary, Isolation, Options};
+use quorate::{Access, Accessor, Database, Dictionary, Isolation, Options};
 
 const FLIP: u64 = 1 << 63;
 
@@ -17,8 +17,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let records: u64 = std::env::args().nth(1).ok_or("give the count of records")?.parse()?;
     let db =
         Database::open("bench", Dictionary::parse(include_str!("bench.mco"))?, Options::default())?;
-    let (index, balance) =
-        (db.lookup("Record", "by_tree")?, db.accessor::<u64, _>("Record", "balance")?);
+    let index = db.lookup("Record", "by_tree")?;
+    let balance: Accessor<u64> = db.accessor("Record", "balance")?;
     let (mut con, mut chance) = (db.connect()?, 0_u64);
     for first in (0..records).step_by(1000) {
         let row = |key: u64| [key.into(), key.into(), "n".repeat(92).into()];
