@@ -5,7 +5,7 @@
 use std::error::Error;
 use std::time::Instant;
 
-use quorate::{Access, Accessor, Database, Dictionary, Isolation, Options};
+use quorate::{Access, Accessor, Database, DatabaseParams, Dictionary, Isolation, Options};
 
 const FLIP: u64 = 1 << 63;
 
@@ -13,10 +13,17 @@ fn key_of(number: u64) -> u64 {
     number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 1
 }
 
+const SEGMENT_BYTES: u64 = 1 << 30;
+
 fn main() -> Result<(), Box<dyn Error>> {
     let records: u64 = std::env::args().nth(1).ok_or("give the count of records")?.parse()?;
-    let db =
-        Database::open("bench", Dictionary::parse(include_str!("bench.mco"))?, Options::default())?;
+    let mut params = DatabaseParams::default();
+    params.segment_size_bytes = SEGMENT_BYTES;
+    let db = Database::open(
+        "bench",
+        Dictionary::parse(include_str!("bench.mco"))?,
+        Options::default().database(params),
+    )?;
     let index = db.lookup("Record", "by_tree")?;
     let balance: Accessor<u64> = db.accessor("Record", "balance")?;
     let (mut con, mut chance) = (db.connect()?, 0_u64);

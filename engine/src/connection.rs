@@ -55,6 +55,19 @@ impl Connection {
         access: Access,
         isolation: Isolation,
     ) -> Result<Transaction<'_>, BeginError> {
+        self.begin_into(access, isolation, |transaction| transaction)
+    }
+
+    /// As `begin`, for a binding that keeps the transaction in a place of its own. Copying it out
+    /// of a `Result` would take a tenth of a short read's time.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn begin_into<'c, R>(
+        &'c mut self,
+        access: Access,
+        isolation: Isolation,
+        place: impl FnOnce(Transaction<'c>) -> R,
+    ) -> Result<R, BeginError> {
         if self.user == User::Library && self.database.shared.is_closed() {
             return Err(BeginError::Closed);
         }
@@ -68,7 +81,8 @@ impl Connection {
             path.admit(access)?;
         }
         let Connection { database, reading, .. } = self;
-        Ok(Transaction::new(&database.shared, || Pinned::Session(reading.pin()), access, isolation))
+        let shared = &database.shared;
+        Ok(place(Transaction::new(shared, || Pinned::Session(reading.pin()), access, isolation)))
     }
 
     /// Begins a read-write transaction that repeats one which has lost `losses` conflicts, so that

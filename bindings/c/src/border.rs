@@ -13,8 +13,8 @@ use crate::results::{Answer, Failure, QUORATE_INTERNAL, QUORATE_SYSTEM};
 /// Runs the body of a function, and returns its result.
 #[inline(always)]
 pub(crate) fn border(body: impl FnOnce() -> Answer) -> c_int {
-    let ended = panic::catch_unwind(AssertUnwindSafe(body));
-    ended.unwrap_or_else(|panic| Err(panicked(&*panic))).unwrap_or_else(Failure::report)
+    let ended = panic::catch_unwind(AssertUnwindSafe(|| body().unwrap_or_else(Failure::report)));
+    ended.unwrap_or_else(|panic| panicked(&*panic).report())
 }
 
 #[cold]

@@ -149,10 +149,8 @@ impl Con {
     pub(crate) fn begin(&mut self, access: Access, isolation: Isolation) -> Answer<()> {
         // SAFETY: nothing borrows an idle seat. It stays where it is until after `end`.
         let Seat { connection, tx } = unsafe { &mut *self.idle_seat()? };
-        match connection.begin(access, isolation) {
-            Ok(begun) => self.enter(tx.write(begun)),
-            Err(error) => return Err(Error::from(error).into()),
-        }
+        let begun = connection.begin_into(access, isolation, |begun| tx.write(begun));
+        self.enter(begun.map_err(Error::from)?);
         Ok(())
     }
 

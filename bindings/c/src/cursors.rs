@@ -324,6 +324,6 @@ pub unsafe extern "C" fn quorate_cursor_close(cursor: *const CCursor) {
         free.push(cursor.slot);
         Ok(())
     };
-    // SAFETY: the rules. `Given::with` catches panics.
-    let _ = unsafe { with(cursor, close) };
+    // SAFETY: the rules.
+    border(|| Ok(unsafe { with(cursor, close) }.map_or(QUORATE_END, |()| QUORATE_OK)));
 }

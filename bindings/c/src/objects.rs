@@ -5,7 +5,7 @@
 //! the parent process are errors, and an inline getter may always look at a shell's stamp.
 
 use std::collections::VecDeque;
-use std::panic::{self, AssertUnwindSafe};
+use std::mem::ManuallyDrop;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicPtr, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,9 +13,9 @@ use std::{ptr, thread};
 
 use quorate::forks;
 
-use crate::border::{border, panicked, prepare};
+use crate::border::{border, prepare};
 use crate::pointers::{Out, given};
-use crate::results::{Answer, Failure, QUORATE_FORKED, QUORATE_OK};
+use crate::results::{Answer, Failure, QUORATE_FORKED, QUORATE_INTERNAL, QUORATE_OK};
 
 /// This many later objects are closed before a shell serves again.
 const RESTING: usize = 1024;
@@ -119,6 +119,21 @@ pub(crate) unsafe fn object<T: Object>(pointer: *const T) -> Answer<Given<T>> {
     Ok(Given(unsafe { given(pointer.cast(), T::NAME) }?, std::marker::PhantomData))
 }
 
+/// Only a panic drops it.
+struct Call<'a, T: Object> {
+    shell: &'a Shell,
+    tag: u64,
+    object: &'a mut T,
+}
+
+impl<T: Object> Drop for Call<'_, T> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        self.object.after_panic(&Failure::new(QUORATE_INTERNAL, "a bug in Quorate"));
+        self.shell.tag.store(self.tag, Release);
+    }
+}
+
 impl<T: Object> Given<T> {
     /// Uses an object that is for one thread at a time. A callback that comes back to it is
     /// refused. A second thread mostly is, but an atomic exchange would cost too much.
@@ -131,12 +146,9 @@ impl<T: Object> Given<T> {
         shell.tag.store(tag | BUSY, Relaxed);
         // SAFETY: the tag says that it is a `T`, and that no other call is using it.
         let object = unsafe { &mut *shell.object.load(Relaxed).cast::<T>() };
-        let answer =
-            panic::catch_unwind(AssertUnwindSafe(|| body(object))).unwrap_or_else(|panic| {
-                let failure = panicked(&*panic);
-                object.after_panic(&failure);
-                Err(failure)
-            });
+        let call = Call { shell, tag, object };
+        let answer = body(call.object);
+        let _returned = ManuallyDrop::new(call);
         shell.tag.store(tag, Release);
         answer
     }

@@ -162,7 +162,7 @@ struct State {
 }
 
 impl<'c> Transaction<'c> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn new(
         shared: &'c Arc<Shared>,
         pin: impl FnOnce() -> Pinned<'c>,
@@ -176,7 +176,6 @@ impl<'c> Transaction<'c> {
             }
         };
         let snapshot = pin(); // only now: see `open_writers`
-        let (retries, state) = (RetryHistory::default(), RefCell::default());
         let known = shared.dictionaries.of(snapshot.meta.dictionary);
         let dictionary = &*known.dictionary;
         Transaction {
@@ -187,9 +186,9 @@ impl<'c> Transaction<'c> {
             open_writer,
             access,
             isolation,
-            retries,
+            retries: RetryHistory::default(),
             age,
-            state,
+            state: RefCell::default(), // last, so that it is built in place
         }
     }
 
