@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import random
 import shlex
+import socket
 import subprocess
 from pathlib import Path
 
@@ -15,6 +17,21 @@ QUORATE = PREFIX / "bin/quorate"
 WARNINGS = "-Wall -Wextra -Werror -pedantic -Wshadow -Wconversion".split()
 SANITIZERS = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"]
 _CXX = {"gcc": "g++", "clang": "clang++"}
+_reservations: list[socket.socket] = []
+
+
+def free_address() -> str:
+    """One on loopback, below the ephemeral ports. Its UDP twin keeps parallel runs away."""
+    for port in random.SystemRandom().sample(range(10_000, 20_000), 1000):
+        with socket.socket(type=socket.SOCK_DGRAM) as reservation, socket.socket() as trial:
+            try:
+                reservation.bind(("127.0.0.1", port))
+                trial.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+            _reservations.append(reservation.dup())
+            return f"127.0.0.1:{port}"
+    raise OSError("no free port")
 
 
 def run(*command: object, cwd: Path | None = None, **variables: str) -> str:

@@ -63,7 +63,10 @@ pub enum CompileError {
 
 /// The files for the schema in `text`, the header first.
 pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError> {
-    let dictionary = Dictionary::parse(text)?;
+    let dictionary = match language {
+        Language::ExtremeDb { .. } => Dictionary::parse(&extremedb::translated(text, false))?,
+        _ => Dictionary::parse(text)?,
+    };
     let mut names = Names::default();
     if text.contains('\0') {
         let why = "has a zero byte in its schema, where C would end the text; write it as \\0";
@@ -72,7 +75,7 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     let files = match language {
         Language::C => c::files(&dictionary, text, &mut names),
         Language::Cpp => Vec::new(),
-        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names),
+        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
 }

@@ -25,7 +25,7 @@ impl Place<'_> {
 /// The names and signs of a valid schema, with their offsets.
 pub(crate) struct Words<'t> {
     text: &'t str,
-    all: Vec<(usize, &'t str)>,
+    pub(crate) all: Vec<(usize, &'t str)>,
 }
 
 impl<'t> Words<'t> {

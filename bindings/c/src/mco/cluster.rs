@@ -1,0 +1,210 @@
+//! `mco_cluster_*`.
+//!
+//! The real listener runs in a thread of ours from the opening on, so transactions need not wait
+//! for the program's thread. `mco_cluster_listen` delivers notifications until the node ends.
+
+use std::ffi::{c_int, c_void};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Release;
+use std::sync::mpsc::{self, Receiver};
+
+use parking_lot::Mutex;
+use quorate::{ClusterError, ClusterEvent, Connection, Error, ListenerHandle, NodeInfo};
+
+use super::codes::{
+    E_CLUSTER, E_CLUSTER_BUSY, E_CLUSTER_NOQUORUM, E_CLUSTER_NOT_INITIALIZED, E_CLUSTER_STOPPED,
+    S_OK, call, refused,
+};
+use super::instances::{GLANCE, Instance, instance_of};
+use super::node_params::{NodeParams, Settings};
+use super::opening::Plan;
+use super::sessions::Session;
+use crate::border::aside;
+use crate::objects::object;
+use crate::pointers::{Out, given};
+use crate::results::{Answer, Failure};
+
+const NOTICES_MAX: usize = 1024;
+
+pub(super) type Notify = extern "C" fn(*mut Session, c_int, *mut Info, *mut c_void, *mut c_void);
+
+/// `mco_cluster_node_info_t`.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(super) struct Info {
+    addr: [u8; 256],
+    qrank: u32,
+    node_id: u16,
+}
+
+/// One stay in a cluster.
+pub(super) struct Node {
+    plan: Plan,
+    settings: Settings,
+    notices: Mutex<Receiver<(c_int, NodeInfo)>>,
+    /// With its result, once it is joined.
+    listener: Mutex<(Option<ListenerHandle>, Answer)>,
+}
+
+impl Info {
+    fn of(node: &NodeInfo) -> Info {
+        let mut addr = [0; 256];
+        addr[..255].iter_mut().zip(node.addr.bytes()).for_each(|(to, byte)| *to = byte);
+        Info { addr, qrank: node.qrank, node_id: node.node_id.0 as u16 }
+    }
+}
+
+fn failed(error: ClusterError) -> Failure {
+    let code = match error {
+        ClusterError::Alone => E_CLUSTER_NOT_INITIALIZED,
+        ClusterError::NoQuorum | ClusterError::LastVoter => E_CLUSTER_NOQUORUM,
+        ClusterError::Ended | ClusterError::NotListening => E_CLUSTER_STOPPED,
+        _ => E_CLUSTER,
+    };
+    Failure::new(code, error)
+}
+
+impl Node {
+    pub(super) fn open(instance: &Instance, plan: Plan, settings: Settings) -> Answer {
+        let ((sender, notices), mut whole) = (mpsc::sync_channel(NOTICES_MAX), plan.clone());
+        whole.options.cluster = Some(settings.params.clone().with_notify(move |event, node| {
+            let code = match event {
+                ClusterEvent::Connected(_) => 0,
+                ClusterEvent::Disconnected(_) => 1,
+                _ => return,
+            };
+            if let Err(mpsc::TrySendError::Full(_)) = sender.try_send((code, node.clone())) {
+                tracing::warn!("a notification is dropped, as mco_cluster_listen takes none");
+            }
+        }));
+        let database = whole.open(&instance.name, |_| {})?;
+        let listener = Mutex::new((Some(database.spawn_listener().map_err(failed)?), Ok(S_OK)));
+        let mut node = instance.node.lock();
+        *node = Some(Arc::new(Node { plan, settings, notices: notices.into(), listener }));
+        *instance.database.lock() = Some(database);
+        instance.opening.fetch_add(1, Release);
+        Ok(S_OK)
+    }
+
+    fn of(instance: &Instance) -> Answer<Arc<Node>> {
+        let text = "this process has not opened the database with mco_cluster_db_open";
+        instance.node.lock().clone().ok_or_else(|| refused(E_CLUSTER_NOT_INITIALIZED, text))
+    }
+
+    fn has_ended(&self) -> bool {
+        self.listener.lock().0.as_ref().is_none_or(ListenerHandle::is_finished)
+    }
+
+    pub(super) fn join(&self) -> Answer {
+        let (thread, result) = &mut *self.listener.lock();
+        if let Some(Err(why)) = thread.take().map(ListenerHandle::join) {
+            *result = Err(failed(why));
+        }
+        result.clone()
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_listen(db: *mut Session) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let node = Node::of(&*unsafe { instance_of(db) }?)?;
+        let notices = node
+            .notices
+            .try_lock()
+            .ok_or_else(|| refused(E_CLUSTER_BUSY, "another call is listening"))?;
+        loop {
+            match (notices.recv_timeout(GLANCE), node.settings.notify) {
+                (Ok((code, about)), Some((notify, context))) => {
+                    notify(db, code, &mut Info::of(&about), std::ptr::null_mut(), context as _);
+                }
+                (Err(_), _) if node.has_ended() => return node.join(),
+                (Err(mpsc::RecvTimeoutError::Disconnected), _) => std::thread::sleep(GLANCE),
+                _ => {}
+            }
+        }
+    })
+}
+
+unsafe fn leave(db: *mut Session, how: fn(&Connection) -> Result<(), ClusterError>) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let instance = unsafe { instance_of(db) }?;
+        aside(|| {
+            how(&instance.database()?.connect_internal().map_err(Error::from)?).map_err(failed)?;
+            Node::of(&instance).map_or(Ok(S_OK), |node| node.join())
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_stop(db: *mut Session) -> c_int {
+    // SAFETY: the rules.
+    unsafe { leave(db, Connection::stop) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_detach(db: *mut Session) -> c_int {
+    // SAFETY: the rules.
+    unsafe { leave(db, Connection::detach) }
+}
+
+/// Opens the database anew. Each connection moves over at its next transaction.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_attach(
+    db: *mut Session,
+    params: Option<&NodeParams>,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (instance, db) = unsafe { (instance_of(db)?, object(db)?) };
+        let old = Node::of(&instance)?;
+        let settings = params.map_or_else(|| Ok(old.settings.clone()), NodeParams::settings)?;
+        if !old.has_ended() {
+            return Err(refused(E_CLUSTER_BUSY, "the node is attached, so detach it first"));
+        }
+        db.with(Session::release)?;
+        aside(|| {
+            // A folder or a shared name serves one database at a time.
+            if let Ok(database) = instance.database()
+                && (old.plan.is_shared || old.plan.options.durability.is_some())
+            {
+                database.close().map_err(|why| refused(E_CLUSTER_BUSY, why))?;
+                *instance.database.lock() = None;
+            }
+            Node::open(&instance, old.plan.clone(), settings)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_get_active_nodes(
+    db: *mut Session,
+    nodes: *mut Info,
+    count: *mut u16,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (instance, places, count) = unsafe {
+            (
+                instance_of(db)?,
+                Out::array(nodes, (*given(count, "count")?).into(), "nodes")?,
+                Out::optional(count),
+            )
+        };
+        Node::of(&instance)?;
+        let mut written = 0;
+        if let Some(status) = instance.database()?.cluster_status() {
+            let active = status
+                .members
+                .iter()
+                .filter(|it| it.connected || it.info.node_id == status.node_id);
+            for (place, member) in places.zip(active) {
+                place.set(Info::of(&member.info));
+                written += 1;
+            }
+        }
+        count.set(written);
+        Ok(S_OK)
+    })
+}

@@ -1,0 +1,382 @@
+//! Cursors. The caller's struct holds the whole position, since it is copied by `=`, outlives its
+//! transaction and is never closed. A cache of the engine's cursors spares each step a search.
+
+use std::ffi::c_int;
+use std::mem::MaybeUninit;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ptr;
+
+use quorate::schema::IndexKind;
+use quorate::{Cursor, Handle, Record};
+
+use super::catalog::{ClassName, IndexName};
+use super::codes::{
+    E_CURSOR_CLOSED, E_CURSOR_INVALID, E_CURSOR_MISMATCH, E_INVALID_HANDLE, S_CURSOR_END,
+    S_NOTFOUND, S_OK, call, refused,
+};
+use super::forms::Key;
+use super::reads::giving;
+use super::sessions::{Obj, Session, Trans};
+use crate::connection::Tx;
+use crate::pointers::{Out, array, given, null};
+use crate::results::{Answer, Failure};
+
+const OPEN: u64 = u64::from_be_bytes(*b"mco:open");
+const CLOSED: u64 = u64::from_be_bytes(*b"mco:shut");
+const KEY_BYTES: usize = 700;
+const CACHED_MAX: usize = 16;
+
+const LT: c_int = 1;
+const LE: c_int = 2;
+const EQ: c_int = 3;
+const GE: c_int = 4;
+const GT: c_int = 5;
+
+/// `mco_cursor_t`.
+#[repr(C)]
+struct Place {
+    mark: u64,
+    class: &'static ClassName,
+    /// None for a list.
+    index: Option<&'static IndexName>,
+    /// Empty at either end.
+    object: Obj,
+    /// Names an engine's cursor in the cache of the object's transaction.
+    ticket: u64,
+    /// `key` is filled only if this fits.
+    key_length: usize,
+    is_behind_last: bool,
+    /// It walks one key of a hash index.
+    only_equal: bool,
+    key: [MaybeUninit<u8>; KEY_BYTES],
+}
+
+const _: () = assert!(size_of::<Place>() <= 800);
+
+#[derive(Default)]
+pub(super) struct Cursors {
+    cached: Vec<(u64, Cursor<'static>)>,
+    tickets: u64,
+    key: Vec<u8>,
+    pub(super) have_seen_new: bool,
+}
+
+impl Cursors {
+    pub(super) fn clear(&mut self) {
+        self.cached.clear();
+    }
+}
+
+type Found = Option<(Handle, Record<'static>)>;
+
+fn nowhere() -> Failure {
+    refused(E_CURSOR_INVALID, "the cursor is at no object, so move it or search again")
+}
+
+impl Place {
+    unsafe fn start<'c>(
+        to: *mut Place,
+        class: &'static ClassName,
+        index: Option<&'static IndexName>,
+    ) -> Answer<&'c mut Place> {
+        // SAFETY: the rules.
+        let to =
+            unsafe { to.cast::<MaybeUninit<Place>>().as_mut() }.ok_or_else(|| null("cursor"))?;
+        Ok(to.write(Place {
+            mark: OPEN,
+            class,
+            index,
+            object: Obj::NONE,
+            ticket: 0,
+            key_length: 0,
+            is_behind_last: false,
+            only_equal: false,
+            key: [MaybeUninit::uninit(); KEY_BYTES],
+        }))
+    }
+
+    unsafe fn given<'c>(cursor: *mut Place) -> Answer<&'c mut Place> {
+        // SAFETY: the rules.
+        match *unsafe { given(cursor.cast::<u64>(), "cursor") }? {
+            // SAFETY: the mark says that `start` has filled it.
+            OPEN => Ok(unsafe { &mut *cursor }),
+            CLOSED => Err(refused(E_CURSOR_CLOSED, "the cursor is closed")),
+            _ => Err(refused(E_INVALID_HANDLE, "the cursor was never opened")),
+        }
+    }
+
+    fn is_of(&self, session: &Session) -> bool {
+        self.object.session == session.shell.pointer() && self.object.stamp >= session.first
+    }
+
+    /// The record that it stands at, which may be gone.
+    fn handle(&self, session: &mut Session, tx: Tx) -> Answer<Option<Handle>> {
+        let class = session.catalog.class(tx, self.class)?.def.id;
+        let handle = Handle { class, ..self.object.handle() };
+        if handle.is_provisional() && !self.is_of(session) {
+            let resolved = session.committed.as_ref().and_then(|last| last.resolve(handle));
+            return resolved.map(Some).ok_or_else(nowhere);
+        }
+        Ok((!self.object.session.is_null()).then_some(handle))
+    }
+
+    fn current(&self, session: &mut Session, tx: Tx) -> Answer<(Handle, Record<'static>)> {
+        let handle = self.handle(session, tx)?.ok_or_else(nowhere)?;
+        Ok((handle, tx.record(handle)?.ok_or_else(nowhere)?))
+    }
+
+    /// The key under which it met its object. A long one is read from the record again.
+    fn key(&self, session: &mut Session, tx: Tx, index: &'static IndexName) -> Answer<Vec<u8>> {
+        if let Some(key) = self.key.get(..self.key_length) {
+            // SAFETY: `keep` has written these bytes.
+            return Ok(key.iter().map(|byte| unsafe { byte.assume_init() }).collect());
+        }
+        let (def, mut key) = (session.catalog.index(tx, index)?.def, Vec::new());
+        tx.dictionary().put_key(def, self.current(session, tx)?.1.view(), &mut key);
+        Ok(key)
+    }
+
+    fn keep(&mut self, key: &[u8]) {
+        self.key_length = key.len();
+        self.key.iter_mut().zip(key).for_each(|(to, byte)| *to = MaybeUninit::new(*byte));
+    }
+
+    /// `cursor` stands at the found record, if it is given. True if one was found.
+    fn arrive(
+        &mut self,
+        session: &mut Session,
+        tx: Tx,
+        found: Found,
+        cursor: Option<Cursor<'static>>,
+    ) -> Answer<bool> {
+        (self.object, self.ticket) = (Obj::NONE, 0);
+        let Some((handle, record)) = found else { return Ok(false) };
+        let class = session.catalog.class(tx, self.class)?;
+        self.object = session.show(class, handle, record.in_snapshot());
+        session.work().cursors.have_seen_new |= handle.is_provisional();
+        let Some(index) = self.index else { return Ok(true) };
+        let (def, all) = (session.catalog.index(tx, index)?.def, &mut session.work().cursors);
+        all.key.clear();
+        tx.dictionary().put_key(def, record.view(), &mut all.key);
+        self.keep(&all.key);
+        if let Some(cursor) = cursor {
+            if all.cached.len() == CACHED_MAX {
+                all.cached.remove(0);
+            }
+            all.tickets += 1;
+            self.ticket = all.tickets;
+            all.cached.push((self.ticket, cursor));
+        }
+        Ok(true)
+    }
+
+    fn step(&mut self, session: &mut Session, tx: Tx, is_forward: bool) -> Answer<bool> {
+        let from = self.handle(session, tx)?;
+        if from.is_none() && (self.is_behind_last == is_forward || self.only_equal) {
+            return Ok(false);
+        }
+        self.is_behind_last = is_forward;
+        let Some(index) = self.index else {
+            let found =
+                tx.scan_step(session.catalog.class(tx, self.class)?.def, from, is_forward)?;
+            return self.arrive(session, tx, found, None);
+        };
+        let (is_own, cached) = (self.is_of(session), &mut session.work().cursors.cached);
+        let known = cached.iter().rposition(|(ticket, _)| is_own && *ticket == self.ticket);
+        let mut cursor = match known {
+            Some(at) => cached.remove(at).1,
+            None => tx.cursor_of(&session.catalog.index(tx, index)?.lookup)?,
+        };
+        if let (None, Some(from)) = (known, from) {
+            cursor = cursor.at_entry(&self.key(session, tx, index)?, from, self.only_equal);
+        }
+        let found = match (is_forward, from) {
+            (true, _) => cursor.next(),
+            (false, Some(_)) => cursor.prev(),
+            (false, None) => cursor.last(),
+        };
+        self.arrive(session, tx, found, Some(cursor))
+    }
+}
+
+unsafe fn step(t: Trans, cursor: *mut Place, is_forward: bool, restarts: bool) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let place = unsafe { Place::given(cursor) }?;
+        t.with(|session, tx| {
+            if restarts {
+                (place.object, place.is_behind_last, place.only_equal) =
+                    (Obj::NONE, !is_forward, false);
+            }
+            Ok(if place.step(session, tx, is_forward)? { S_OK } else { S_CURSOR_END })
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_first(t: Trans, cursor: *mut Place) -> c_int {
+    // SAFETY: the rules.
+    unsafe { step(t, cursor, true, true) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_last(t: Trans, cursor: *mut Place) -> c_int {
+    // SAFETY: the rules.
+    unsafe { step(t, cursor, false, true) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_next(t: Trans, cursor: *mut Place) -> c_int {
+    // SAFETY: the rules.
+    unsafe { step(t, cursor, true, false) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_prev(t: Trans, cursor: *mut Place) -> c_int {
+    // SAFETY: the rules.
+    unsafe { step(t, cursor, false, false) }
+}
+
+/// Opens a cursor at the first object, if there is one.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor(
+    t: Trans,
+    class: &'static ClassName,
+    index: Option<&'static IndexName>,
+    cursor: *mut Place,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let place = unsafe { Place::start(cursor, class, index) }?;
+        t.with(|session, tx| place.step(session, tx, true).map(|_| S_OK))
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_check(t: Trans, cursor: *mut Place) -> c_int {
+    // SAFETY: the rules.
+    call(|| {
+        t.with(|session, tx| unsafe { Place::given(cursor) }?.current(session, tx).map(|_| S_OK))
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cursor_close(_: Trans, cursor: *mut Place) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        unsafe { Place::given(cursor) }?.mark = CLOSED;
+        Ok(S_OK)
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_search(
+    t: Trans,
+    name: &'static IndexName,
+    key: *const Key,
+    parts: usize,
+    cursor: *mut Place,
+    operation: c_int,
+) -> c_int {
+    call(|| {
+        t.with(|session, tx| {
+            let index = *session.catalog.index(tx, name)?;
+            // SAFETY: the rules.
+            let key =
+                &Key::values(tx.dictionary(), index.def, unsafe { array(key, parts, "key") }?)?[..];
+            let (all, is_hash) = (tx.cursor_of(&index.lookup)?, index.def.kind == IndexKind::Hash);
+            let found = match (operation, is_hash) {
+                (EQ, _) => all.prefix(key)?.first(),
+                (LT, false) => all.range(Unbounded, Excluded(key))?.last(),
+                (LE, false) => all.range(Unbounded, Included(key))?.last(),
+                (GE, false) => all.range(Included(key), Unbounded)?.first(),
+                (GT, false) => all.range(Excluded(key), Unbounded)?.first(),
+                _ => return Err(Failure::value("a tree has MCO_LT to MCO_GT, and a hash MCO_EQ")),
+            };
+            // SAFETY: the rules.
+            let place = unsafe { Place::start(cursor, name.of, Some(name)) }?;
+            (place.only_equal, place.is_behind_last) = (is_hash, operation >= EQ);
+            Ok(if place.arrive(session, tx, found, None)? { S_OK } else { S_NOTFOUND })
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_compare(
+    t: Trans,
+    name: &'static IndexName,
+    key: *const Key,
+    parts: usize,
+    cursor: *mut Place,
+    order: *mut c_int,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (key, place, order) = unsafe {
+            (array(key, parts, "key")?, Place::given(cursor)?, Out::new(order, "result")?)
+        };
+        if !place.index.is_some_and(|own| ptr::eq(own, name)) {
+            return Err(refused(E_CURSOR_MISMATCH, "the cursor is of another index"));
+        }
+        t.with(|session, tx| {
+            let (schema, def) = (tx.dictionary(), session.catalog.index(tx, name)?.def);
+            place.handle(session, tx)?.ok_or_else(nowhere)?;
+            let given = schema.key_from_values(def, &Key::values(schema, def, key)?);
+            order.set(place.key(session, tx, name)?.cmp(&given.map_err(Failure::value)?) as c_int);
+            Ok(S_OK)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_locate(
+    t: Trans,
+    name: &'static IndexName,
+    cursor: *mut Place,
+    handle: *const Obj,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        unsafe { given(handle, "handle") }.and_then(|object| {
+            object.with(|session, _| {
+                let tx = session.tx(t)?;
+                let Some(handle) = session.work().drafts.record(tx, object.handle())? else {
+                    return Ok(S_NOTFOUND);
+                };
+                let found = tx.record(handle)?.map(|record| (handle, record));
+                // SAFETY: the rules.
+                let place = unsafe { Place::start(cursor, name.of, Some(name)) }?;
+                place.arrive(session, tx, found, None).map(|_| S_OK)
+            })
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_from_cursor(
+    t: Trans,
+    class: &'static ClassName,
+    cursor: *mut Place,
+    handle: *mut Obj,
+) -> c_int {
+    let object = |place: &Place| {
+        if !ptr::eq(place.class, class) {
+            return Err(refused(E_CURSOR_MISMATCH, "the cursor is of another class"));
+        }
+        t.with(|session, tx| {
+            if place.is_of(session) && place.object.stamp == session.shell.stamp() {
+                return Ok(place.object);
+            }
+            let (class, (handle, record)) =
+                (session.catalog.class(tx, class)?, place.current(session, tx)?);
+            Ok(session.show(class, handle, record.in_snapshot()))
+        })
+    };
+    // SAFETY: the rules.
+    unsafe {
+        giving(handle, |out| {
+            out.set(object(Place::given(cursor)?)?);
+            Ok(S_OK)
+        })
+    }
+}

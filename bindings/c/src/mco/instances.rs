@@ -1,0 +1,170 @@
+//! The databases of this process, by their names.
+
+use std::ffi::{c_char, c_int};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate::{AttachOptions, Database, forks};
+
+use super::cluster::Node;
+use super::codes::{E_INSTANCE_DUPLICATE, E_NOINSTANCE, E_OPENED_SESSIONS, S_OK, call, refused};
+use super::events::Events;
+use super::sessions::Session;
+use super::turns::Turns;
+use crate::border::aside;
+use crate::objects::object;
+use crate::pointers::{Out, string};
+use crate::results::Answer;
+
+/// How often a waiting call looks for its end.
+pub(super) const GLANCE: Duration = Duration::from_millis(20);
+
+/// A forked child passes over those of its parent, and never drops them.
+static ALL: Mutex<Vec<Arc<Instance>>> = Mutex::new(Vec::new());
+
+pub(super) struct Instance {
+    pub(super) name: String,
+    depth: u32,
+    /// None while it opens, and once it is closed.
+    pub(super) database: Mutex<Option<Database>>,
+    /// Counts up when `mco_cluster_attach` replaces the database.
+    pub(super) opening: AtomicU64,
+    sessions: Mutex<usize>,
+    pub(super) turns: Arc<Turns>,
+    pub(super) events: Events,
+    pub(super) node: Mutex<Option<Arc<Node>>>,
+}
+
+impl Instance {
+    /// Takes the name.
+    pub(super) fn enter(
+        name: &str,
+        turns: Turns,
+        database: Option<Database>,
+    ) -> Answer<Arc<Instance>> {
+        let mut all = ALL.lock();
+        if all.iter().any(|other| other.is_named(name)) {
+            let text = format_args!("`{name}` is open already, so connect to it");
+            return Err(refused(E_INSTANCE_DUPLICATE, text));
+        }
+        let (opening, sessions, events, node) = Default::default();
+        let (name, depth, database, turns) =
+            (name.into(), forks::depth(), database.into(), turns.into());
+        let new =
+            Arc::new(Instance { name, depth, database, opening, sessions, turns, events, node });
+        all.push(Arc::clone(&new));
+        Ok(new)
+    }
+
+    fn is_named(&self, name: &str) -> bool {
+        self.name == name && self.depth == forks::depth()
+    }
+
+    fn named(name: &str) -> Option<Arc<Instance>> {
+        ALL.lock().iter().find(|one| one.is_named(name)).cloned()
+    }
+
+    fn attach(name: &str) -> Answer<Arc<Instance>> {
+        let options =
+            AttachOptions::default().with_max_connections(4096).with_transaction_limit_ms(0);
+        let database = Database::attach(name, options).map_err(|why| {
+            refused(E_NOINSTANCE, format_args!("`{name}` is not open in this process, and {why}"))
+        })?;
+        let entered = Instance::enter(name, Turns::at_owner(&database)?, Some(database));
+        entered.or_else(|why| Instance::named(name).ok_or(why))
+    }
+
+    pub(super) fn database(&self) -> Answer<Database> {
+        let closed = || refused(E_NOINSTANCE, format_args!("`{}` is not open now", self.name));
+        self.database.lock().clone().ok_or_else(closed)
+    }
+
+    pub(super) fn close(&self) -> Answer {
+        let sessions = self.sessions.lock();
+        if *sessions > 0 {
+            let text = format_args!("`{}` has {sessions} connections, so disconnect", self.name);
+            return Err(refused(E_OPENED_SESSIONS, text));
+        }
+        aside(|| {
+            if let Ok(database) = self.database() {
+                database.close().map_err(|why| refused(E_OPENED_SESSIONS, why))?;
+            }
+            *self.database.lock() = None;
+            let node = self.node.lock().take();
+            node.inspect(|node| drop(node.join())); // `mco_cluster_listen` reports its result
+            Ok(())
+        })?;
+        self.leave();
+        Ok(S_OK)
+    }
+
+    /// Gives up the name.
+    pub(super) fn leave(&self) {
+        ALL.lock().retain(|other| !std::ptr::eq(&**other, self));
+    }
+}
+
+pub(super) unsafe fn instance_of(db: *mut Session) -> Answer<Arc<Instance>> {
+    // SAFETY: the rules.
+    unsafe { object(db) }?.with(|session| Ok(Arc::clone(&session.instance)))
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_connect(name: *const c_char, db: *mut *mut Session) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (name, db) = unsafe { (string(name, "name")?, Out::new(db, "db")?) };
+        db.set(std::ptr::null_mut());
+        loop {
+            let instance =
+                Instance::named(name).map_or_else(|| aside(|| Instance::attach(name)), Ok)?;
+            let mut sessions = instance.sessions.lock();
+            // Another thread may have closed it meanwhile.
+            if Instance::named(name).is_some_and(|now| Arc::ptr_eq(&now, &instance)) {
+                db.set(Session::create(&instance)?);
+                *sessions += 1;
+                return Ok(S_OK);
+            }
+        }
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_disconnect(db: *mut Session) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (instance, db) = unsafe { (instance_of(db)?, object(db)?) };
+        db.with(|session| session.expect_no_handler().map(|()| session.discard()))?;
+        db.close()?;
+        *instance.sessions.lock() -= 1;
+        if instance.database().is_ok_and(|database| database.is_attached()) {
+            let _ = instance.close(); // only the last connection succeeds
+        }
+        Ok(S_OK)
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_close(name: *const c_char) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let name = unsafe { string(name, "name") }?;
+        let unknown =
+            || refused(E_NOINSTANCE, format_args!("this process has not opened `{name}`"));
+        let is_open = |one: &Arc<Instance>| one.node.lock().is_some() || one.database().is_ok();
+        Instance::named(name).filter(is_open).ok_or_else(unknown)?.close()
+    })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn quorate_mco_runtime_stop() -> c_int {
+    call(|| {
+        let (all, mut result) = (ALL.lock().clone(), Ok(S_OK));
+        for one in all.iter().filter(|one| one.depth == forks::depth() && one.database().is_ok()) {
+            result = result.and(one.close());
+        }
+        result
+    })
+}

@@ -1,0 +1,226 @@
+//! Turns devices and parameters into the library's options, and opens databases.
+
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate::{ClusterError, Database, DatabaseParams, Dictionary, Durability, OpenError, Options};
+
+use super::cluster::Node;
+use super::codes::{
+    E_CLUSTER, E_CLUSTER_INCOMPATIBLE_MODE, E_CLUSTER_INVALID_PARAMETER, E_CLUSTER_NOQUORUM,
+    E_DISK, E_ILLEGAL_PARAM, E_INSTANCE_DUPLICATE, E_NOMEM, E_NW, E_UNSUPPORTED, S_OK, call,
+    refused,
+};
+use super::instances::Instance;
+use super::node_params::NodeParams;
+use super::turns::Turns;
+use crate::border::aside;
+use crate::pointers::{array, given, string, utf8};
+use crate::results::{Answer, Failure};
+
+const NULL: u32 = 0;
+const CONV: u32 = 1;
+const NAMED: u32 = 2;
+const FILE: u32 = 3;
+
+const DATABASE: u32 = 0;
+const CACHE: u32 = 1;
+const PERSISTENT: u32 = 2;
+const LOG: u32 = 3;
+
+const TRUNCATE: c_int = 1;
+const EXISTING: c_int = 2;
+/// The bits of `mode_mask` that `mco.h` names. They change nothing.
+const HARMLESS_MODES: u32 = 3;
+
+/// `mco_device_t`. Programs fill only the members that its type uses.
+#[repr(C)]
+struct Device {
+    kind: u32,
+    assignment: u32,
+    size: usize,
+    file_name: [u8; 256],
+    file_flags: c_int,
+}
+
+/// The beginning of `mco_db_params_t`.
+#[repr(C)]
+struct Params {
+    max_connections: u32,
+    mode_mask: u32,
+    disk_max_database_size: usize,
+    cipher_key: *const c_void,
+}
+
+#[derive(Clone)]
+pub(super) struct Plan {
+    schema: String,
+    pub(super) options: Options,
+    pub(super) is_shared: bool,
+}
+
+/// The text in an array that is filled only up to its zero.
+pub(super) unsafe fn text_in<'a>(buffer: *const [u8; 256], what: &str) -> Answer<&'a str> {
+    // SAFETY: the rules. The search ends at the zero.
+    unsafe {
+        if !(0..256).any(|at| (*buffer)[at] == 0) {
+            return Err(Failure::value(format_args!("`{what}` has no closing zero")));
+        }
+        utf8(CStr::from_ptr(buffer.cast()).to_bytes(), what)
+    }
+}
+
+fn on_disk(file: &str, flags: c_int) -> Answer<Durability> {
+    let folder = format!("{file}.quorate");
+    match Path::new(&folder).exists() {
+        true if flags & TRUNCATE != 0 => {
+            let text = format_args!("MCO_FILE_OPEN_TRUNCATE deletes no data, so remove {folder}");
+            Err(refused(E_UNSUPPORTED, text))
+        }
+        false if flags & EXISTING != 0 => Err(refused(E_DISK, format_args!("{folder} is missing"))),
+        _ => Ok(Durability::sync(folder).fields_by_name()),
+    }
+}
+
+impl Plan {
+    unsafe fn new(
+        schema: *const c_char,
+        devices: *const Device,
+        count: usize,
+        params: *const Params,
+    ) -> Answer<Plan> {
+        // SAFETY: the rules.
+        let (schema, params, devices) = unsafe {
+            let devices = array(devices.cast::<std::mem::MaybeUninit<Device>>(), count, "devices")?;
+            (string(schema, "dictionary")?.to_owned(), given(params, "params")?, devices)
+        };
+        if !params.cipher_key.is_null() {
+            return Err(refused(E_UNSUPPORTED, "there is no cipher_key, so encrypt the disk"));
+        }
+        if params.mode_mask & !HARMLESS_MODES != 0 {
+            return Err(refused(E_UNSUPPORTED, "mode_mask has a bit that mco.h does not name"));
+        }
+        let (mut options, mut size, mut is_shared) = (Options::default(), 0_usize, false);
+        for device in devices.iter().map(|device| device.as_ptr()) {
+            // SAFETY: the rules; each arm reads only the members of its type.
+            unsafe {
+                match ((*device).kind, (*device).assignment) {
+                    (kind @ (CONV | NAMED), DATABASE) => {
+                        size = size.saturating_add((*device).size);
+                        is_shared |= kind == NAMED;
+                    }
+                    (FILE, PERSISTENT) if options.durability.is_none() => {
+                        let file = text_in(&raw const (*device).file_name, "dev.file.name")?;
+                        options.durability = Some(on_disk(file, (*device).file_flags)?);
+                    }
+                    (NULL, _) | (CONV | NAMED, CACHE) | (FILE, LOG) => {}
+                    _ => return Err(Failure::value("a device's type does not fit its assignment")),
+                }
+            }
+        }
+        if size == 0 {
+            return Err(Failure::value("no device gives MCO_MEMORY_ASSIGN_DATABASE a size"));
+        }
+        // Twice, since the segment also holds versions that are still read.
+        let sized = |size: usize| {
+            DatabaseParams::default()
+                .with_segment_size_bytes(2 * (size as u64).clamp(1 << 19, 16 << 30))
+        };
+        options.database = match (&options.durability, params.disk_max_database_size) {
+            (None, _) => sized(size),
+            (Some(_), 0) => DatabaseParams::default().with_half_of_memory(),
+            (Some(_), on_disk) => sized(size.max(on_disk)),
+        };
+        if params.max_connections > 0 {
+            options.database.max_connections = params.max_connections;
+        }
+        Ok(Plan { schema, options, is_shared })
+    }
+
+    /// `prepare` runs before other processes can connect.
+    pub(super) fn open(mut self, name: &str, prepare: impl FnOnce(&Database)) -> Answer<Database> {
+        if self.is_shared {
+            self.options = self.options.shared_later(name);
+        }
+        let texts = std::env::var_os("QUORATE_OPTIONS").unwrap_or_default();
+        let texts = utf8(texts.as_encoded_bytes(), "QUORATE_OPTIONS")?.split_whitespace();
+        let options = crate::params::apply(self.options, texts).map_err(|why| {
+            Failure::new(E_ILLEGAL_PARAM, format_args!("QUORATE_OPTIONS: {}", why.message()))
+        })?;
+        let schema = Dictionary::parse(&self.schema).map_err(Failure::value)?;
+        let database = Database::open(name, schema, options).map_err(not_opened)?;
+        prepare(&database);
+        database.admit_workers().map_err(|why| not_opened(why.into()))?;
+        Ok(database)
+    }
+}
+
+fn not_opened(error: OpenError) -> Failure {
+    let code = match &error {
+        OpenError::Database(quorate::EngineOpenError::Memory { .. }) => E_NOMEM,
+        OpenError::Share(quorate::ShareError::Taken { .. }) => E_INSTANCE_DUPLICATE,
+        OpenError::Database(_) | OpenError::Share(_) => E_ILLEGAL_PARAM,
+        OpenError::Params(_) => E_CLUSTER_INVALID_PARAMETER,
+        OpenError::Durable(_) => E_DISK,
+        OpenError::AddrInUse { .. } | OpenError::Bind { .. } => E_NW,
+        OpenError::Timeout { .. } => E_CLUSTER_NOQUORUM,
+        OpenError::Rejected { .. }
+        | OpenError::Cluster(ClusterError::Schema(_) | ClusterError::NodesDiffer { .. }) => {
+            E_CLUSTER_INCOMPATIBLE_MODE
+        }
+        _ => E_CLUSTER,
+    };
+    Failure::new(code, error)
+}
+
+/// Holds the name while `open` runs, and gives it up if that fails.
+fn opening(name: &str, takes_turns: bool, open: impl FnOnce(&Instance) -> Answer + Send) -> Answer {
+    let instance = Instance::enter(name, Turns::new(takes_turns), None)?;
+    aside(|| open(&instance)).inspect_err(|_| instance.leave())
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_db_open_dev(
+    name: *const c_char,
+    schema: *const c_char,
+    devices: *const Device,
+    count: usize,
+    params: *const Params,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (name, mut plan) =
+            unsafe { (string(name, "name")?, Plan::new(schema, devices, count, params)?) };
+        plan.options.database.transaction_limit_ms = 0;
+        opening(name, true, |instance| {
+            let database =
+                plan.open(name, |database| Arc::clone(&instance.turns).offer(database))?;
+            *instance.database.lock() = Some(database);
+            Ok(S_OK)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_cluster_db_open(
+    name: *const c_char,
+    schema: *const c_char,
+    devices: *const Device,
+    count: usize,
+    params: *const Params,
+    cluster: *const NodeParams,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (name, plan, cluster) = unsafe {
+            (
+                string(name, "name")?,
+                Plan::new(schema, devices, count, params)?,
+                given(cluster, "cluster")?,
+            )
+        };
+        let settings = cluster.settings()?;
+        opening(name, false, |instance| Node::open(instance, plan, settings))
+    })
+}

@@ -1,0 +1,168 @@
+//! `mco_trans_*`.
+
+use std::ffi::c_int;
+
+use quorate::{Access, CommitError, Isolation, Outcome};
+
+use super::codes::{E_CONFLICT, E_TRANSACT, E_UPGRADE_FAILED, S_OK, call, refused};
+use super::sessions::{Session, Trans};
+use crate::connection::Tx;
+use crate::objects::object;
+use crate::pointers::Out;
+use crate::results::{Answer, Failure};
+
+const READ_ONLY: c_int = 0;
+const READ_WRITE: c_int = 2;
+const EXCLUSIVE: c_int = 3;
+const SERIALIZABLE: c_int = 4;
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_start_ex(
+    db: *mut Session,
+    kind: c_int,
+    _priority: c_int,
+    level: c_int,
+    t: *mut Trans,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (db, t) = unsafe { (object(db)?, Out::new(t, "t")?) };
+        if !matches!((kind, level), (READ_ONLY..=EXCLUSIVE, 0..=2 | SERIALIZABLE)) {
+            return Err(Failure::value("there is no such type of transaction or isolation level"));
+        }
+        db.with(|session| {
+            let access = if kind == READ_ONLY { Access::ReadOnly } else { Access::ReadWrite };
+            // Writers that take turns are serial anyway.
+            let is_certified =
+                (level == SERIALIZABLE || kind == EXCLUSIVE) && !session.instance.turns.are_taken;
+            let isolation =
+                if is_certified { Isolation::Serializable } else { Isolation::Snapshot };
+            t.set(session.begin(access, isolation)?);
+            session.kind = kind;
+            Ok(S_OK)
+        })
+    })
+}
+
+impl Session {
+    #[inline(always)]
+    pub(super) fn expect_no_handler(&self) -> Answer<()> {
+        let text = "an event handler cannot end its transaction, but it may return an error";
+        if self.handlers == 0 { Ok(()) } else { Err(refused(E_TRANSACT, text)) }
+    }
+
+    #[inline(never)]
+    fn commit(&mut self, t: Trans) -> Answer {
+        self.expect_no_handler()?;
+        let result = self.submit(t);
+        self.discard();
+        self.failed = result.is_err().then_some(t);
+        result
+    }
+
+    fn submit(&mut self, t: Trans) -> Answer {
+        let tx: Tx = self.tx(t)?;
+        self.expect_sound()?;
+        self.work().drafts.store_all(tx, true)?;
+        let has_seen_new = self.work().cursors.have_seen_new;
+        match self.end().commit() {
+            Ok(committed) if has_seen_new => self.committed = Some(committed),
+            Ok(_) => {}
+            // A program repeats a conflict, so only a certain failure may look like one.
+            Err(doubt @ CommitError::InDoubt(id)) => {
+                match self.instance.database().map(|database| database.outcome(id)) {
+                    Ok(Ok(Outcome::Committed(_))) => {}
+                    Ok(Ok(Outcome::NotCommitted)) => {
+                        return Err(refused(E_CONFLICT, "the commit was lost, so run it again"));
+                    }
+                    _ => return Err(doubt.into()),
+                }
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(S_OK)
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_commit(t: Trans) -> c_int {
+    call(|| {
+        t.session(|session| {
+            session.tx(t)?;
+            if session.work.is_some() {
+                return session.commit(t);
+            }
+            session.discard();
+            Ok(S_OK)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_rollback(t: Trans) -> c_int {
+    call(|| {
+        t.session(|session| {
+            session.expect_no_handler()?;
+            match session.tx(t) {
+                Ok(_) => session.discard(),
+                Err(_) if session.failed.take() == Some(t) => {}
+                Err(ended) => return Err(ended),
+            }
+            Ok(S_OK)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_checkpoint(t: Trans) -> c_int {
+    call(|| {
+        t.with(|session, tx| match tx.access() {
+            Access::ReadOnly => Ok(S_OK),
+            Access::ReadWrite => session.storing(tx, |drafts| drafts.store_all(tx, false)),
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_upgrade(t: Trans) -> c_int {
+    let failed = |why: &str| {
+        refused(E_UPGRADE_FAILED, format_args!("{why}, so roll back and start with MCO_UPDATE"))
+    };
+    call(|| {
+        t.session(|session| {
+            session.expect_sound()?;
+            if session.tx(t)?.access() == Access::ReadOnly {
+                session.has_turn = session
+                    .instance
+                    .turns
+                    .take()
+                    .map_err(|_| failed("no turn to write can come"))?;
+                if session.has_turn && !session.tx(t)?.is_newest() {
+                    session.pass_turn();
+                    return Err(failed("another transaction has committed since this one began"));
+                }
+                if !session.upgrade() {
+                    return Err(failed(
+                        "the reads of this serializable transaction were not noted",
+                    ));
+                }
+            }
+            session.kind = session.kind.max(READ_WRITE);
+            Ok(S_OK)
+        })
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_type(t: Trans, kind: *mut c_int) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        unsafe { Out::new(kind, "type") }?.set(t.with(|session, _| Ok(session.kind))?);
+        Ok(S_OK)
+    })
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_get_last_error(t: Trans) -> c_int {
+    call(|| t.with(|session, _| session.work().spoiled.clone().map_or(Ok(S_OK), Err)))
+}
