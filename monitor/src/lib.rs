@@ -58,6 +58,11 @@ use crate::source::Source;
 /// A caller that finds the backlog full tries again only after a second.
 const BACKLOG: i32 = 4096;
 
+/// The text of `/status.json`, without a port. Waits for the node's answer.
+pub fn status_json(database: &Database) -> String {
+    document::whole(&facts::Facts::of(database, std::time::Duration::ZERO)).to_string()
+}
+
 /// The settings of [`serve`] and [`open`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

@@ -55,6 +55,11 @@ impl<'s> Rows<'s> {
         self.changed_rows
     }
 
+    /// The session, for its state after the statement.
+    pub fn session(&self) -> &Session {
+        self.session
+    }
+
     /// The next row, or none at the end and after an error.
     ///
     /// # Errors

@@ -6,8 +6,8 @@
 // The library checks all that it can. You promise the rest:
 // - A pointer is null, or valid for its type and count during the call. A name ends with a zero.
 // - A record or cursor is all zeros, or as the library has filled it.
-// - Any thread may use a database. One thread at a time uses any other object, and a connection
-//   together with its records and cursors.
+// - Any thread may use a database or options. One thread at a time uses any other object, and a
+//   connection together with its records and cursors.
 // - A callback returns: it does not throw, call longjmp or end its thread. No thread is cancelled
 //   inside of a call, and no signal handler makes one.
 
@@ -121,6 +121,24 @@
 // A bug in Quorate. The outcome of a commit with this result is not known.
 #define QUORATE_INTERNAL -29
 
+// A wait or a procedure has reached its time limit. Nothing was written.
+#define QUORATE_TIMED_OUT -30
+
+// The outcome of so old a commit is no longer known.
+#define QUORATE_FORGOTTEN -31
+
+// The procedure did not return 0. Nothing was written.
+#define QUORATE_PROCEDURE_FAILED -32
+
+// The procedure has committed, but its reply is lost. Do not call it again.
+#define QUORATE_REPLY_LOST -33
+
+// The statement has wrong syntax, or an unknown name.
+#define QUORATE_BAD_SQL -34
+
+// The statement would violate a unique key, NOT NULL or a reference.
+#define QUORATE_CONSTRAINT -35
+
 // The kind of a value that is null.
 #define QUORATE_NULL 0
 
@@ -174,14 +192,98 @@
 // The last part of a prefix is only the beginning of a text.
 #define QUORATE_TEXT_PREFIX 32
 
+// The event of a new link to the node.
+#define QUORATE_EVENT_CONNECTED 1
+
+// The link to the node is lost.
+#define QUORATE_EVENT_DISCONNECTED 2
+
+// The cluster has formed.
+#define QUORATE_EVENT_FORMED 3
+
+// This node is joining a cluster that runs.
+#define QUORATE_EVENT_JOINING 4
+
+// The node has joined.
+#define QUORATE_EVENT_JOINED 5
+
+// The node has left in order.
+#define QUORATE_EVENT_LEFT 6
+
+// The node was added to the list, removed from it, or changed in it.
+#define QUORATE_EVENT_ROSTER 7
+
+// The node's rank is now `number`.
+#define QUORATE_EVENT_RANK 8
+
+// The node leads; -1 if none does.
+#define QUORATE_EVENT_LEADER 9
+
+// This node and those connected to it are a quorum.
+#define QUORATE_EVENT_QUORUM_GAINED 10
+
+// The quorum is lost or vetoed.
+#define QUORATE_EVENT_QUORUM_LOST 11
+
+// A state transfer has done `number` of `total` bytes.
+#define QUORATE_EVENT_TRANSFER 12
+
+// A stop goes on without the node, which is silent.
+#define QUORATE_EVENT_DEPARTED 13
+
+// Two processes claim to be the node.
+#define QUORATE_EVENT_DUPLICATE 14
+
+// The node's data differs from the others'.
+#define QUORATE_EVENT_DIVERGED 15
+
+// The cluster was recovered, and has a new epoch.
+#define QUORATE_EVENT_EPOCH 16
+
+// The callback was too slow, and has missed `number` events.
+#define QUORATE_EVENT_LAGGED 17
+
+// The kind of a change, and a flag of `quorate_subscribe`: a record is new.
+#define QUORATE_INSERTED 1
+
+// A record was written again.
+#define QUORATE_UPDATED 2
+
+// A record was deleted.
+#define QUORATE_DELETED 4
+
+// The feed begins with `QUORATE_LAGGED`, so that the same code reads the first state.
+#define QUORATE_STATE_FIRST 8
+
+// The level of a line about a failure.
+#define QUORATE_LOG_ERROR 1
+
+// Something needs attention.
+#define QUORATE_LOG_WARNING 2
+
+// Elections, nodes that come and go, and the like.
+#define QUORATE_LOG_INFO 3
+
+// Details.
+#define QUORATE_LOG_DEBUG 4
+
 // A connection. It runs one transaction at a time, for one thread at a time.
 typedef struct quorate_con quorate_con;
 
 // An open database, for all threads.
 typedef struct quorate_db quorate_db;
 
+// The changes of a database, in the order of their commits.
+typedef struct quorate_feed quorate_feed;
+
 // How a database is opened. Any thread may use it. Opening makes a copy.
 typedef struct quorate_options quorate_options;
+
+// A connection for SQL. It runs one statement at a time.
+typedef struct quorate_sql quorate_sql;
+
+// A commit that is under way.
+typedef struct quorate_ticket quorate_ticket;
 
 // The work of `quorate_transact`. It returns 0 to commit, and any other number to roll back.
 typedef int (*quorate_body)(struct quorate_con *con, void *context);
@@ -262,6 +364,66 @@ typedef struct quorate_cursor {
     uint32_t generation;
 } quorate_cursor;
 
+// An event of the cluster, valid during the callback. Later releases may add kinds.
+typedef struct quorate_event {
+    uint32_t kind;
+    // The id of the node that it is about, or -1.
+    int64_t node;
+    // That node's address, or else this node's.
+    const char *address;
+    uint64_t number;
+    uint64_t total;
+} quorate_event;
+
+// Hears of the events of a cluster, one after the other.
+typedef void (*quorate_event_callback)(const struct quorate_event *event, void *context);
+
+// Gets the ids of the other connected nodes. It returns 0 if this node must not lead or commit.
+typedef int (*quorate_quorum_callback)(const uint32_t *nodes, size_t count, void *context);
+
+// One transaction's change of one record. All of it is valid until the next `quorate_feed_next`.
+typedef struct quorate_change {
+    uint32_t kind;
+    // Not 0 if the feed has no further change of this transaction.
+    uint32_t is_last;
+    // The log index of the transaction, or of `state`.
+    uint64_t index;
+    const char *class_name;
+    // Empty for a new record.
+    struct quorate_record before;
+    // Empty for a deleted record.
+    struct quorate_record after;
+    // After `QUORATE_LAGGED`: an open transaction that reads. The next change is the first that it
+    // does not show.
+    struct quorate_con *state;
+} quorate_change;
+
+// Gets a line of the log, which is valid during the call.
+typedef void (*quorate_log_callback)(uint32_t level, const char *line, void *context);
+
+// Runs in a new thread of the library, with a name such as "quorate-listener".
+typedef void (*quorate_thread_callback)(const char *name, void *context);
+
+// Works in the open transaction of `con`, and returns 0 to commit. It may run again after a
+// conflict, and in several threads at once. `arguments` is not aligned. To give the caller a
+// reason, return `quorate_fail(con, QUORATE_PROCEDURE_FAILED, "reason")`.
+typedef int (*quorate_procedure)(struct quorate_con *con,
+                                 const void *arguments,
+                                 size_t size,
+                                 void *context);
+
+// What is known of a statement before its rows.
+typedef struct quorate_sql_result {
+    size_t columns;
+    // The names of the columns, valid until the next statement.
+    const char *const *names;
+    uint64_t changed_rows;
+    // The log index of the connection's last commit, or the id after `QUORATE_IN_DOUBT`.
+    struct quorate_receipt receipt;
+    // Not 0 if a transaction of BEGIN is still open, also after an error.
+    uint32_t in_transaction;
+} quorate_sql_result;
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -301,6 +463,13 @@ int quorate_open(const char *name,
                  const struct quorate_options *options,
                  struct quorate_db **db);
 
+// Opens the node that a settings file of `quorate serve` describes, with its ports and backups. It
+// waits for its cluster until `quorate_options_cancel`. `schema` and `options` may be null.
+int quorate_open_node(const char *file,
+                      const char *schema,
+                      const struct quorate_options *options,
+                      struct quorate_db **db);
+
 // Opens a guest: a live copy of the database of the node at `address`. It may write, and has no
 // vote. `options` may be null.
 int quorate_visit(const char *address,
@@ -312,7 +481,8 @@ int quorate_visit(const char *address,
 int quorate_attach(const char *name, const struct quorate_options *options, struct quorate_db **db);
 
 // Closes a database, and waits until its data is stored. `QUORATE_BUSY` while it has connections.
-// A node keeps its vote, so the others count on its return.
+// A node keeps its vote, so the others count on its return. In a callback it does not wait, because
+// the database may need that thread to end.
 int quorate_close(struct quorate_db *db);
 
 // Stops the whole cluster: waits until each live node has called this. The data stays readable
@@ -496,6 +666,132 @@ int quorate_cursor_fill(const struct quorate_cursor *cursor,
 
 // Frees a cursor before its transaction ends. Does nothing if it is not open.
 void quorate_cursor_close(const struct quorate_cursor *cursor);
+
+// Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
+// null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,
+// for only the commits after it.
+int quorate_backup(struct quorate_db *db, const char *path, uint64_t since, uint64_t *index);
+
+// As `quorate_open`, with the schema and data of `count` files: a full backup, and its increments
+// in order. A "folder" must hold no database yet.
+int quorate_restore(const char *name,
+                    const char *const *paths,
+                    size_t count,
+                    const struct quorate_options *options,
+                    struct quorate_db **db);
+
+// Between transactions: waits until this node shows the log index of a receipt, or for an `index`
+// of 0 all commits that any node has acknowledged. A `limit_ms` of 0 is the default.
+int quorate_fresh(struct quorate_con *con, uint64_t index, uint32_t limit_ms);
+
+// Settles a commit that was in doubt. 0: it has committed, at `index`, which may be null.
+// `QUORATE_NOT_FOUND`: it has not, and never will. After `QUORATE_IN_DOUBT` or
+// `QUORATE_NO_QUORUM` ask again.
+int quorate_outcome(struct quorate_db *db, struct quorate_commit_id id, uint64_t *index);
+
+// As `quorate_commit_with`, but gives a ticket and waits only while too many commits are under
+// way. They may commit in any order. Until then later transactions do not see their writes.
+// `quorate_resolve` does not know their new records.
+int quorate_commit_async(struct quorate_con *con,
+                         uint32_t flags,
+                         uint32_t limit_ms,
+                         struct quorate_ticket **ticket);
+
+// Gives the commit's result, as often as you ask, or `QUORATE_PENDING` after `timeout_ms`; -1
+// waits for the result. `receipt` may be null.
+int quorate_ticket_wait(struct quorate_ticket *ticket,
+                        int timeout_ms,
+                        struct quorate_receipt *receipt);
+
+// Frees a ticket. Its commit goes on.
+int quorate_ticket_free(struct quorate_ticket *ticket);
+
+// The node calls `callback` in a thread of the library, even before the opening has returned.
+int quorate_options_on_event(struct quorate_options *options,
+                             quorate_event_callback callback,
+                             void *context);
+
+// As `quorate_options_on_event`, when the reachable nodes change. The callback can veto a quorum
+// but not make one, and has "quorum_callback_limit_ms" for that.
+int quorate_options_on_quorum(struct quorate_options *options,
+                              quorate_quorum_callback callback,
+                              void *context);
+
+// Follows the later changes of `count` classes, or of all for 0, from whichever node. Without a
+// kind in `flags` it has all kinds. Unread changes may take `max_bytes`; 0 is the default.
+int quorate_subscribe(struct quorate_db *db,
+                      const char *const *classes,
+                      size_t count,
+                      uint32_t flags,
+                      size_t max_bytes,
+                      struct quorate_feed **feed);
+
+// Gives the next change, or `QUORATE_PENDING` after `timeout_ms`; -1 waits without a limit.
+// `QUORATE_LAGGED` follows an overflow, a state transfer or a change of the schema: read the data
+// anew through `state`. `QUORATE_END` follows the last change of a closed database.
+int quorate_feed_next(struct quorate_feed *feed, int timeout_ms, struct quorate_change *change);
+
+// Gives a descriptor for `poll` or `epoll`. When it is readable, call `quorate_feed_next` until
+// `QUORATE_PENDING`. Do not read or close it, and stop watching it before `quorate_feed_close`.
+int quorate_feed_fd(struct quorate_feed *feed, int *fd);
+
+// Closes a feed, before or after its database.
+int quorate_feed_close(struct quorate_feed *feed);
+
+// Gives the log's lines up to `level` to `callback`, in a thread of the library. A null callback
+// ends that, once the waiting lines are delivered. A forked child begins without one.
+int quorate_on_log(uint32_t level, quorate_log_callback callback, void *context);
+
+// Each later thread of the library first calls `callback`, which may set its affinity or priority.
+// It must not use a database, which may be waiting for the thread. A null callback ends that. A
+// forked child begins without one.
+int quorate_on_thread_start(quorate_thread_callback callback, void *context);
+
+// Gives the database a procedure, before it can lead or has workers. Give all nodes the same.
+int quorate_options_procedure(struct quorate_options *options,
+                              const char *name,
+                              quorate_procedure procedure,
+                              void *context);
+
+// In a procedure: appends a copy of these bytes to its reply.
+int quorate_reply(struct quorate_con *con, const void *bytes, size_t size);
+
+// Runs a procedure on the leader, between transactions, and waits until its writes are visible
+// here. `limit_ms` bounds both the wait and the run; 0 leaves their defaults. `reply` may be null;
+// its bytes are valid until the next `quorate_call`. `quorate_last_commit` has the receipt.
+int quorate_call(struct quorate_con *con,
+                 const char *name,
+                 const void *arguments,
+                 size_t size,
+                 uint32_t limit_ms,
+                 struct quorate_value *reply);
+
+// Gives the health, the members and the counts, as the status port's /status.json. `free` it.
+int quorate_status(struct quorate_db *db, char **json);
+
+// Gives the schema that the database has now. `free` it.
+int quorate_schema(struct quorate_db *db, char **text);
+
+// Makes a connection for SQL. Outside of BEGIN each statement is a transaction of its own.
+int quorate_sql_open(struct quorate_db *db, struct quorate_sql **sql);
+
+// Prepares one statement, binds copies of `count` values to its parameters, and runs it. A recent
+// text is not compiled again. The rows of the statement before end. `result` may be null.
+int quorate_sql_run(struct quorate_sql *sql,
+                    const char *statement,
+                    const struct quorate_value *values,
+                    size_t count,
+                    struct quorate_sql_result *result);
+
+// Moves to the statement's next row, or gives `QUORATE_END`. Until then it holds its snapshot.
+int quorate_sql_step(struct quorate_sql *sql);
+
+// Reads a column of the row, from 0: null, signed, double, text or bytes. The value is valid until
+// the next step or statement.
+int quorate_sql_column(struct quorate_sql *sql, size_t column, struct quorate_value *value);
+
+// Closes a connection for SQL, and rolls its open transaction back.
+int quorate_sql_close(struct quorate_sql *sql);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -37,8 +37,12 @@ typedef struct quorate_blob {
 // The rest is for generated code.
 
 // A bare value lands in `guard`, where the compiler and quorate_typed_given object to it.
-#define QUORATE_OPTIONAL(type) \
-    struct { const struct quorate_wrap_it_in_QUORATE_SOME *guard; int state; type if_given; }
+#define QUORATE_OPTIONAL(type)                                                                     \
+    struct {                                                                                       \
+        const struct quorate_wrap_it_in_QUORATE_SOME *guard;                                       \
+        int state;                                                                                 \
+        type if_given;                                                                             \
+    }
 
 #define QUORATE_INLINE static inline __attribute__((unused))
 #define QUORATE_OUTLINE static __attribute__((noinline, unused))
@@ -92,7 +96,8 @@ QUORATE_INLINE bool quorate_typed_fits(const quorate_value *value, uint32_t kind
         uint64_t most = UINT64_MAX >> (64 - 8 * size + (kind == QUORATE_SIGNED));
         if (value->kind == QUORATE_SIGNED && value->as.i < 0)
             return kind == QUORATE_SIGNED && ~value->as.u <= most;
-        return (value->kind == QUORATE_SIGNED || value->kind == QUORATE_UNSIGNED) && value->as.u <= most;
+        return (value->kind == QUORATE_SIGNED || value->kind == QUORATE_UNSIGNED) &&
+               value->as.u <= most;
     }
     if (value->kind != kind) return false;
     return kind != QUORATE_DOUBLE || size == 8 ||
@@ -113,7 +118,8 @@ QUORATE_OUTLINE int quorate_typed_get(const quorate_record *record, const char *
     if (is_null && nullable) return QUORATE_NOT_FOUND;
     snprintf(message, sizeof message,
              "%.300s holds %s that this program's older schema does not allow; nothing was "
-             "changed, build the program with the current schema", path, is_null ? "a null" : "a value");
+             "changed, build the program with the current schema",
+             path, is_null ? "a null" : "a value");
     return quorate_fail(NULL, QUORATE_BAD_VALUE, message);
 }
 
@@ -140,14 +146,17 @@ typedef struct quorate_arena {
 // Room for `count` fields or values that are made of `source`. Null after an error.
 QUORATE_INLINE void *quorate_typed_room(quorate_arena *arena, const void *source, size_t count) {
     quorate_field *block;
-    if (!source) arena->result = quorate_typed_no_pointer();
+    if (!source)
+        arena->result = quorate_typed_no_pointer();
     else if (count > 64u << 20)
-        arena->result = quorate_fail(NULL, QUORATE_TOO_LARGE,
-            "a list has more items than a record holds; nothing was changed");
+        arena->result =
+            quorate_fail(NULL, QUORATE_TOO_LARGE,
+                         "a list has more items than a record holds; nothing was changed");
     if (arena->result != QUORATE_OK) return NULL;
     block = (quorate_field *)malloc((count + 1) * sizeof *block);
     if (!block) {
-        arena->result = quorate_fail(NULL, QUORATE_SYSTEM, "malloc has failed; nothing was changed");
+        arena->result =
+            quorate_fail(NULL, QUORATE_SYSTEM, "malloc has failed; nothing was changed");
         return NULL;
     }
     memcpy(block, &arena->blocks, sizeof(void *));
@@ -167,7 +176,8 @@ QUORATE_INLINE int quorate_typed_end(quorate_arena *arena) {
 
 QUORATE_INLINE bool quorate_typed_given(quorate_arena *arena, const void *guard, int state) {
     if (guard)
-        arena->result = quorate_fail(NULL, QUORATE_MISUSE,
+        arena->result = quorate_fail(
+            NULL, QUORATE_MISUSE,
             "a field that is nullable or has a default got a bare value; nothing was changed, "
             "wrap it in QUORATE_SOME");
     return state != 0;

@@ -2,10 +2,13 @@
 
 use std::any::Any;
 use std::ffi::c_int;
+use std::mem::MaybeUninit;
+use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::thread;
 
+use nix::libc;
 use quorate::forks::{self, Thread};
 
 use crate::results::{Answer, Failure, QUORATE_INTERNAL, QUORATE_SYSTEM};
@@ -30,11 +33,38 @@ pub(crate) fn panicked(panic: &(dyn Any + Send)) -> Failure {
 pub(crate) fn aside<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
     prepare();
     thread::scope(|scope| {
-        let thread = Thread::named("quorate-aside").spawn_scoped(scope, work).map_err(|why| {
-            Failure::new(QUORATE_SYSTEM, format!("no thread can start: {why}; nothing was changed"))
-        })?;
+        let thread = Thread::named("quorate-aside").spawn_scoped(scope, work).map_err(no_thread)?;
         thread.join().unwrap_or_else(|panic| Err(panicked(&*panic)))
     })
+}
+
+pub(crate) fn no_thread(why: std::io::Error) -> Failure {
+    Failure::new(QUORATE_SYSTEM, format!("no thread can start: {why}; nothing was changed"))
+}
+
+/// Runs work that may recurse deeply: here if the stack has room, and otherwise aside.
+pub(crate) fn roomy<T: Send>(work: impl FnOnce() -> Answer<T> + Send) -> Answer<T> {
+    const ROOM_BYTES: usize = 1 << 20;
+    thread_local! {
+        static STACK: Range<usize> = stack();
+    }
+    let here = (&raw const work).addr();
+    // A coroutine's stack is outside of the thread's.
+    let has_room = STACK.with(|stack| (stack.start + ROOM_BYTES..stack.end).contains(&here));
+    if has_room { work() } else { aside(work) }
+}
+
+/// The addresses of this thread's stack; none if the system does not tell.
+fn stack() -> Range<usize> {
+    let (mut attributes, mut start, mut size) = (MaybeUninit::uninit(), std::ptr::null_mut(), 0);
+    // SAFETY: the attributes are used only after they were filled.
+    unsafe {
+        if libc::pthread_getattr_np(libc::pthread_self(), attributes.as_mut_ptr()) == 0 {
+            libc::pthread_attr_getstack(attributes.as_ptr(), &mut start, &mut size);
+            libc::pthread_attr_destroy(attributes.as_mut_ptr());
+        }
+    }
+    start.addr()..start.addr() + size
 }
 
 /// Comes before the first object or thread. The installed libraries have a private copy of Rust's
@@ -43,7 +73,7 @@ pub(crate) fn prepare() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         panic::set_hook(Box::new(|panic| tracing::error!("a bug in Quorate: {panic}")));
-        forks::quiet_threads(|_| {});
+        forks::quiet_threads(crate::hooks::announce_thread);
     });
 }
 

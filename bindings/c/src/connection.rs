@@ -9,7 +9,9 @@ use std::ffi::c_int;
 use std::mem::MaybeUninit;
 use std::ptr::NonNull;
 
-use quorate::{Access, Committed, Connection, Error, Isolation, Savepoint, Transaction};
+use quorate::{
+    Access, Committed, Connection, Dictionary, Error, Isolation, Savepoint, Transaction,
+};
 
 use crate::border::border;
 use crate::catalog::Catalog;
@@ -41,6 +43,8 @@ pub struct Con {
     pub(crate) receipt: Receipt,
     /// The last commit that has inserted records, with the scopes of its handles.
     pub(crate) inserted: Option<(Committed, Scopes)>,
+    /// That of its last call, or of the procedure that has it.
+    pub(crate) reply: Vec<u8>,
 }
 
 struct Seat {
@@ -82,6 +86,7 @@ impl Con {
             held: None,
             receipt: Receipt::default(),
             inserted: None,
+            reply: Vec::new(),
         })
     }
 
@@ -141,7 +146,7 @@ impl Con {
     #[inline(always)]
     fn own_seat(&self) -> Answer<*mut Seat> {
         let lent =
-            || Failure::misuse("the library ends this transaction when your function returns");
+            || Failure::misuse("the library ends this transaction, which it has only lent to you");
         self.seat.filter(|_| !self.is_lent).map(NonNull::as_ptr).ok_or_else(lent)
     }
 
@@ -155,14 +160,20 @@ impl Con {
     }
 
     #[inline(always)]
-    fn enter(&mut self, tx: Tx) {
+    pub(crate) fn enter(&mut self, tx: Tx) {
         self.catalog.follow(tx.dictionary());
         (self.tx, self.first, self.scopes) = (Some(tx), self.shell.advance(), Scopes::of(tx));
     }
 
+    /// Makes records of these images readable without a transaction, until [`Con::leave`].
+    pub(crate) fn enter_images(&mut self, dictionary: &'static Dictionary) {
+        self.catalog.follow(dictionary);
+        (self.first, self.scopes) = (self.shell.advance(), Scopes::default());
+    }
+
     /// Drops all that is borrowed from the transaction. Fails if that must not commit.
     #[inline(always)]
-    fn leave(&mut self) -> Answer<()> {
+    pub(crate) fn leave(&mut self) -> Answer<()> {
         self.shell.advance();
         (self.tx, self.first) = (None, u64::MAX);
         self.held.take().map_or(Ok(()), Held::release)
@@ -236,6 +247,34 @@ impl Given<Con> {
         let result = callback();
         let left = self.with(|con| Ok(con.leave()))?;
         if result == QUORATE_OK { left.map(|()| result) } else { Ok(result) }
+    }
+}
+
+/// Owns the connection through which a procedure or a feed shows its data. C cannot close it.
+pub(crate) struct Seatless(*mut Con);
+
+// SAFETY: a connection may move between threads.
+unsafe impl Send for Seatless {}
+
+impl Seatless {
+    pub(crate) fn new() -> Seatless {
+        Seatless(Con::create(None))
+    }
+
+    pub(crate) fn pointer(&self) -> *mut Con {
+        self.0
+    }
+
+    pub(crate) fn given(&self) -> Given<Con> {
+        // SAFETY: it is from `create`.
+        unsafe { object(self.0) }.expect("it is not null")
+    }
+}
+
+impl Drop for Seatless {
+    fn drop(&mut self) {
+        let _ = self.given().with(Con::leave); // it commits nothing
+        let _ = self.given().close();
     }
 }
 

@@ -2,24 +2,43 @@
 
 use std::any::Any;
 use std::ffi::{c_char, c_int};
+use std::sync::Arc;
+use std::time::Duration;
 
-use quorate::{ClusterError, Connection, Database, Dictionary, Error, ListenerHandle};
+use quorate::forks::Thread;
+use quorate::{ClusterError, Connection, Database, Dictionary, Error, ListenerHandle, Progress};
 use quorate_monitor::MonitorOptions;
 
-use crate::border::{aside, border};
+use crate::border::{aside, border, panicked};
+use crate::coordination;
+use crate::errors::worded;
+use crate::gate::{Gate, is_in_callback};
 use crate::objects::{Object, create, making, object};
 use crate::options::{Options, Plan, plan_of};
-use crate::pointers::string;
+use crate::pointers::{file_name, string};
 use crate::results::{
     Answer, Failure, QUORATE_BAD_SCHEMA, QUORATE_BUSY, QUORATE_NOT_OPENED, QUORATE_OK,
 };
 
+pub(crate) type Service = Box<dyn Any + Send + Sync>;
+
 /// An open database, for all threads.
 pub struct Db {
     /// Ports and the like. They have clones of the database, so they end first.
-    pub(crate) services: Vec<Box<dyn Any + Send + Sync>>,
+    pub(crate) services: Vec<Service>,
     pub(crate) database: Database,
-    listener: Option<ListenerHandle>,
+    gate: Gate,
+    /// After `database`, whose end tells the listener to end.
+    listener: Listener,
+}
+
+/// Dropping a database waits only briefly, and a slow disk would keep its folder locked.
+struct Listener(Option<ListenerHandle>);
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        drop(self.0.take().map(ListenerHandle::join)); // the log has said why it ended
+    }
 }
 
 impl Object for Db {
@@ -27,23 +46,30 @@ impl Object for Db {
 }
 
 impl Db {
-    pub(crate) fn new(database: Database) -> Db {
-        Db { services: Vec::new(), database, listener: None }
+    pub(crate) fn new(database: Database, gate: &Gate) -> Db {
+        Db { services: Vec::new(), database, gate: gate.clone(), listener: Listener(None) }
     }
 
     /// Opens a database alone or a node, and starts all that the plan asks for.
     pub(crate) fn own(
         plan: &Plan,
+        gate: &Gate,
         open: impl FnOnce(quorate::Options) -> Answer<Database>,
     ) -> Answer<Db> {
         let (params, mut options) = (&plan.params, plan.params.of_owner()?);
         let of_monitor = MonitorOptions::default().with_insecure(params.status_insecure);
         let monitor = params.status.as_ref().map(|port| quorate_monitor::open(port, of_monitor));
         let monitor = monitor.transpose().map_err(not_opened)?;
-        options.cluster = options.cluster.map(|it| it.with_canceller(&plan.canceller));
-        let mut db = Db::new(open(options)?);
+        let progress = Progress::default();
+        monitor.iter().for_each(|monitor| monitor.follow(&progress));
+        options.cluster = options.cluster.map(|it| {
+            plan.with_callbacks(it, gate).with_canceller(&plan.canceller).with_progress(&progress)
+        });
+        let mut db = Db::new(open(options)?, gate);
+        db.services.extend(coordination::serve_tree(&db.database, params.coordination)?);
+        plan.register(&db.database, gate);
         if db.database.cluster().is_some() {
-            db.listener = Some(db.database.spawn_listener()?);
+            db.listener.0 = Some(db.database.spawn_listener()?);
         }
         if params.shared.is_some() {
             db.database.admit_workers().map_err(not_opened)?;
@@ -57,7 +83,7 @@ impl Db {
 }
 
 pub(crate) fn not_opened(why: impl std::fmt::Display) -> Failure {
-    crate::errors::worded(QUORATE_NOT_OPENED, why)
+    worded(QUORATE_NOT_OPENED, why)
 }
 
 pub(crate) fn parse(schema: &str) -> Answer<Dictionary> {
@@ -67,11 +93,12 @@ pub(crate) fn parse(schema: &str) -> Answer<Dictionary> {
 /// Runs `open` aside, with a copy of the options.
 pub(crate) unsafe fn opening(
     options: *const Options,
-    open: impl FnOnce(&Plan) -> Answer<Db> + Send,
+    open: impl FnOnce(&Plan, &Gate) -> Answer<Db> + Send,
 ) -> Answer<*mut Db> {
     // SAFETY: the rules.
     let plan = unsafe { plan_of(options) }?;
-    aside(|| open(&plan)).map(|db| create(|_| db))
+    let gate = Gate::default();
+    aside(|| open(&plan, &gate)).inspect_err(|_| gate.shut()).map(|db| create(|_| db))
 }
 
 /// Opens a database with the text of its schema: in memory if `options` is null. A node waits for
@@ -87,9 +114,33 @@ pub unsafe extern "C" fn quorate_open(
     unsafe {
         making(db, || {
             let (name, schema) = (string(name, "name")?, string(schema, "schema")?);
-            opening(options, |plan| {
-                let schema = parse(schema)?;
-                Db::own(plan, |options| Ok(Database::open(name, schema, options)?))
+            opening(options, |plan, gate| {
+                let mut schema = parse(schema)?;
+                if plan.params.coordination {
+                    schema = coordination::with_tree(&schema)?;
+                }
+                Db::own(plan, gate, |options| Ok(Database::open(name, schema, options)?))
+            })
+        })
+    }
+}
+
+/// Opens the node that a settings file of `quorate serve` describes, with its ports and backups. It
+/// waits for its cluster until `quorate_options_cancel`. `schema` and `options` may be null.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_open_node(
+    file: *const c_char,
+    schema: *const c_char,
+    options: *const Options,
+    db: *mut *mut Db,
+) -> c_int {
+    // SAFETY: the rules.
+    unsafe {
+        making(db, || {
+            let file = file_name(file, "file")?;
+            let schema = (!schema.is_null()).then(|| string(schema, "schema")).transpose()?;
+            opening(options, |plan, gate| {
+                coordination::open_node(file, schema.map(parse).transpose()?, plan, gate)
             })
         })
     }
@@ -107,9 +158,9 @@ pub unsafe extern "C" fn quorate_visit(
     unsafe {
         making(db, || {
             let address = string(address, "address")?;
-            opening(options, |plan| {
+            opening(options, |plan, gate| {
                 let options = plan.params.of_guest()?.with_canceller(plan.canceller.clone());
-                Ok(Db::new(Database::visit(address, options)?))
+                Ok(Db::new(Database::visit(address, options)?, gate))
             })
         })
     }
@@ -127,22 +178,39 @@ pub unsafe extern "C" fn quorate_attach(
     unsafe {
         making(db, || {
             let name = string(name, "name")?;
-            opening(options, |plan| {
-                Database::attach(name, plan.params.of_worker()?).map(Db::new).map_err(not_opened)
+            opening(options, |plan, gate| {
+                let attached = Database::attach(name, plan.params.of_worker()?);
+                Ok(Db::new(attached.map_err(not_opened)?, gate))
             })
         })
     }
 }
 
 /// Closes a database, and waits until its data is stored. `QUORATE_BUSY` while it has connections.
-/// A node keeps its vote, so the others count on its return.
+/// A node keeps its vote, so the others count on its return. In a callback it does not wait, because
+/// the database may need that thread to end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
     border(|| {
         // SAFETY: the rules.
         let db = unsafe { object(db) }?;
-        db.shared()?.database.close().map_err(|why| crate::errors::worded(QUORATE_BUSY, why))?;
-        aside(|| db.close_shared().map(|_| QUORATE_OK))
+        db.shared()?.database.close().map_err(|why| worded(QUORATE_BUSY, why))?;
+        let db = db.close_shared()?;
+        db.gate.shut();
+        let end = move || {
+            // Calls of other threads may still use it.
+            while Arc::strong_count(&db) > 1 {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            drop(db);
+        };
+        // If no thread can start, dropping `end` closes it here.
+        if let Ok(thread) = Thread::named("quorate-aside").spawn(end)
+            && !is_in_callback()
+        {
+            thread.join().map_err(|panic| panicked(&*panic))?;
+        }
+        Ok(QUORATE_OK)
     })
 }
 

@@ -3,7 +3,10 @@
 use std::ffi::c_int;
 use std::fmt::Display;
 
-use quorate::{AdminClientError, ClusterError, EngineOpenError, GuestError, OpenError};
+use quorate::{
+    AdminClientError, CallError, ClusterError, DurableError, EngineOpenError, FreshError,
+    GuestError, OpenError, OutcomeError,
+};
 
 use crate::results::*;
 
@@ -11,7 +14,11 @@ use crate::results::*;
 const WORDS: &[(&str, &str)] = &[
     (" Every node must call listen() or spawn_listener() once it is open.", ""),
     ("open it with ClusterParams", "open it with quorate_options_node"),
-    ("drop them first", "disconnect them first"),
+    ("drop them first", "call quorate_disconnect or quorate_sql_close first"),
+    ("ClusterParams::with_listen, listen= in Python", "the option listen"),
+    ("Durability::fields_by_name()", "the option fields_by_name"),
+    ("CallOptions::run_limit", "limit_ms"),
+    (" as Local", " without quorate_fresh"),
 ];
 
 #[cold]
@@ -23,8 +30,14 @@ impl From<OpenError> for Failure {
     fn from(error: OpenError) -> Failure {
         let code = match &error {
             OpenError::Params(_)
+            | OpenError::Durable(DurableError::Open(EngineOpenError::InvalidParameter {
+                ..
+            }))
             | OpenError::Database(EngineOpenError::InvalidParameter { .. }) => QUORATE_BAD_OPTION,
-            OpenError::Cluster(ClusterError::Schema(_)) => QUORATE_BAD_SCHEMA,
+            OpenError::Cluster(ClusterError::Schema(_))
+            | OpenError::Durable(DurableError::Evolve(_) | DurableError::FieldMoved { .. }) => {
+                QUORATE_BAD_SCHEMA
+            }
             OpenError::Timeout { .. } => QUORATE_NO_QUORUM,
             _ => QUORATE_NOT_OPENED,
         };
@@ -54,6 +67,54 @@ impl From<ClusterError> for Failure {
             ClusterError::LastVoter => QUORATE_REJECTED,
             ClusterError::Io { .. } => QUORATE_SYSTEM,
             _ => QUORATE_STOPPED,
+        };
+        worded(code, error)
+    }
+}
+
+impl From<FreshError> for Failure {
+    fn from(error: FreshError) -> Failure {
+        let code = match error {
+            FreshError::Begin(error) => return quorate::Error::from(error).into(),
+            FreshError::NoQuorum { .. } => QUORATE_NO_QUORUM,
+            FreshError::TimedOut { .. } => QUORATE_TIMED_OUT,
+            FreshError::NotGivenOut { .. } => QUORATE_BAD_VALUE,
+            _ => QUORATE_STOPPED,
+        };
+        worded(code, error)
+    }
+}
+
+impl From<OutcomeError> for Failure {
+    fn from(error: OutcomeError) -> Failure {
+        let code = match error {
+            OutcomeError::NoQuorum { .. } => QUORATE_NO_QUORUM,
+            OutcomeError::Denied => QUORATE_DENIED,
+            OutcomeError::NoSuchId(_) => QUORATE_BAD_VALUE,
+            OutcomeError::Stopped | OutcomeError::NotListening => QUORATE_STOPPED,
+            _ => QUORATE_IN_DOUBT,
+        };
+        worded(code, error)
+    }
+}
+
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Failure {
+        let code = match &error {
+            CallError::Failed { .. } | CallError::Panicked { .. } => {
+                return Failure::new(QUORATE_PROCEDURE_FAILED, error);
+            }
+            CallError::UnknownProcedure { .. } => QUORATE_UNKNOWN_NAME,
+            CallError::TimedOut { .. } => QUORATE_TIMED_OUT,
+            CallError::TooLarge { .. } => QUORATE_TOO_LARGE,
+            CallError::Conflict => QUORATE_CONFLICT,
+            CallError::ResultLost { .. } => QUORATE_REPLY_LOST,
+            CallError::InDoubt(_) => QUORATE_IN_DOUBT,
+            CallError::NoQuorum { .. } => QUORATE_NO_QUORUM,
+            CallError::Commit(error) => commit_code(error),
+            CallError::Stopped | CallError::NotListening => QUORATE_STOPPED,
+            CallError::Busy { .. } => QUORATE_BUSY,
+            _ => QUORATE_REJECTED,
         };
         worded(code, error)
     }

@@ -15,10 +15,26 @@
 mod border;
 mod catalog;
 mod errors;
+mod gate;
 mod objects;
 mod params;
 mod paths;
 mod pointers;
+
+/// cbindgen:ignore
+#[cfg(not(all(feature = "coordination", feature = "sql")))]
+mod absent;
+/// cbindgen:ignore
+#[cfg(feature = "coordination")]
+mod coordination;
+/// cbindgen:ignore
+#[cfg(feature = "sql")]
+mod session;
+
+#[cfg(not(feature = "coordination"))]
+use absent::coordination;
+#[cfg(not(feature = "sql"))]
+use absent::session;
 
 // The header follows the order of these modules, and rustfmt sorts only within a group.
 pub mod results;
@@ -37,6 +53,15 @@ pub mod fields;
 pub mod writes;
 
 pub mod cursors;
+
+pub mod backups;
+pub mod commits;
+pub mod events;
+pub mod feeds;
+pub mod hooks;
+pub mod procedures;
+pub mod reports;
+pub mod sql;
 
 /// cbindgen:ignore
 pub mod mco;

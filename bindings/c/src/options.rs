@@ -1,14 +1,18 @@
 //! The options of a database that is not open yet.
 
+use std::collections::BTreeMap;
 use std::ffi::{c_char, c_int};
 use std::sync::Mutex;
 
 use quorate::{Canceller, ClusterNodeParams};
 
 use crate::border::{border, lock};
+use crate::events::{OnEvent, OnQuorum};
+use crate::gate::Context;
 use crate::objects::{Object, create, making, object};
 use crate::params::{Kind, Params};
 use crate::pointers::string;
+use crate::procedures::Procedure;
 use crate::results::{Answer, QUORATE_OK};
 
 /// How a database is opened. Any thread may use it. Opening makes a copy.
@@ -19,6 +23,9 @@ pub struct Options(Mutex<Plan>);
 pub(crate) struct Plan {
     pub(crate) params: Params,
     pub(crate) canceller: Canceller,
+    pub(crate) on_event: Option<(OnEvent, Context)>,
+    pub(crate) on_quorum: Option<(OnQuorum, Context)>,
+    pub(crate) procedures: BTreeMap<String, (Procedure, Context)>,
 }
 
 impl Object for Options {

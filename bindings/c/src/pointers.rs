@@ -1,7 +1,9 @@
 //! The caller's memory. Each function is safe under the crate's rules, and its result is valid
 //! until the call from C returns. `what` names the argument in an error.
 
-use std::ffi::{CStr, c_char};
+use std::ffi::{CStr, OsStr, c_char};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::ptr::NonNull;
 
 use crate::results::{Answer, Failure, QUORATE_TOO_LARGE};
@@ -53,6 +55,15 @@ pub(crate) unsafe fn string<'a>(start: *const c_char, what: &str) -> Answer<&'a 
     }
     // SAFETY: the rules.
     utf8(unsafe { CStr::from_ptr(start) }.to_bytes(), what)
+}
+
+/// A path, which need not be UTF-8.
+pub(crate) unsafe fn file_name<'a>(start: *const c_char, what: &str) -> Answer<&'a Path> {
+    if start.is_null() {
+        return Err(null(what));
+    }
+    // SAFETY: the rules.
+    Ok(OsStr::from_bytes(unsafe { CStr::from_ptr(start) }.to_bytes()).as_ref())
 }
 
 #[inline]

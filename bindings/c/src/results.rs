@@ -1,6 +1,6 @@
 //! The results of all functions, and the thread's last message. A number never changes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ffi::{CString, c_char, c_int};
 use std::fmt::Display;
 
@@ -74,12 +74,25 @@ pub const QUORATE_SYSTEM: c_int = -27;
 pub const QUORATE_UNSUPPORTED: c_int = -28;
 /// A bug in Quorate. The outcome of a commit with this result is not known.
 pub const QUORATE_INTERNAL: c_int = -29;
+/// A wait or a procedure has reached its time limit. Nothing was written.
+pub const QUORATE_TIMED_OUT: c_int = -30;
+/// The outcome of so old a commit is no longer known.
+pub const QUORATE_FORGOTTEN: c_int = -31;
+/// The procedure did not return 0. Nothing was written.
+pub const QUORATE_PROCEDURE_FAILED: c_int = -32;
+/// The procedure has committed, but its reply is lost. Do not call it again.
+pub const QUORATE_REPLY_LOST: c_int = -33;
+/// The statement has wrong syntax, or an unknown name.
+pub const QUORATE_BAD_SQL: c_int = -34;
+/// The statement would violate a unique key, NOT NULL or a reference.
+pub const QUORATE_CONSTRAINT: c_int = -35;
 
 /// A longer message is cut. It may quote any of the caller's input.
 const MESSAGE_CHARS_MAX: usize = 64 << 10;
 
 thread_local! {
     static LAST: RefCell<(c_int, CString)> = RefCell::default();
+    static REPORTED: Cell<u64> = const { Cell::new(0) };
 }
 
 /// The message of this thread's last error: what happened, and what to do. It is never null, and
@@ -132,16 +145,26 @@ impl Failure {
         &self.0.1
     }
 
+    /// How many errors this thread has had.
+    pub(crate) fn reported() -> u64 {
+        REPORTED.get()
+    }
+
     /// Makes it the thread's last error, and returns its result.
     #[cold]
     pub(crate) fn report(self) -> c_int {
-        // Programs print messages, so quoted input must not steer a terminal.
-        let plain = |one: char| if one.is_control() && one != '\n' { '\u{fffd}' } else { one };
-        let text: String = self.message().chars().take(MESSAGE_CHARS_MAX).map(plain).collect();
-        let text = CString::new(text).expect("a zero is a control character");
+        let text = for_c(self.message());
+        REPORTED.set(REPORTED.get() + 1);
         let _ = LAST.try_with(|last| last.replace((self.code(), text))); // see `quorate_message`
         self.code()
     }
+}
+
+/// Programs print such text, so quoted input must not steer a terminal.
+pub(crate) fn for_c(text: &str) -> CString {
+    let plain = |one: char| if one.is_control() && one != '\n' { '\u{fffd}' } else { one };
+    let text: String = text.chars().take(MESSAGE_CHARS_MAX).map(plain).collect();
+    CString::new(text).expect("a zero is a control character")
 }
 
 pub(crate) fn commit_code(error: &CommitError) -> c_int {
@@ -164,33 +187,37 @@ pub(crate) fn commit_code(error: &CommitError) -> c_int {
     }
 }
 
+pub(crate) fn code_of(error: &Error) -> c_int {
+    match error {
+        Error::Commit(error) | Error::Exhausted { last: error, .. } => commit_code(error),
+        Error::Begin(BeginError::OldSnapshots) => QUORATE_SNAPSHOT_ENDED,
+        Error::Begin(BeginError::Forked) => QUORATE_FORKED,
+        Error::Connect(ConnectError::ConnectionLimit { .. }) => QUORATE_BUSY,
+        Error::Begin(_) | Error::Connect(_) => QUORATE_STOPPED,
+        Error::Value(_) | Error::NotAddable { .. } | Error::NullAddend { .. } => QUORATE_BAD_VALUE,
+        Error::UniqueViolation { .. } => QUORATE_DUPLICATE,
+        Error::Gone(_) => QUORATE_GONE,
+        Error::ReadOnlyTransaction => QUORATE_READ_ONLY,
+        Error::AutoidRefused { .. } => QUORATE_REJECTED,
+        Error::UnknownClass { .. }
+        | Error::UnknownField { .. }
+        | Error::UnknownIndex { .. }
+        | Error::NotChosen { .. }
+        | Error::OtherLookup => QUORATE_UNKNOWN_NAME,
+        Error::NoThread { .. } | Error::NotStarted { .. } => QUORATE_SYSTEM,
+        _ => QUORATE_MISUSE,
+    }
+}
+
 impl From<Error> for Failure {
     #[cold]
     fn from(error: Error) -> Failure {
-        let code = match &error {
-            Error::Commit(error) | Error::Exhausted { last: error, .. } => commit_code(error),
-            Error::Begin(BeginError::OldSnapshots) => QUORATE_SNAPSHOT_ENDED,
-            Error::Begin(BeginError::Forked) => QUORATE_FORKED,
-            Error::Connect(ConnectError::ConnectionLimit { .. }) => {
-                return Failure::new(QUORATE_BUSY, error.to_string().replace("drop", "disconnect"));
+        match code_of(&error) {
+            QUORATE_BUSY => {
+                Failure::new(QUORATE_BUSY, error.to_string().replace("drop", "disconnect"))
             }
-            Error::Begin(_) | Error::Connect(_) => QUORATE_STOPPED,
-            Error::Value(_) | Error::NotAddable { .. } | Error::NullAddend { .. } => {
-                QUORATE_BAD_VALUE
-            }
-            Error::UniqueViolation { .. } => QUORATE_DUPLICATE,
-            Error::Gone(_) => QUORATE_GONE,
-            Error::ReadOnlyTransaction => QUORATE_READ_ONLY,
-            Error::AutoidRefused { .. } => QUORATE_REJECTED,
-            Error::UnknownClass { .. }
-            | Error::UnknownField { .. }
-            | Error::UnknownIndex { .. }
-            | Error::NotChosen { .. }
-            | Error::OtherLookup => QUORATE_UNKNOWN_NAME,
-            Error::NoThread { .. } | Error::NotStarted { .. } => QUORATE_SYSTEM,
-            _ => QUORATE_MISUSE,
-        };
-        Failure::new(code, error)
+            code => Failure::new(code, error),
+        }
     }
 }
 

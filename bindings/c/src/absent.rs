@@ -1,0 +1,60 @@
+//! Stands in for the modules of the features that a build lacks, so that all functions exist.
+
+use crate::results::{Answer, Failure, QUORATE_UNSUPPORTED};
+
+pub(crate) fn lacks<T>(feature: &str) -> Answer<T> {
+    let text = format!("this library was built without the feature {feature}; install a full one");
+    Err(Failure::new(QUORATE_UNSUPPORTED, text))
+}
+
+#[cfg(not(feature = "coordination"))]
+pub(crate) mod coordination {
+    use std::path::Path;
+
+    use quorate::{Database, Dictionary};
+
+    use super::{Answer, lacks};
+    use crate::database::{Db, Service};
+    use crate::gate::Gate;
+    use crate::options::Plan;
+
+    pub(crate) fn with_tree(_: &Dictionary) -> Answer<Dictionary> {
+        lacks("coordination")
+    }
+
+    pub(crate) fn serve_tree(_: &Database, is_wanted: bool) -> Answer<Option<Service>> {
+        if is_wanted { lacks("coordination") } else { Ok(None) }
+    }
+
+    pub(crate) fn open_node(_: &Path, _: Option<Dictionary>, _: &Plan, _: &Gate) -> Answer<Db> {
+        lacks("coordination")
+    }
+}
+
+#[cfg(not(feature = "sql"))]
+pub(crate) mod session {
+    use super::{Answer, lacks};
+    use crate::pointers::Out;
+    use crate::sql::SqlResult;
+    use crate::values::CValue;
+
+    pub(crate) struct Session;
+
+    impl Session {
+        pub(crate) fn new(_: &quorate::Database) -> Answer<Session> {
+            lacks("sql")
+        }
+
+        pub(crate) fn run(&mut self, _: &str, _: &[CValue], _: &Out<SqlResult>) -> Answer {
+            lacks("sql")
+        }
+
+        pub(crate) fn step(&mut self) -> Answer {
+            lacks("sql")
+        }
+
+        pub(crate) fn column(&self, _: usize) -> Answer<CValue> {
+            lacks("sql")
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Backups in files, and opening a database from them.
+
+use std::ffi::{c_char, c_int};
+use std::fs::File;
+use std::path::Path;
+
+use quorate::{Backup, BackupError, Database, Index, NewFile};
+
+use crate::border::{aside, border};
+use crate::database::{Db, not_opened, opening};
+use crate::objects::{making, object};
+use crate::options::Options;
+use crate::pointers::{Out, array, file_name, string};
+use crate::results::{
+    Answer, Failure, QUORATE_OK, QUORATE_REJECTED, QUORATE_SYSTEM, QUORATE_UNSUPPORTED,
+};
+
+fn save(database: &Database, path: &Path, since: u64) -> Result<u64, BackupError> {
+    let mut file = NewFile::create(path)?;
+    let info = match since {
+        0 => database.backup(&mut file)?,
+        _ => database.backup_since(Index(since), &mut file)?,
+    };
+    file.keep()?;
+    Ok(info.index.0)
+}
+
+fn refused(path: &Path, why: &std::io::Error) -> Failure {
+    Failure::new(QUORATE_SYSTEM, format_args!("{}: {why}; nothing was changed", path.display()))
+}
+
+fn read(paths: &[&Path]) -> Answer<Backup<'static>> {
+    let mut all: Option<Backup<'_>> = None;
+    for path in paths {
+        let next = Backup::read(File::open(path).map_err(|why| refused(path, &why))?);
+        let both = all.into_iter().fold(next, |next, earlier| earlier.then(next?));
+        all = Some(both.map_err(|why| not_opened(format_args!("{}: {why}", path.display())))?);
+    }
+    all.ok_or_else(|| Failure::misuse("there is no backup to restore"))
+}
+
+/// Writes a backup to a new file, whole or not at all, while the database is in use. `index` may be
+/// null, and gets the backup's log index. `since` is 0, or on disk the index of an earlier backup,
+/// for only the commits after it.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_backup(
+    db: *mut Db,
+    path: *const c_char,
+    since: u64,
+    index: *mut u64,
+) -> c_int {
+    border(|| {
+        // SAFETY: the rules.
+        let (db, path, index) =
+            unsafe { (object(db)?.shared()?, file_name(path, "path")?, Out::optional(index)) };
+        index.set(aside(|| {
+            save(&db.database, path, since).map_err(|error| match error {
+                BackupError::Write(why) => refused(path, &why),
+                BackupError::Log(_) => Failure::new(QUORATE_SYSTEM, error),
+                BackupError::NoLog => Failure::new(QUORATE_UNSUPPORTED, error),
+                _ => Failure::new(QUORATE_REJECTED, error),
+            })
+        })?);
+        Ok(QUORATE_OK)
+    })
+}
+
+/// As `quorate_open`, with the schema and data of `count` files: a full backup, and its increments
+/// in order. A "folder" must hold no database yet.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_restore(
+    name: *const c_char,
+    paths: *const *const c_char,
+    count: usize,
+    options: *const Options,
+    db: *mut *mut Db,
+) -> c_int {
+    // SAFETY: the rules.
+    unsafe {
+        making(db, || {
+            let paths = array(paths, count, "paths")?.iter().map(|path| file_name(*path, "paths"));
+            let (name, paths) = (string(name, "name")?, paths.collect::<Answer<Vec<_>>>()?);
+            opening(options, |plan, gate| {
+                Db::own(plan, gate, |options| Ok(Database::restore(name, read(&paths)?, options)?))
+            })
+        })
+    }
+}

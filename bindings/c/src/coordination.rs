@@ -1,0 +1,71 @@
+//! The feature `coordination`: ZooKeeper's tree, and nodes from a settings file.
+
+use std::path::Path;
+use std::sync::Mutex;
+
+use quorate::{Database, Dictionary};
+use quorate_coordination::{Coordination, TreeOptions};
+use quorate_server::{Error, Node, Program, Settings, Startup};
+
+use crate::database::{Db, Service, not_opened};
+use crate::errors::worded;
+use crate::gate::Gate;
+use crate::options::Plan;
+use crate::params::Kind;
+use crate::results::{Answer, Failure, QUORATE_BAD_OPTION, QUORATE_BAD_SCHEMA};
+
+pub(crate) fn with_tree(schema: &Dictionary) -> Answer<Dictionary> {
+    quorate_coordination::with_tree(schema).map_err(|why| worded(QUORATE_BAD_SCHEMA, why))
+}
+
+/// A leader must serve the tree that its data has, whether or not its program has asked for one.
+pub(crate) fn serve_tree(database: &Database, is_wanted: bool) -> Answer<Option<Service>> {
+    match Coordination::attach(database, TreeOptions::default()) {
+        Ok(tree) => Ok(Some(Box::new(tree))),
+        Err(quorate_coordination::Error::NoTree) if !is_wanted => Ok(None),
+        Err(error) => Err(not_opened(error)),
+    }
+}
+
+pub(crate) fn open_node(
+    file: &Path,
+    schema: Option<Dictionary>,
+    plan: &Plan,
+    gate: &Gate,
+) -> Answer<Db> {
+    let (params, settings) = (plan.params.expect(Kind::FromFile)?, Settings::from_file(file)?);
+    if settings.is_given("memory") && plan.params.has("segment_size_bytes") {
+        return Err(settings.refuse("memory", "give this or segment_size_bytes, not both").into());
+    }
+    if let Some(key) = ["log_level", "log_format"].into_iter().find(|key| settings.is_given(key)) {
+        return Err(settings.refuse(key, "a C program calls quorate_on_log instead").into());
+    }
+    let (own_plan, own_gate) = (plan.clone(), gate.clone());
+    let mut program = schema
+        .map_or_else(Program::default, Program::new)
+        .with_database(params)
+        .with_cluster(move |params| own_plan.with_callbacks(params, &own_gate))
+        .with_startup(&Startup::from(plan.canceller.clone()));
+    if plan.params.coordination {
+        program = program.with_tree(TreeOptions::default());
+    }
+    let mut node = Node::open(settings, &program)?;
+    let mut db = Db::new(node.database().clone(), gate);
+    if node.coordination().is_none() {
+        db.services.extend(serve_tree(&db.database, false)?);
+    }
+    plan.register(&db.database, gate);
+    node.run()?;
+    db.services.insert(0, Box::new(Mutex::new(node)));
+    Ok(db)
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        match error {
+            Error::Open(error) => error.into(),
+            Error::Setting { .. } => worded(QUORATE_BAD_OPTION, error),
+            _ => not_opened(error),
+        }
+    }
+}
