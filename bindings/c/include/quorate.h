@@ -481,8 +481,8 @@ int quorate_visit(const char *address,
 int quorate_attach(const char *name, const struct quorate_options *options, struct quorate_db **db);
 
 // Closes a database, and waits until its data is stored. `QUORATE_BUSY` while it has connections.
-// A node keeps its vote, so the others count on its return. In a callback it does not wait, because
-// the database may need that thread to end.
+// A node keeps its vote, so the others count on its return. In a callback it does not wait,
+// because the database may need that thread to end.
 int quorate_close(struct quorate_db *db);
 
 // Stops the whole cluster: waits until each live node has called this. The data stays readable

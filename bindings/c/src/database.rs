@@ -187,8 +187,8 @@ pub unsafe extern "C" fn quorate_attach(
 }
 
 /// Closes a database, and waits until its data is stored. `QUORATE_BUSY` while it has connections.
-/// A node keeps its vote, so the others count on its return. In a callback it does not wait, because
-/// the database may need that thread to end.
+/// A node keeps its vote, so the others count on its return. In a callback it does not wait,
+/// because the database may need that thread to end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_close(db: *mut Db) -> c_int {
     border(|| {

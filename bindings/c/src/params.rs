@@ -118,8 +118,9 @@ impl Params {
             return Err(bad(format_args!("the option {name} is empty")));
         }
         let database = &mut self.base.database;
-        let kinds: &[Kind] = if numbers!(database, text, max_connections transaction_limit_ms transact_attempts)
-        {
+        let is_for_all =
+            numbers!(database, text, max_connections transaction_limit_ms transact_attempts);
+        let kinds: &[Kind] = if is_for_all {
             &[Alone, Node, FromFile, Guest, Worker]
         } else if numbers!(database, text, history_bytes) {
             &[Alone, Node, FromFile, Guest]

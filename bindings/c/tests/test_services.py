@@ -55,6 +55,8 @@ def cases(name):
 @pytest.fixture(autouse=True)
 def private_folders(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    (tmp_path / "secret").touch(0o600)
+    (tmp_path / "secret").write_text(SECRET)
     # A socket's path must be short.
     with tempfile.TemporaryDirectory() as folder:
         for name in ["QUORATE_SHARE_DIR", "HOME", "XDG_CONFIG_HOME"]:
@@ -105,12 +107,23 @@ def test_a_leader_in_c_serves_the_tree(programs, start):
     assert "/made" in run(os.environ["QUORATE_PYTHON"], "-c", TREE_USER, here)
 
 
+def test_a_guest_reaches_a_node_over_tls(programs, start):
+    for words in ["ca certs", "node certs 0", "operator certs"]:
+        subprocess.run([QUORATE, "cert", *words.split()], check=True, timeout=60)
+
+    def tls(name):
+        own = ["cert_file_pem", f"certs/{name}.pem", "pkey_file_pem", f"certs/{name}.key"]
+        return [*own, "ca_file_pem", "certs/ca.pem"]
+
+    here, writer = address(), programs["writer.c"]
+    until(start(writer, SCHEMA, 0, "node", here, "node_id", 0, *tls("node-0"))[1])
+    until(start(writer, here, 0, *tls("operator"))[1])
+
+
 def test_nodes_in_three_languages_keep_each_commit_once(programs, start, tmp_path):
     python, writer = os.environ["QUORATE_PYTHON"], programs["writer.c"]
     nodes, firsts = [address() for _ in range(3)], itertools.count(0, 10**6)
     (tmp_path / "test.mco").write_text(SCHEMA)
-    (tmp_path / "secret").touch(0o600)
-    (tmp_path / "secret").write_text(SECRET)
     for at in [1, 2]:
         (tmp_path / f"{at}.toml").write_text(
             f"folder = 'data{at}'\nnodes = {nodes}\nnode_id = {at}\n"

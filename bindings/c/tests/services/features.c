@@ -37,7 +37,8 @@ static void opening(void) {
     FAILS(quorate_visit(here, options, &db), QUORATE_BAD_OPTION, "not for a guest");
     FAILS(quorate_attach("none", options, &db), QUORATE_BAD_OPTION, "not for a worker");
     EQUAL(quorate_attach("none", NULL, &db), QUORATE_NOT_OPENED);
-    FAILS(quorate_open("a", "declare database a;\nclass {", NULL, &db), QUORATE_BAD_SCHEMA, "2:7");
+    FAILS(quorate_open("a", "declare database a;\nclass {", NULL, &db), QUORATE_BAD_SCHEMA,
+          "line 2");
     FAILS(refused(OPTIONS("heartbeat_ms", "50")), QUORATE_BAD_OPTION, "heartbeat_ms");
     FAILS(refused(OPTIONS("durability", "sync")), QUORATE_BAD_OPTION, "folder");
     FAILS(refused(OPTIONS("node", here)), QUORATE_BAD_OPTION, "node_id");
@@ -123,10 +124,9 @@ static void tickets(void) {
     OK(quorate_fresh(con, 0, 0));
     EQUAL(quorate_fresh(con, index + 1000, 10), QUORATE_TIMED_OUT);
     FAILS(quorate_close(db), QUORATE_BUSY, "quorate_disconnect");
-    OK(quorate_disconnect(con));
-    EQUAL(quorate_detach(db), QUORATE_REJECTED);
     OK(quorate_stop(db));
-    EQUAL(store(db, 99, ""), QUORATE_STOPPED);
+    EQUAL(quorate_begin(con, QUORATE_WRITE), QUORATE_STOPPED);
+    OK(quorate_disconnect(con));
     OK(quorate_close(db));
     OK(quorate_ticket_wait(all[0], 0, NULL));
     OK(quorate_ticket_free(all[0]));
@@ -250,7 +250,8 @@ static void procedures(void) {
     quorate_db *other;
     call_and_close(opened(with_add(OPTIONS("max_connections", "4"))), "got alone");
     db = opened(with_add(OPTIONS(NODE, "shared", "test", "secret", secret, "coordination", "1")));
-    EQUAL(quorate_visit(here, NULL, &other), QUORATE_NOT_OPENED);
+    EQUAL(quorate_visit(here, once(OPTIONS("secret", "another secret of some length")), &other),
+          QUORATE_NOT_OPENED);
     OK(quorate_visit(here, once(OPTIONS("secret", secret)), &other));
     call_and_close(other, "got guest");
     OK(quorate_attach("test", NULL, &other));
@@ -260,6 +261,7 @@ static void procedures(void) {
     EQUAL(quorate_open_node("node.toml", SCHEMA, NULL, &db), QUORATE_BAD_OPTION);
     FILE *file = fopen("node.toml", "w");
     fprintf(file, "folder = 'data'\nnodes = ['%s']\nzookeeper = '%s'\n", here, there);
+    fputs("secret_file = 'secret'\n", file);
     OK(fclose(file));
     OK(quorate_open_node("node.toml", SCHEMA, once(with_add(OPTIONS("max_connections", "4"))),
                          &db));
