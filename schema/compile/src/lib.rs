@@ -13,6 +13,7 @@ macro_rules! put {
 }
 
 mod c;
+mod cpp;
 mod extremedb;
 mod literals;
 mod names;
@@ -74,8 +75,8 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     }
     let files = match language {
         Language::C => c::files(&dictionary, text, &mut names),
-        Language::Cpp => Vec::new(),
         Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
+        Language::Cpp => cpp::files(&dictionary, text, &mut names),
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
 }

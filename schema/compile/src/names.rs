@@ -106,7 +106,7 @@ fn described(path: &[String]) -> String {
     if path.is_empty() { "the database".to_owned() } else { format!("`{}`", path.join(".")) }
 }
 
-fn flaw(name: &str) -> Option<&'static str> {
+pub(crate) fn flaw(name: &str) -> Option<&'static str> {
     match name.as_bytes() {
         [] | [b'0'..=b'9', ..] => Some("no identifier"),
         _ if !name.chars().all(is_name_char) => Some("no identifier"),

@@ -98,12 +98,21 @@ impl<'d> Writer<'d> {
             let member = self.names.within(&name, field.name.clone(), self.place);
             let (mut ty, from) = (self.ty(&field.ty), format!("from->{member}"));
             let mut value = self.encoded(&field.ty, &from);
-            if is_optional(field) {
+            // Without a default an enum begins as its first member, which need not be 0.
+            let zero = match (&field.ty, &field.default) {
+                (Type::Enum(id), None) => {
+                    self.dictionary.enums()[id.0 as usize].members.iter().position(|it| it.1 == 0)
+                }
+                _ => Some(0),
+            };
+            if is_optional(field) || zero > Some(0) {
                 ty = format!("QUORATE_OPTIONAL({ty})");
                 let given = self.encoded(&field.ty, &format!("{from}.if_given"));
                 value = format!("{from}.state < 0 ? quorate_null() : {given}");
                 body +=
                     &format!("if (quorate_typed_given(arena, {from}.guard, {from}.state))\n    ");
+            } else if zero.is_none() {
+                body += &format!("if ({from})\n    ");
             } else if matches!(field.ty, Type::Array(..)) {
                 body += &format!("if ({from}.count || {from}.items)\n    ");
             }
