@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use encoding_rs::UTF_8;
 use quorate::{NewFile, SchemaErrors};
 use quorate_schema_compile::{CompileError, File, Language};
 
@@ -47,8 +48,16 @@ pub(crate) fn compile(options: &CompileOptions) -> u8 {
     let Ok(files) = generate(options).map_err(|message| output::note(&message)) else {
         return WRONG;
     };
-    for file in files {
-        let path = options.out.join(file.name);
+    let paths = files.iter().map(|file| options.out.join(&file.name));
+    if let Some(path) = paths.clone().find(|path| is_handwritten(path)) {
+        output::note(&format!(
+            "error: {} exists and is not generated; nothing was written, rename it or choose \
+             another folder with --out",
+            path.display()
+        ));
+        return NOT_WRITTEN;
+    }
+    for (path, file) in paths.zip(&files) {
         if let Err(error) = fs::create_dir_all(&options.out).and_then(|()| write(&path, &file.text))
         {
             output::note(&format!("error: {} was not written: {error}", path.display()));
@@ -67,7 +76,7 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
         (Choice::Cpp, _) => Language::Cpp,
     };
     let path = options.file.display().to_string();
-    let text = fs::read_to_string(&options.file)
+    let text = read_text(&options.file)
         .map_err(|error| format!("error: {path}: {error}; nothing was written"))?;
     quorate_schema_compile::compile(&text, language).map_err(|error| match error {
         CompileError::Schema(errors) => {
@@ -79,6 +88,22 @@ fn generate(options: &CompileOptions) -> Result<Vec<File>, String> {
         }
         other => format!("error: {path}: {other}"),
     })
+}
+
+/// The text of a schema file: UTF-8, unless a byte order mark says otherwise.
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+    match UTF_8.decode(&fs::read(path)?) {
+        (text, _, false) => Ok(text.into_owned()),
+        (text, ..) => {
+            let line = 1 + text.lines().take_while(|line| !line.contains('\u{fffd}')).count();
+            Err(io::Error::other(format!("line {line} is not valid UTF-8; save the file as UTF-8")))
+        }
+    }
+}
+
+/// A program is easily named like its database, and must not be replaced.
+fn is_handwritten(path: &Path) -> bool {
+    fs::read(path).is_ok_and(|old| !old.is_empty() && !File::is_generated(&old))
 }
 
 /// An unchanged file keeps its time, so that nothing is compiled again.

@@ -1,6 +1,5 @@
 //! `quorate schema`: questions about schema files, answered without any database.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
@@ -8,7 +7,7 @@ use quorate::schema::{Effect, SchemaChange, SchemaDiff};
 use quorate::{Dictionary, SchemaErrors};
 use serde::Serialize;
 
-use crate::compile::{CompileOptions, SHOWN_ERRORS, WRONG, compile};
+use crate::compile::{CompileOptions, SHOWN_ERRORS, WRONG, compile, read_text};
 use crate::{SUCCESS, help, output};
 
 /// The newer schema cannot be opened on data of the older one.
@@ -88,7 +87,7 @@ pub(crate) fn schema(options: &SchemaOptions) -> u8 {
 
 fn read(path: &Path) -> Result<Dictionary, Failure> {
     let name = path.display().to_string();
-    match fs::read_to_string(path) {
+    match read_text(path) {
         Ok(text) => {
             Dictionary::parse(&text).map_err(|errors| Failure::NoSchema { path: name, errors })
         }

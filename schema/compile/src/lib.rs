@@ -50,6 +50,13 @@ pub struct File {
     pub text: String,
 }
 
+impl File {
+    /// True if [`compile`] has made this content, for any schema.
+    pub fn is_generated(content: &[u8]) -> bool {
+        String::from_utf8_lossy(content).contains(literals::BANNER.trim_end())
+    }
+}
+
 /// Why no code was made.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

@@ -3,7 +3,7 @@
 use quorate_schema::{ClassDef, IndexDef};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The first line of each file.
+/// The first line of each file. Later releases recognise their files by it.
 pub(crate) const BANNER: &str =
     "// Written by `quorate schema compile`. Change the schema, not this file.\n";
 

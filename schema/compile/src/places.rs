@@ -58,7 +58,7 @@ impl<'t> Words<'t> {
     /// the index of `autoid;`, has those of its type.
     pub(crate) fn position(&self, path: &[String]) -> (usize, usize) {
         let before = &self.text[..self.offset(path).unwrap_or(0)];
-        let column = before.chars().rev().take_while(|sign| !"\n\u{feff}".contains(*sign)).count();
+        let column = before.chars().rev().take_while(|sign| *sign != '\n').count();
         (before.matches('\n').count() + 1, column + 1)
     }
 
