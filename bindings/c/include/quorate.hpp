@@ -16,6 +16,10 @@
 
 #include "quorate.h"
 
+// gcc compares the parameters of templates with the program's later globals, such as `con`.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wshadow"
+
 namespace quorate {
 
 // Any error. `code()` is a negative result of quorate.h.
@@ -224,5 +228,7 @@ class Database {
 };
 
 } // namespace quorate
+
+#pragma GCC diagnostic pop
 
 #endif

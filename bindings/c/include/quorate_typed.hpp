@@ -14,6 +14,10 @@
 #include "quorate.hpp"
 #include "quorate_typed.h"
 
+// gcc compares the parameters of templates with the program's later globals, such as `con`.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wshadow"
+
 namespace quorate {
 
 // Names a record beyond its transaction. An empty one names none.
@@ -397,5 +401,7 @@ template <class Class, class... Codecs> class Index {
 };
 
 } // namespace quorate
+
+#pragma GCC diagnostic pop
 
 #endif

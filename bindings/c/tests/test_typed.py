@@ -30,6 +30,14 @@ def cluster(program: Path, size: int) -> list[str]:
         return list(pool.map(lambda node: run(program, node, *addresses), range(size)))
 
 
+def refused(folder: Path, declarations: str, status: int, language: str = "c") -> str:
+    (folder / "d.ddl").write_text("declare database d;\n" + declarations, "latin-1")
+    command = [str(QUORATE), "schema", "compile", "d.ddl", "--language", language]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=60)
+    assert (done.returncode, done.stdout) == (status, "")
+    return done.stderr
+
+
 def blocks(page: str, language: str) -> list[str]:
     text = (ROOT / "docs/guides" / page).read_text()
     return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
@@ -88,12 +96,20 @@ def test_random_calls_give_the_answers_of_rust(tmp_path, seed, source):
     ],
 )
 def test_a_name_is_refused_with_its_place(tmp_path, language, declarations, words):
-    (tmp_path / "d.ddl").write_text("declare database d;\n" + declarations.replace("^", ""))
-    command = [QUORATE, "schema", "compile", "d.ddl", "--language", language]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 2 and words in done.stderr
-    assert done.stderr.startswith(f"d.ddl:2:{declarations.index('^') + 1}: error: ")
+    said = refused(tmp_path, declarations.replace("^", ""), 2, language)
+    assert said.startswith(f"d.ddl:2:{declarations.index('^') + 1}: error: ") and words in said
     assert os.listdir(tmp_path) == ["d.ddl"]
+
+
+def test_text_that_c_cannot_hold_is_refused(tmp_path):
+    assert "line 2 is not valid UTF-8" in refused(tmp_path, "// é", 2)
+    assert "zero byte" in refused(tmp_path, "class A { int4 a; }; // \0", 2)
+
+
+def test_a_program_with_the_name_of_its_database_is_not_replaced(tmp_path):
+    (tmp_path / "d.c").write_text("int main;")
+    assert "--out" in refused(tmp_path, "class A { int4 a; };", 1)
+    assert (tmp_path / "d.c").read_text() == "int main;" and not (tmp_path / "d.h").exists()
 
 
 def test_names_that_generated_code_uses_itself_compile(tmp_path):
@@ -110,11 +126,11 @@ def test_names_that_generated_code_uses_itself_compile(tmp_path):
         run("gcc", f"-std={language}17", *flags, tmp_path / source)
 
 
-@pytest.mark.parametrize("lines", [1, 300])
-def test_the_text_is_embedded_whole_and_unchanged_files_stay(tmp_path, lines):
-    text = "\ufeff" + DEPOT.read_text() + "// é1 ??/ \\ \"' */\t\x7f\n" * lines
+@pytest.mark.parametrize(("lines", "encoding"), [(1, "utf-8-sig"), (300, "utf-16")])
+def test_the_text_is_embedded_whole_and_unchanged_files_stay(tmp_path, lines, encoding):
+    text = DEPOT.read_text() + "// é1 ??/ \\ \"' */\t\x7f\n" * lines
     schema, source = tmp_path / "depot.ddl", tmp_path / "show.c"
-    schema.write_text(text, newline="\r\n")
+    schema.write_text(text, encoding, newline="\r\n")
     source.write_text('#include "depot.h"\nint main(void) { fputs(depot_schema, stdout); }\n')
     assert run(built(tmp_path, source, schema)) == text
     files = [tmp_path / "depot.h", tmp_path / "depot.c"]

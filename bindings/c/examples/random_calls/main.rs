@@ -82,6 +82,8 @@ impl<'w> Calls<'w> {
     }
 
     fn check(&mut self, part: &Part<'w>, value: &Value) {
+        // In a list, Rust has this for a reference to nothing.
+        let value = if *value == Value::Ref(Handle::NOTHING) { &Value::Null } else { value };
         let (Part { name, arguments, get, .. }, inner) = (part, part.inner());
         if part.nullable || matches!(part.ty, Type::Ref(_)) {
             let is_null = *value == Value::Null;
