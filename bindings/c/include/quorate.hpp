@@ -13,6 +13,7 @@
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 #include "quorate.h"
 
@@ -50,7 +51,7 @@ using NoTransaction = ErrorOf<QUORATE_NO_TRANSACTION>;
 // Throws the exception for a result, with the thread's last message.
 template <int Known = -1> [[noreturn, gnu::cold]] void raise_error(int result) {
     if (result == Known) throw ErrorOf<Known>(quorate_message());
-    if constexpr (Known > QUORATE_INTERNAL)
+    if constexpr (Known > -64) // beyond the last result, so that new ones need no change here
         raise_error<Known - 1>(result);
     else
         throw Error(result, quorate_message());
@@ -196,6 +197,53 @@ class Connection {
     std::shared_ptr<quorate_con> raw_;
 };
 
+// An answer of a feed, valid until its next one.
+struct Change {
+    int result; // QUORATE_OK, QUORATE_PENDING, QUORATE_LAGGED or QUORATE_END
+    quorate_change raw;
+
+    // Empty if there is no such record, or if it is of another class.
+    template <class Class> std::optional<Class> before() const { return as<Class>(raw.before); }
+    template <class Class> std::optional<Class> after() const { return as<Class>(raw.after); }
+
+    // After QUORATE_LAGGED: the data that the next change follows.
+    Transaction state() const { return Transaction::borrow(raw.state); }
+
+  private:
+    template <class Class> std::optional<Class> as(const quorate_record &record) const {
+        if (!record.con || strcmp(raw.class_name, Class::quorate_class) != 0) return std::nullopt;
+        return Class(record);
+    }
+};
+
+// The changes of a database, in the order of their commits. It does not keep the database open.
+class Feed {
+  public:
+    Feed(Feed &&) = default;
+    Feed &operator=(Feed &&) = default;
+    quorate_feed *raw() const noexcept { return raw_.get(); }
+
+    // See quorate_feed_next.
+    [[nodiscard]] Change next(int timeout_ms = -1) {
+        Change change{};
+        change.result = check(quorate_feed_next(raw(), timeout_ms, &change.raw));
+        return change;
+    }
+
+    // See quorate_feed_fd.
+    int fd() {
+        int descriptor = -1;
+        check(quorate_feed_fd(raw(), &descriptor));
+        return descriptor;
+    }
+
+  private:
+    friend class Database;
+    explicit Feed(std::shared_ptr<quorate_feed> feed) : raw_(std::move(feed)) {}
+
+    std::shared_ptr<quorate_feed> raw_;
+};
+
 // An open database, for all threads. It closes with its last copy and connection.
 class Database {
   public:
@@ -220,6 +268,13 @@ class Database {
     }
     void stop() const { check(quorate_stop(raw())); }
     void detach() const { check(quorate_detach(raw())); }
+
+    // See quorate_subscribe.
+    Feed subscribe(const std::vector<const char *> &classes = {}, uint32_t flags = 0,
+                   size_t max_bytes = 0) const {
+        return Feed(own(quorate_feed_close, nullptr, quorate_subscribe, raw(), classes.data(),
+                        classes.size(), flags, max_bytes));
+    }
 
   private:
     explicit Database(std::shared_ptr<quorate_db> db) : raw_(std::move(db)) {}

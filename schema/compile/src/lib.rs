@@ -82,8 +82,8 @@ pub fn compile(text: &str, language: Language) -> Result<Vec<File>, CompileError
     }
     let files = match language {
         Language::C => c::files(&dictionary, text, &mut names),
-        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
         Language::Cpp => cpp::files(&dictionary, text, &mut names),
+        Language::ExtremeDb { bytes } => extremedb::files(&dictionary, text, bytes, &mut names)?,
     };
     names.finish(text).map(|()| files).map_err(CompileError::Names)
 }

@@ -37,6 +37,7 @@ static void errors(quorate::Connection &con) {
     THROWS(con.transact([](auto &tx) { Part::insert(tx, {1}); }), quorate::Duplicate);
     THROWS(con.transact([](auto &tx) { tx.commit(); }), quorate::Misuse);
     THROWS(quorate::Options().set("colour", "red"), quorate::ErrorOf<QUORATE_BAD_OPTION>);
+    THROWS(quorate::check(QUORATE_CONSTRAINT), quorate::ErrorOf<QUORATE_CONSTRAINT>);
     auto tx = con.write();
     Part part = *Part::by_number(tx).find(1);
     THROWS(part.set_name("\xff"), quorate::BadValue);
@@ -47,6 +48,18 @@ static void errors(quorate::Connection &con) {
     tx.rollback();
     THROWS(part.stock(), quorate::NoTransaction);
     THROWS(Part::scan(tx), quorate::NoTransaction);
+}
+
+static void changes(const quorate::Database &db) {
+    quorate::Feed feed = db.subscribe({"Part"}, QUORATE_STATE_FIRST);
+    CHECK(feed.fd() >= 0);
+    CHECK(names(Part::by_name(feed.next().state())) == "abc");
+    EQUAL(feed.next(0).result, QUORATE_PENDING);
+    db.connect().transact([](auto &tx) { Part::insert(tx, {4, "d"}); });
+    quorate::Change change = feed.next();
+    CHECK(!change.before<Part>() && change.after<Part>()->name() == "d");
+    CHECK(change.after<Part>()->deliveries().empty());
+    CHECK(!feed.next(0).after<Part>());
 }
 
 int main() {
@@ -69,4 +82,5 @@ int main() {
     CHECK(runs == 2 && *stock == 2);
     errors(con);
     ranges(con.read());
+    changes(db);
 }
