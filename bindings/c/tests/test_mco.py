@@ -22,7 +22,7 @@ def program(folder, schema, name, *options, compiler="gcc"):
 
 def three(path):
     addresses = [free_address() for _ in range(3)]
-    variables = os.environ | {"QUORATE_OPTIONS": "secret=known-to-these-three-nodes departed_after_ms=3000"}
+    variables = os.environ | {"QUORATE_OPTIONS": "secret=known-to-these-three-nodes max_guests=1"}
 
     def node(number):
         command = [path, str(number), *addresses]

@@ -9,6 +9,7 @@ mod any_schema;
 mod autoids;
 mod basics;
 mod batches;
+mod bindings;
 mod clearing;
 mod decoded;
 mod duplicates;

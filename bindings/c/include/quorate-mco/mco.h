@@ -170,14 +170,15 @@ typedef struct {
     uint2 max_classes;
     uint2 max_indexes;
     uint4 ddl_dict_size;
+    const char *license_key;
 } mco_db_params_t;
 
 typedef struct {
     uint1 mco_shm_supported;
     uint1 mco_disk_supported;
     uint1 mco_cluster_supported;
-    uint1 mco_multithreaded;
-    uint1 mco_events_supported;
+    uint1 multithreaded;
+    uint1 events_supported;
 } mco_runtime_info_t;
 
 // The inside of each handle of an object. `bytes` may be read while `*session` equals `stamp`.
@@ -195,6 +196,8 @@ typedef struct {
 } mco_cursor_t, *mco_cursor_h;
 
 const char *quorate_message(void);
+// Reports a null pointer for inline and generated code.
+MCO_RET quorate_mco_null(const char *what);
 
 #define mco_error_set_handler quorate_mco_error_set_handler
 #define mco_runtime_stop quorate_mco_runtime_stop
@@ -203,6 +206,7 @@ const char *quorate_message(void);
 #define mco_db_connect quorate_mco_db_connect
 #define mco_db_disconnect quorate_mco_db_disconnect
 #define mco_trans_start_ex quorate_mco_trans_start_ex
+#define mco_trans_set_default_isolation_level quorate_mco_trans_set_default_isolation_level
 #define mco_trans_commit quorate_mco_trans_commit
 #define mco_trans_rollback quorate_mco_trans_rollback
 #define mco_trans_checkpoint quorate_mco_trans_checkpoint
@@ -235,6 +239,9 @@ MCO_RET mco_trans_rollback(mco_trans_h t);
 MCO_RET mco_trans_checkpoint(mco_trans_h t);
 MCO_RET mco_trans_upgrade(mco_trans_h t);
 MCO_RET mco_trans_type(mco_trans_h t, MCO_TRANS_TYPE *type);
+// Returns the level of before, or 0 after an error.
+MCO_TRANS_ISOLATION_LEVEL mco_trans_set_default_isolation_level(mco_db_h db,
+                                                                MCO_TRANS_ISOLATION_LEVEL level);
 // The error that keeps the transaction from committing, or MCO_S_OK.
 MCO_RET mco_get_last_error(mco_trans_h t);
 
@@ -263,12 +270,32 @@ static inline MCO_RET mco_trans_start(mco_db_h db, MCO_TRANS_TYPE type, MCO_TRAN
 
 static inline MCO_RET mco_db_params_init(mco_db_params_t *params) {
     if (!params) {
-        return MCO_E_INVALID_HANDLE;
+        return quorate_mco_null("params");
     }
     memset(params, 0, sizeof *params);
     params->db_max_connections = 100;
     params->mem_page_size = 128;
     params->db_log_type = REDO_LOG;
+    return MCO_S_OK;
+}
+
+// Memory has no pages here, so it is counted in this unit.
+#define QUORATE_MCO_PAGE_BYTES 128
+MCO_RET quorate_mco_pages(mco_db_h db, mco_bool only_free, mco_puint *pages);
+
+static inline MCO_RET mco_db_free_pages(mco_db_h db, mco_puint *pages) {
+    return quorate_mco_pages(db, MCO_YES, pages);
+}
+
+static inline MCO_RET mco_db_total_pages(mco_db_h db, mco_puint *pages) {
+    return quorate_mco_pages(db, MCO_NO, pages);
+}
+
+static inline MCO_RET mco_db_page_size(mco_db_h db, uint2 *bytes) {
+    if (!db || !bytes) {
+        return quorate_mco_null(db ? "bytes" : "db");
+    }
+    *bytes = QUORATE_MCO_PAGE_BYTES;
     return MCO_S_OK;
 }
 
@@ -330,7 +357,6 @@ typedef struct {
 // In place of an item's position: the field itself.
 #define QUORATE_MCO_WHOLE UINT32_MAX
 
-MCO_RET quorate_mco_null(const char *what);
 MCO_RET quorate_mco_new(mco_trans_h, const quorate_mco_class *, void *);
 MCO_RET quorate_mco_announce(void *);
 MCO_RET quorate_mco_delete(void *, mco_bool announces);
@@ -367,6 +393,23 @@ static inline uint64_t quorate_mco_bits(double number) {
     uint64_t bits;
     memcpy(&bits, &number, sizeof bits);
     return bits;
+}
+
+// Copies the text whose end stands at `end` in a record, and its start before that unless it
+// `is_first`. Zeros follow it up to the position `pad`, at least one, as far as there is room.
+static inline uint2 quorate_mco_text(const unsigned char *record, size_t header, size_t end,
+                                     mco_bool is_first, size_t pad, char *to, size_t room) {
+    uint32_t from = 0, until;
+    size_t length;
+    if (!is_first) {
+        memcpy(&from, record + end - 4, 4);
+    }
+    memcpy(&until, record + end, 4);
+    length = until - from < room ? until - from : room;
+    pad = pad < length ? length : pad;
+    memcpy(to, record + header + from, length);
+    memset(to + length, 0, (pad < room ? pad + 1 : room) - length);
+    return (uint2)length;
 }
 
 #if defined(__BYTE_ORDER__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__

@@ -95,7 +95,7 @@ static inline MCO_RET mco_cluster_init(void) { return MCO_S_OK; }
 
 static inline MCO_RET mco_cluster_params_init(mco_cluster_params_t *params) {
     if (!params) {
-        return MCO_E_INVALID_HANDLE;
+        return quorate_mco_null("params");
     }
     memset(params, 0, sizeof *params);
     return MCO_S_OK;

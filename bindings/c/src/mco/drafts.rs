@@ -15,6 +15,9 @@ use super::sessions::Session;
 use crate::connection::Tx;
 use crate::results::{Answer, Failure};
 
+/// Between transactions a connection keeps room for about this many values.
+const KEPT_MAX: usize = 1 << 14;
+
 #[derive(Default)]
 pub(super) struct Drafts {
     all: Vec<Draft>,
@@ -78,6 +81,21 @@ impl Session {
 }
 
 impl Drafts {
+    pub(super) fn clear(&mut self) {
+        if self.values.len().max(self.all.len()) > KEPT_MAX {
+            *self = Drafts::default();
+        }
+        let Drafts { all, values, is_set, by_record, updates, inserts, numbered, is_local } = self;
+        all.clear();
+        values.clear();
+        is_set.clear();
+        by_record.clear();
+        by_record.shrink_to(256); // clearing takes time for all of its room
+        updates.clear();
+        inserts.clear();
+        (*numbered, *is_local) = (0, None);
+    }
+
     #[inline]
     pub(super) fn of(&self, object: Handle) -> Option<usize> {
         if object.creation == 0 {
@@ -232,7 +250,8 @@ impl Drafts {
     /// With `is_last` the drafts are of no use afterwards, and the commit gives missing autoids.
     pub(super) fn store_all(&mut self, tx: Tx, is_last: bool) -> Answer<()> {
         self.store_updates(tx)?;
-        for at in std::mem::take(&mut self.inserts) {
+        self.inserts.reverse();
+        while let Some(at) = self.inserts.pop() {
             let draft = &self.all[at];
             if !is_last {
                 self.number(tx, at)?;
@@ -246,7 +265,8 @@ impl Drafts {
 
     fn store_updates(&mut self, tx: Tx) -> Answer<()> {
         let mut together = Vec::new();
-        for at in std::mem::take(&mut self.updates) {
+        self.updates.reverse();
+        while let Some(at) = self.updates.pop() {
             match (self.write(tx, at), self.all[at].record) {
                 (Err(Error::UniqueViolation { .. }), Some(record)) => {
                     together.push((record, self.changes(at)));

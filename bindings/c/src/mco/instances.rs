@@ -168,3 +168,20 @@ extern "C" fn quorate_mco_runtime_stop() -> c_int {
         result
     })
 }
+
+/// The room for data, in pages of `QUORATE_MCO_PAGE_BYTES`.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_pages(
+    db: *mut Session,
+    only_free: c_int,
+    to: *mut usize,
+) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let (instance, to) = unsafe { (instance_of(db)?, Out::new(to, "pages")?) };
+        let figures = instance.database()?.statistics();
+        let used = if only_free == 0 { 0 } else { figures.used_bytes };
+        to.set((figures.allowed_bytes.saturating_sub(used) / 128) as usize);
+        Ok(S_OK)
+    })
+}

@@ -18,6 +18,7 @@ use super::drafts::Drafts;
 use super::events::Waits;
 use super::instances::Instance;
 use super::reads::Reader;
+use super::transactions::REPEATABLE_READ;
 use crate::connection::Tx;
 use crate::objects::{Object, Shell, create, object};
 use crate::results::{Answer, Failure, QUORATE_NO_TRANSACTION};
@@ -43,6 +44,10 @@ pub(super) struct Session {
     pub(super) handlers: u32,
     pub(super) catalog: Catalog,
     pub(super) work: Option<Box<Work>>,
+    /// The emptied work of an earlier transaction, for its memory.
+    spare: Option<Box<Work>>,
+    /// The level that `MCO_DEFAULT_ISOLATION_LEVEL` stands for.
+    pub(super) level: i32,
     /// The last commit that a cursor may have seen new objects of.
     pub(super) committed: Option<Committed>,
     /// The last transaction whose commit failed. Programs often roll that back, too.
@@ -84,7 +89,7 @@ pub(super) struct Obj {
 }
 
 impl Object for Session {
-    const NAME: &'static str = "handle `mco_db_h`";
+    const NAME: &'static str = "mco_db_h or mco_trans_h";
 
     fn after_panic(&mut self, failure: &Failure) {
         self.spoil(failure);
@@ -109,6 +114,8 @@ impl Session {
             handlers: 0,
             catalog: Catalog::default(),
             work: None,
+            spare: None,
+            level: REPEATABLE_READ,
             committed: None,
             failed: None,
             waits: Waits::new(&instance.events),
@@ -210,10 +217,19 @@ impl Session {
     fn leave(&mut self) -> bool {
         self.shell.advance();
         self.first = u64::MAX;
-        if self.work.is_some() {
-            self.work = None;
+        if let Some(work) = self.work.take() {
+            self.recycle(work);
         }
         self.tx.take().is_some()
+    }
+
+    #[inline(never)]
+    fn recycle(&mut self, mut work: Box<Work>) {
+        let Work { drafts, reader, cursors, spoiled } = &mut *work;
+        drafts.clear();
+        cursors.clear();
+        (*reader, cursors.have_seen_new, *spoiled) = Default::default();
+        self.spare = Some(work);
     }
 
     #[inline(always)]
@@ -225,7 +241,7 @@ impl Session {
 
     #[inline]
     pub(super) fn work(&mut self) -> &mut Work {
-        self.work.get_or_insert_default()
+        self.work.get_or_insert_with(|| self.spare.take().unwrap_or_default())
     }
 
     /// Comes before each write. From now on earlier handles do not read in place.

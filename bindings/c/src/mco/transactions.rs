@@ -14,6 +14,7 @@ use crate::results::{Answer, Failure};
 const READ_ONLY: c_int = 0;
 const READ_WRITE: c_int = 2;
 const EXCLUSIVE: c_int = 3;
+pub(super) const REPEATABLE_READ: c_int = 2;
 const SERIALIZABLE: c_int = 4;
 
 #[unsafe(no_mangle)]
@@ -27,11 +28,12 @@ unsafe extern "C" fn quorate_mco_trans_start_ex(
     call(|| {
         // SAFETY: the rules.
         let (db, t) = unsafe { (object(db)?, Out::new(t, "t")?) };
-        if !matches!((kind, level), (READ_ONLY..=EXCLUSIVE, 0..=2 | SERIALIZABLE)) {
+        if !matches!((kind, level), (READ_ONLY..=EXCLUSIVE, 0..=REPEATABLE_READ | SERIALIZABLE)) {
             return Err(Failure::value("there is no such type of transaction or isolation level"));
         }
         db.with(|session| {
             let access = if kind == READ_ONLY { Access::ReadOnly } else { Access::ReadWrite };
+            let level = if level == 0 { session.level } else { level };
             // Writers that take turns are serial anyway.
             let is_certified =
                 (level == SERIALIZABLE || kind == EXCLUSIVE) && !session.instance.turns.are_taken;
@@ -42,6 +44,24 @@ unsafe extern "C" fn quorate_mco_trans_start_ex(
             Ok(S_OK)
         })
     })
+}
+
+/// Returns the level of before, or 0 after an error.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_trans_set_default_isolation_level(
+    db: *mut Session,
+    level: c_int,
+) -> c_int {
+    let mut before = 0;
+    call(|| {
+        if !matches!(level, 1..=REPEATABLE_READ | SERIALIZABLE) {
+            return Err(Failure::value("there is no such isolation level"));
+        }
+        // SAFETY: the rules.
+        before = unsafe { object(db) }?.with(|it| Ok(std::mem::replace(&mut it.level, level)))?;
+        Ok(S_OK)
+    });
+    before
 }
 
 impl Session {

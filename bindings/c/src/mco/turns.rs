@@ -4,7 +4,7 @@
 //! messages on its channel take and pass the turn alternately.
 
 use std::sync::Arc;
-use std::thread::{self, ThreadId};
+use std::thread;
 use std::time::Duration;
 
 use parking_lot::lock_api::RawMutex as _;
@@ -20,11 +20,16 @@ const TALK: &str = "mco turns";
 /// that the next writer does not conflict with that commit.
 const LAST_COMMIT: Duration = Duration::from_millis(500);
 
+thread_local! {
+    static THREAD: u8 = const { 0 };
+}
+
 pub(super) struct Turns {
     pub(super) are_taken: bool,
     /// Raw, since it is held from one call to another.
     turn: RawMutex,
-    holder: Mutex<Option<ThreadId>>,
+    /// The address of its thread's `THREAD`.
+    holder: Mutex<Option<usize>>,
     owner: Option<Mutex<Channel>>,
 }
 
@@ -55,7 +60,7 @@ impl Turns {
         if !self.are_taken {
             return Ok(false);
         }
-        let this = Some(thread::current().id());
+        let this = Some(THREAD.with(|own| std::ptr::from_ref(own).addr()));
         if !self.turn.try_lock() {
             if *self.holder.lock() == this {
                 let text =

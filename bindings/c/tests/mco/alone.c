@@ -285,6 +285,8 @@ static void devices(void) {
         rc = mco_trans_commit(t);
     }
     CHECK(rc == MCO_E_NOMEM && number > 20);
+    mco_puint left = 0, all = 0;
+    CHECK(!mco_db_free_pages(db, &left) && !mco_db_total_pages(db, &all) && left < all / 10);
 }
 
 static void count_misuse(MCO_RET code) { misuses += code >= MCO_ERR_DB; }

@@ -71,6 +71,9 @@ int main(int argc, char **argv) {
     params.nodes += id, params.n_nodes = 1, params.node_id = 0;
     OK(open_shop(MCO_MEMORY_CONV, &params));
     count_up(0);
+    EQUAL(mco_trans_set_default_isolation_level(db, MCO_SERIALIZABLE), MCO_REPEATABLE_READ);
+    READ();
+    EQUAL(mco_trans_upgrade(t), MCO_E_UPGRADE_FAILED);
     close_shop();
     return 0;
 }

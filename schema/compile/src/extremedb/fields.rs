@@ -45,33 +45,39 @@ impl<'d> Writer<'d> {
             let one = if is_list { format!("{owner}, uint2 at") } else { owner.clone() };
             let item = format!("{field}, {}", if is_list { "at" } else { WHOLE });
             let field = Field { def, stem, owner, one, field, item, is_list, ty };
+            let in_place =
+                class.and_then(|class| self.in_place(class, position)).unwrap_or_default();
             match form {
                 '{' => self.structure(&field),
-                'b' | 'c' | 's' => self.text(&field, form),
-                _ => self.number(&field, class.and_then(|class| self.offset(class, position))),
+                'b' | 'c' | 's' => self.text(&field, form, &in_place),
+                _ => self.number(&field, &in_place),
             }
             self.extent(&field, form);
         }
     }
 
-    /// Where a number stands in the record, if it has the same bytes in C. Null is stored as 0.
-    fn offset(&self, class: &ClassDef, position: u32) -> Option<u32> {
-        let class = self.stored.class(class.id)?;
-        let ty = &class.fields[position as usize].ty;
-        let is_same =
-            matches!(ty, Type::Signed(_) | Type::Unsigned(_) | Type::Float | Type::Double);
-        Offsets::of(self.stored, class, &[FieldId(position)]).fixed.filter(|_| is_same)
+    /// The lines of a getter that read the record itself. Null is stored as 0, or as empty.
+    fn in_place(&self, class: &ClassDef, position: u32) -> Option<String> {
+        let offsets = Offsets::of(self.stored, self.stored.class(class.id)?, &[FieldId(position)]);
+        let text = |pad: u32| {
+            let header = self.stored.layout(class.id).header_bytes();
+            let place =
+                format!("{header}, {}, {}", offsets.end?, u8::from(offsets.start.is_none()));
+            Some(format!("quorate_mco_text(o->inside.bytes, {place}, {pad}, v, room)"))
+        };
+        let (given, copy) = match class.fields[position as usize].ty {
+            Type::Signed(_) | Type::Unsigned(_) | Type::Float | Type::Double => {
+                ("v", format!("memcpy(v, o->inside.bytes + {}, sizeof *v)", offsets.fixed?))
+            }
+            Type::Char(size) => ("v", text(size)?),
+            Type::String => ("v && n", format!("*n = {}", text(0)?)),
+            _ => return None,
+        };
+        let condition = format!("{given} && QUORATE_MCO_IN_PLACE(o)");
+        Some(format!("if ({condition}) {{\n    {copy};\n    return MCO_S_OK;\n}}\n"))
     }
 
-    fn number(
-        &mut self,
-        Field { stem, one, item, is_list, ty, .. }: &Field<'_>,
-        offset: Option<u32>,
-    ) {
-        let in_place = offset.map_or(String::new(), |offset| {
-            let copy = format!("memcpy(v, o->inside.bytes + {offset}, sizeof *v);");
-            format!("if (v && QUORATE_MCO_IN_PLACE(o)) {{\n    {copy}\n    return MCO_S_OK;\n}}\n")
-        });
+    fn number(&mut self, Field { stem, one, item, is_list, ty, .. }: &Field<'_>, in_place: &str) {
         let get = format!("{stem}_{}", if *is_list { "at" } else { "get" });
         let lines = format!("{in_place}return quorate_mco_get({item}, 1, v);");
         self.define(get, &format!("const {one}, {ty} *v"), &lines);
@@ -92,7 +98,12 @@ impl<'d> Writer<'d> {
         }
     }
 
-    fn text(&mut self, Field { stem, one, item, is_list, ty, .. }: &Field<'_>, form: char) {
+    fn text(
+        &mut self,
+        Field { stem, one, item, is_list, ty, .. }: &Field<'_>,
+        form: char,
+        in_place: &str,
+    ) {
         let (get, size) = if *is_list { ("at", "at_len") } else { ("get", "size") };
         let (unit, is_blob) = (if form == 'b' { "void" } else { "char" }, ty == "uint4");
         let (parameters, arguments) = match form {
@@ -102,10 +113,11 @@ impl<'d> Writer<'d> {
             }
             _ => (format!("{unit} *v, uint2 room, uint2 *n"), "0, v, room, n"),
         };
+        let lines = format!("{in_place}return quorate_mco_read({item}, {arguments});");
+        self.define(format!("{stem}_{get}"), &format!("const {one}, {parameters}"), &lines);
         let mut add = |verb: &str, parameters: String, call: String| {
             self.forward(format!("{stem}_{verb}"), &parameters, &call)
         };
-        add(get, format!("const {one}, {parameters}"), format!("read({item}, {arguments})"));
         add(size, format!("const {one}, {ty} *n"), format!("size({item}, n, sizeof *n)"));
         let parameters = format!("{one}, const {unit} *v, {ty} n");
         add("put", parameters.clone(), format!("write({item}, v, n, MCO_NO)"));

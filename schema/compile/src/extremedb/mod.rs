@@ -66,7 +66,7 @@ impl Writer<'_> {
             });
             let members = members.collect::<Vec<_>>().join(", ");
             let name = self.names.global(one.name.clone(), Place::Type(&one.name));
-            put!(self.header, "typedef enum {{ {members} }} {name};");
+            put!(self.header, "typedef enum {name} {{ {members} }} {name};");
         }
         let structs = self.declared.structs().iter().map(|one| (&one.name, "struct"));
         for (name, kind) in
