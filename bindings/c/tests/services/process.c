@@ -16,7 +16,7 @@ static quorate_db *node(void) {
                           "status", there, "coordination", "true"));
 }
 
-// Leaves a node, a guest and a worker open.
+// Closes the node under its guest and worker, and leaves those and a new node open.
 static void *use_all(void *unused) {
     quorate_db *all[4] = {node(), opened(OPTIONS("folder", "alone"))};
     OK(quorate_visit(here, NULL, &all[2]));
@@ -43,6 +43,8 @@ static void *use_all(void *unused) {
     }
     OK(quorate_backup(all[0], "backup", 0, NULL));
     OK(quorate_close(all[1]));
+    OK(quorate_close(all[0]));
+    EQUAL(count_of(node()), 30);
     return unused;
 }
 
