@@ -6,7 +6,7 @@ use std::mem::MaybeUninit;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ptr;
 
-use quorate::schema::IndexKind;
+use quorate::schema::{ClassDef, IndexKind};
 use quorate::{Cursor, Handle, Record};
 
 use super::catalog::{ClassName, IndexName};
@@ -57,6 +57,8 @@ const _: () = assert!(size_of::<Place>() <= 800);
 pub(super) struct Cursors {
     cached: Vec<(u64, Cursor<'static>)>,
     tickets: u64,
+    /// The first or last record of a list, with the transaction's `next_id` when it was that.
+    ends: Vec<(bool, Handle, u64)>,
     key: Vec<u8>,
     pub(super) have_seen_new: bool,
 }
@@ -64,6 +66,22 @@ pub(super) struct Cursors {
 impl Cursors {
     pub(super) fn clear(&mut self) {
         self.cached.clear();
+        self.ends.clear();
+    }
+
+    /// Programs empty a list by deleting its first object again and again. A search from the very
+    /// end would pass all deleted ones each time.
+    fn end_of(&mut self, tx: Tx, class: &'static ClassDef, is_first: bool) -> Answer<Found> {
+        let known = self.ends.iter().position(|end| (end.0, end.1.class) == (is_first, class.id));
+        let known = known.map(|at| self.ends.swap_remove(at));
+        // New records come behind the last one.
+        let from = known.filter(|end| is_first || end.2 == tx.next_id()).map(|end| end.1);
+        let found = match from.map(|end| tx.record(end)).transpose()?.flatten() {
+            Some(record) => from.zip(Some(record)),
+            None => tx.scan_step(class, from, is_first)?,
+        };
+        self.ends.extend(found.as_ref().map(|(end, _)| (is_first, *end, tx.next_id())));
+        Ok(found)
     }
 }
 
@@ -176,10 +194,21 @@ impl Place {
             return Ok(false);
         }
         self.is_behind_last = is_forward;
-        let Some(index) = self.index else {
-            let found =
-                tx.scan_step(session.catalog.class(tx, self.class)?.def, from, is_forward)?;
-            return self.arrive(session, tx, found, None);
+        let index = match self.index {
+            Some(it)
+                if self.only_equal
+                    || session.catalog.index(tx, it)?.def.kind == IndexKind::Tree =>
+            {
+                it
+            }
+            _ => {
+                let class = session.catalog.class(tx, self.class)?.def;
+                let found = match from {
+                    Some(_) => tx.scan_step(class, from, is_forward)?,
+                    None => session.work().cursors.end_of(tx, class, is_forward)?,
+                };
+                return self.arrive(session, tx, found, None);
+            }
         };
         let (is_own, cached) = (self.is_of(session), &mut session.work().cursors.cached);
         let known = cached.iter().rposition(|(ticket, _)| is_own && *ticket == self.ticket);

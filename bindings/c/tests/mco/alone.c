@@ -176,6 +176,17 @@ static void amounts(void) {
         WRITE();
         OK(Item_by_id_find(t, 1, &o));
     }
+    uint4 left = 20000;
+    OK(Item_list_cursor(t, &c));
+    for (; !(left % 2 ? mco_cursor_first : mco_cursor_last)(t, &c); left--) {
+        OK(Item_from_cursor(t, &c, &o) || Item_delete(&o));
+    }
+    EQUAL(left, 0);
+    for (uint4 id = 1; id < 4; id++) {
+        add(id);
+        CHECK(!Item_checkpoint(&o) && !mco_cursor_last(t, &c) && at(&c) == id);
+        CHECK(!mco_cursor_first(t, &c) && at(&c) == 1);
+    }
 }
 
 static void *count_up(void *unused) {
