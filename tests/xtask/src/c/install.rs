@@ -27,8 +27,8 @@ pub(crate) struct Options {
     /// Rust's name of another Linux system; the variable CC names its compiler
     #[arg(long, value_name = "TRIPLE")]
     target: Option<String>,
-    /// `release` builds sooner and runs slower; `dev` is not optimised
-    #[arg(long, default_value = "shipped", value_parser = ["shipped", "release", "dev"])]
+    /// `small` is optimised for size, `release` builds sooner, and `dev` is not optimised
+    #[arg(long, default_value = "shipped", value_parser = ["shipped", "small", "release", "dev"])]
     profile: String,
 }
 
