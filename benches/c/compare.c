@@ -24,13 +24,14 @@ enum {
     UPDATE,
     MCO_UPDATE,
     LMDB_UPDATE,
+    BATCHED,
     SQLITE_UPDATE,
     TURNS
 };
 
 static operation *const OPERATIONS[TURNS] = {
-    NULL, typed_read,   mco_read,   typed_read_hashed, lmdb_read,    sqlite_read,
-    NULL, typed_update, mco_update, lmdb_update,       sqlite_update};
+    NULL, typed_read,   mco_read,   typed_read_hashed, lmdb_read,           sqlite_read,
+    NULL, typed_update, mco_update, lmdb_update,       lmdb_update_batched, sqlite_update};
 
 char note[NOTE_BYTES];
 static double times[TURNS][ROUNDS];
@@ -87,7 +88,7 @@ static void compare(const char *program, const char *text) {
     FILE *rust = start_rust(program, text);
     MUST(records == 0 || records % BATCH != 0 || !mkdtemp(folder) || chdir(folder));
     lmdb_load(records);
-    MUST(unlink("data.mdb") || unlink("lock.mdb") || chdir("/") || rmdir(folder));
+    MUST(chdir("/") || rmdir(folder));
     typed_load(records);
     mco_load(records);
     sqlite_load(records);
@@ -107,6 +108,7 @@ static void compare(const char *program, const char *text) {
     row("read by hash", HASHED, RUST_READ, LMDB_READ, SQLITE_READ);
     row("read through `mco.h`", MCO_READ, RUST_READ, LMDB_READ, SQLITE_READ);
     row("update", UPDATE, RUST_UPDATE, LMDB_UPDATE, SQLITE_UPDATE);
+    row("update; LMDB loaded in batches", UPDATE, RUST_UPDATE, BATCHED, SQLITE_UPDATE);
     row("update through `mco.h`", MCO_UPDATE, RUST_UPDATE, LMDB_UPDATE, SQLITE_UPDATE);
     puts("");
 }

@@ -20,4 +20,4 @@ typedef void load(uint64_t records);
 
 load typed_load, mco_load, lmdb_load, sqlite_load;
 operation typed_read, typed_read_hashed, typed_update, mco_read, mco_update;
-operation lmdb_read, lmdb_update, sqlite_read, sqlite_update;
+operation lmdb_read, lmdb_update, lmdb_update_batched, sqlite_read, sqlite_update;

@@ -2,27 +2,39 @@
 
 #include <lmdb.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "contender.h"
 
-static MDB_env *env;
-static MDB_dbi table;
+// Many large transactions leave long lists of free pages, which slow every later commit down. So
+// `fresh` is loaded in one transaction, and `batched` in the same steps as Quorate.
+static MDB_env *fresh, *batched;
+static MDB_dbi table; // the main table has one number everywhere
 static MDB_txn *reader;
 
-void lmdb_load(uint64_t records) {
+static MDB_env *loaded(uint64_t records, uint64_t batch) {
+    MDB_env *env;
     char bytes[8 + NOTE_BYTES];
     memcpy(bytes + 8, note, NOTE_BYTES);
     MUST(mdb_env_create(&env) || mdb_env_set_mapsize(env, 2000 * records));
     MUST(mdb_env_open(env, ".", MDB_NOSYNC | MDB_WRITEMAP | MDB_NOMEMINIT | MDB_NOTLS, 0600));
-    // One transaction, because many large ones leave lists of free pages that slow updates down.
+    MUST(unlink("data.mdb") || unlink("lock.mdb"));
     MDB_txn *txn;
     MUST(mdb_txn_begin(env, NULL, 0, &txn) || mdb_dbi_open(txn, NULL, MDB_INTEGERKEY, &table));
     for (uint64_t at = 0; at < records; at++) {
+        if (at % batch == 0) MUST(mdb_txn_commit(txn) || mdb_txn_begin(env, NULL, 0, &txn));
         uint64_t key = key_of(at);
         memcpy(bytes, &key, 8);
         MUST(mdb_put(txn, table, &(MDB_val){8, &key}, &(MDB_val){sizeof bytes, bytes}, 0));
     }
-    MUST(mdb_txn_commit(txn) || mdb_txn_begin(env, NULL, MDB_RDONLY, &reader));
+    MUST(mdb_txn_commit(txn));
+    return env;
+}
+
+void lmdb_load(uint64_t records) {
+    fresh = loaded(records, records);
+    batched = loaded(records, BATCH);
+    MUST(mdb_txn_begin(fresh, NULL, MDB_RDONLY, &reader));
     mdb_txn_reset(reader);
 }
 
@@ -35,7 +47,7 @@ uint64_t lmdb_read(uint64_t key) {
     return balance;
 }
 
-uint64_t lmdb_update(uint64_t key) {
+static uint64_t update(MDB_env *env, uint64_t key) {
     MDB_txn *txn;
     MDB_cursor *cursor;
     MDB_val name = {8, &key}, value;
@@ -47,3 +59,6 @@ uint64_t lmdb_update(uint64_t key) {
     MUST(mdb_cursor_put(cursor, &name, &value, MDB_CURRENT) || mdb_txn_commit(txn));
     return words[0];
 }
+
+uint64_t lmdb_update(uint64_t key) { return update(fresh, key); }
+uint64_t lmdb_update_batched(uint64_t key) { return update(batched, key); }

@@ -24,6 +24,7 @@ STEPS = {
     " --only quorate,quorate-one,quorate-clustered,lmdb,sqlite,redb,rocksdb,surrealmx",
     "durable": "bench engine durable",
     "workers": "bench engine workers",
+    "c": "c bench",
     "memory": "bench cluster --workload write --clients 1,8,64 --rounds 5 --turn-ms 500",
     "workloads": "bench cluster --only quorate,redis-wait1,etcd --clients 64 --turn-ms 400"
     " --workload txn10,rmw,read-linearizable,read-local",
@@ -106,6 +107,8 @@ def measure(step: str) -> str:
         case ["bench", "engine", *rest]:
             printed(ENGINE / "target/release/quorate-bench-engine", *rest, folder=ENGINE)
             return (ENGINE / f"target/results/{step}.json").read_text()
+        case ["c", "bench"]:
+            return printed("cargo", "xtask", "c", "bench")
         case ["bench", "zookeeper", *rest]:
             return printed(python, "benches/zookeeper/measure.py", "--bench", BENCH, *rest)
         case ["bench", "serve", *rest]:

@@ -39,7 +39,8 @@ impl Options {
     }
 }
 
-pub(super) fn run(options: &Options) -> Result<(), String> {
+/// Returns the whole path of the prefix.
+pub(super) fn run(options: &Options) -> Result<PathBuf, String> {
     let (prefix, sources) = (&options.prefix, process::root().join("bindings/c"));
     let unwritten = |error| format!("cannot install into {}: {error}", prefix.display());
     // First, so that a folder that is not the user's is refused before the long build.
@@ -64,12 +65,13 @@ pub(super) fn run(options: &Options) -> Result<(), String> {
         }
         if options.no_command { Ok(()) } else { copy(&built.join("quorate"), &prefix.join("bin")) }
     };
-    install().map_err(unwritten)?;
-    let prefix = prefix.canonicalize().map_err(unwritten)?;
+    install().and_then(|()| prefix.canonicalize()).map_err(unwritten)
+}
+
+pub(super) fn announce(prefix: &Path) {
     let prefix = prefix.display();
     println!("Installed into {prefix}. For pkg-config and the command:");
     println!("    export PKG_CONFIG_PATH=\"{prefix}/lib/pkgconfig\" PATH=\"{prefix}/bin:$PATH\"");
-    Ok(())
 }
 
 /// Returns the folder of cargo's results.

@@ -25,7 +25,7 @@ pub(crate) enum Task {
 
 pub(crate) fn run(task: &Task) -> Result<(), String> {
     match task {
-        Task::Install(options) => install::run(options),
+        Task::Install(options) => install::run(options).map(|prefix| install::announce(&prefix)),
         Task::Header => header(&[]),
         Task::Test { args } => test(args),
         Task::Bench => bench(),
@@ -46,7 +46,7 @@ fn header(flags: &[&str]) -> Result<(), String> {
 fn installed(profile: &str) -> Result<PathBuf, String> {
     let prefix = process::target().join("c").join(profile);
     let _ = std::fs::remove_dir_all(&prefix); // there may be none
-    install::run(&install::Options::whole(&prefix, profile)).map(|()| prefix)
+    install::run(&install::Options::whole(&prefix, profile))
 }
 
 fn test(args: &[String]) -> Result<(), String> {
