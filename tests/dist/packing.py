@@ -7,6 +7,7 @@ import sys
 import tempfile
 from pathlib import Path
 from platform import freedesktop_os_release
+from typing import Any
 
 import notices
 from tools import (
@@ -92,6 +93,21 @@ def command(out: Path, processor: str) -> Path:
         deploy = call("git", "ls-files", "deploy").split()
         call("cp", "--parents", *deploy, folder / "share/doc/quorate")
         return archive(folder, out / f"quorate-{VERSION}-{processor}-linux")
+
+
+def library(out: Path) -> Path:
+    """The C library, with all that the package of the static command has."""
+    with tempfile.TemporaryDirectory() as temporary:
+        prefix = unpack(command(Path(temporary), "x86_64"), Path(temporary))
+        install_library(prefix, CARGO_TARGET_DIR=CACHE / "library", **oldest_glibc())
+        call("strip", prefix / "lib/libquorate.so.1")
+        licences = prefix / f"share/doc/quorate/{notices.FILE}-LIBRARY"
+        licences.write_text(notices.of("quorate-c", "x86_64"), "utf-8")
+        return archive(prefix, out / f"libquorate-{VERSION}-x86_64-linux")
+
+
+def install_library(prefix: Path, *options: str, **variables: Any) -> None:
+    call(*"cargo xtask c install --no-command --prefix".split(), prefix, *options, **variables)
 
 
 def manual(out: Path) -> Path:

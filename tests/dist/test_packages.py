@@ -14,6 +14,7 @@ from kit import Child, free_port, in_parallel, run, when
 from tools import OLDEST_GLIBC, ROOT, VERSION, call, from_conda, oldest_rust, unpack
 
 README = (ROOT / "README.md").read_text()
+C_TESTS = ROOT / "bindings/c/tests"
 LICENCES = {"LICENSE-MIT", "LICENSE-APACHE", "LICENSE-THIRD-PARTY", "airports.LICENSE"}
 
 # Builds that only try a way to install are not optimised, which saves a quarter of an hour.
@@ -152,6 +153,33 @@ def test_aarch64_runs_the_demo_under_qemu(out, tmp_path):
     prefix = unpacked_command(out, "aarch64", tmp_path)
     # proot puts the demo's child processes under qemu too, with no change to the machine.
     check_demo("proot", "--qemu=qemu-aarch64", prefix / "bin/quorate")
+
+
+def test_library_builds_the_samples_and_needs_no_newer_glibc(out, tmp_path):
+    prefix = unpack(packing.library(out), tmp_path)
+    entries = call("readelf", "--dynamic", "--version-info", prefix / "lib/libquorate.so")
+    newest = max(map(int, re.findall(r"GLIBC_2\.(\d+)", entries)))
+    assert newest <= int(OLDEST_GLIBC[2:]) and not re.search("RPATH|RUNPATH", entries)
+    call("pytest", "-q", "test_install.py", "test_records.py", cwd=C_TESTS, QUORATE_PREFIX=prefix)
+
+
+def check_records_in_c(prefix, compiler, *emulator):
+    sources = [C_TESTS / "records.c", "lib/libquorate.a"]
+    call(compiler, "-Iinclude", *sources, "-pthread", "-ldl", "-lm", cwd=prefix)
+    call(*emulator, prefix / "a.out", 1000)
+
+
+def test_library_for_small_devices_does_not_grow(tmp_path):
+    packing.install_library(tmp_path, "--without=sql,coordination", "--profile=small")
+    call("strip", tmp_path / "lib/libquorate.so.1")
+    assert (tmp_path / "lib/libquorate.so.1").stat().st_size < 7_000_000
+    check_records_in_c(tmp_path, "cc")
+
+
+def test_library_for_aarch64_with_the_oldest_rust(tmp_path):
+    gcc, options = "aarch64-linux-gnu-gcc", ["--target=aarch64-unknown-linux-gnu", "--profile=dev"]
+    packing.install_library(tmp_path, *options, CC=gcc, **oldest_rust(), **UNOPTIMISED)
+    check_records_in_c(tmp_path, gcc, "qemu-aarch64", "-L", "/usr/aarch64-linux-gnu")
 
 
 def test_git_url_with_cargo_install_and_the_oldest_rust(tmp_path):

@@ -11,6 +11,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         return tested.and(suite.style(&["."]));
     }
     tools::AARCH64.require()?;
+    tools::COMPILERS.require()?;
     let all = ["--verbose", "--durations=10", "test_sources.py", "test_packages.py"];
     process::run(suite.tool("pytest", &all).args(args))?;
     println!("The packages are in {}", process::root().join("target/dist").display());
