@@ -79,6 +79,9 @@ nav:
   - Guides:
       - Python: guides/python.md
       - Rust: guides/rust.md
+      - C: guides/c.md
+      - C++: guides/cpp.md
+      - Building with C: guides/c-install.md
       - SQL: guides/sql.md
       - SQL in Python: guides/python-sql.md
       - Shell, import and export: guides/shell.md
@@ -100,7 +103,8 @@ nav:
       - Client ports: zookeeper/ports.md
       - Migration: zookeeper/migration.md
   - Compatibility:
-      - eXtremeDB: compatibility/extremedb.md
+      - eXtremeDB in C: compatibility/extremedb-c.md
+      - eXtremeDB in Python: compatibility/extremedb.md
       - Pyro: compatibility/pyro.md
       - Service registry: compatibility/registry.md
   - Operating:
@@ -136,6 +140,7 @@ nav:
           - quorate.naming: reference/python/naming.md
           - quorate.exdb: reference/python/exdb.md
       - Rust API: reference/rust.md
+      - C API: reference/c.md
       - Changelog: repository/CHANGELOG.md
   - Internals:
       - Replication: internals/replication.md
