@@ -186,8 +186,8 @@ pub unsafe extern "C" fn quorate_get_at(
     })
 }
 
-/// Makes a negative `result` the thread's last error, and returns it. Unless `con` is null, its open
-/// transaction will fail to commit. This is for generated getters, which return no result.
+/// Makes a negative `result` the thread's last error, and returns it. Unless `con` is null, its
+/// open transaction will fail to commit. This is for generated getters, which return no result.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_fail(
     con: *mut Con,

@@ -93,7 +93,7 @@ static int reconnect(quorate_con **con) {
     return quorate_connect(db, con);
 }
 
-enum { ENDINGS = 4, CALLS = 28 };
+enum { ENDINGS = 4, CALLS = 29 };
 
 static int call(uint32_t which, quorate_con *con) {
     quorate_record *record = MAYBE(&ANY(records));
@@ -158,6 +158,8 @@ static int call(uint32_t which, quorate_con *con) {
         return quorate_cursor_seek(cursor, key, count, record);
     case 26:
         return quorate_cursor_fill(cursor, MAYBE(records), count, MAYBE(at));
+    case 27:
+        return quorate_splice(record, ANY(PATHS), at, below(2), at[1], below(2), key, count);
     default: {
         quorate_handle handle = ANY(records).handle;
         if (!below(4)) quorate_cursor_close(cursor);

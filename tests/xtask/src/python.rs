@@ -94,15 +94,17 @@ pub(crate) fn with_package() -> Result<PathBuf, String> {
     tools.run("maturin", &develop("release")).map(|()| tools.folder.join("bin/python"))
 }
 
-/// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py`, with the flags of the part
-/// `tests`, so that nothing is compiled twice.
-fn build_helpers() -> Result<(), String> {
+/// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py` and of C's random schemas,
+/// with the flags of the part `tests`, so that nothing is compiled twice.
+pub(crate) fn build_helpers() -> Result<(), String> {
     let build = ["build", "--profile=test", "--workspace", crate::parts::PLANTED, "--locked"];
     process::run(process::cargo(&build).args([
         "--example",
         "recipe_peer",
         "--example",
         "judge_history",
+        "--example",
+        "random_calls",
     ]))
 }
 

@@ -52,10 +52,12 @@ fn installed(profile: &str) -> Result<PathBuf, String> {
 fn test(args: &[String]) -> Result<(), String> {
     tools::COMPILERS.require()?;
     let suite = Suite::install("bindings/c/tests", "c-tests")?;
+    python::build_helpers()?;
     let mut pytest = suite.tool("pytest", &["--quiet"]);
     pytest
         .env("QUORATE_PREFIX", installed("release")?)
         .env("QUORATE_PYTHON", python::with_package()?);
+    pytest.env("QUORATE_RANDOM_CALLS", process::target().join("debug/examples/random_calls"));
     let tested = process::run(pytest.args(args));
     if !args.is_empty() {
         return tested;

@@ -1,0 +1,9 @@
+"""The format of our C and C++. The compilers' warnings are their lint."""
+
+from programs import HERE, ROOT, run
+
+
+def test_clang_format_changes_nothing():
+    files = [*HERE.parent.rglob("*"), *(ROOT / "benches/c").iterdir()]
+    ours = [f for f in files if f.suffix in (".c", ".cpp", ".h", ".hpp") and f.name != "quorate.h"]
+    run("clang-format", "--dry-run", "--Werror", *ours)
