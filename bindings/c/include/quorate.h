@@ -573,8 +573,8 @@ int quorate_get_at(const struct quorate_record *record,
                    size_t count,
                    struct quorate_value *value);
 
-// Makes a negative `result` the thread's last error, and returns it. Unless `con` is null, its open
-// transaction will fail to commit. This is for generated getters, which return no result.
+// Makes a negative `result` the thread's last error, and returns it. Unless `con` is null, its
+// open transaction will fail to commit. This is for generated getters, which return no result.
 int quorate_fail(struct quorate_con *con, int result, const char *message);
 
 // Inserts a record with `count` fields; the others get their defaults. `record` may be null.
