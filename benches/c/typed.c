@@ -12,7 +12,7 @@ void typed_load(uint64_t records) {
         MUST(quorate_begin(con, QUORATE_WRITE));
         for (uint64_t at = first; at < first + BATCH; at++) {
             bench_Record_values values = {
-                .number = key_of(at), .balance = key_of(at), .note = {note, NOTE_BYTES}};
+                .number = key_of(at), .balance = key_of(at), .note = {NOTE_BYTES, note}};
             MUST(bench_Record_insert(con, &values, NULL));
         }
         MUST(quorate_commit(con));
