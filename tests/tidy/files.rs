@@ -20,11 +20,13 @@ const OUTPUT_FOLDERS: &[&str] = &["target", ".git"];
 /// Endings of files that belong here.
 const ENDINGS: &[&str] = &[
     ".rs", ".toml", ".lock", ".md", ".csv", ".ddl", ".txt", ".stderr", ".json", ".sh", ".yml",
-    ".py", ".pyi", ".typed", ".LICENSE", ".svg", ".slt", ".css", ".html", ".js", ".service",
+    ".py", ".pyi", ".typed", ".LICENSE", ".svg", ".slt", ".css", ".html", ".js", ".service", ".c",
+    ".h", ".cpp", ".hpp", ".mco", ".cmake", ".pc",
 ];
 
 /// Files that belong here by name.
 const NAMES: &[&str] = &[
+    ".clang-format",
     ".gitignore",
     ".gitattributes",
     "LICENSE-MIT",

@@ -217,6 +217,7 @@ const LAYERS: &[Layer] = &[
             "quorate",
             "quorate-coordination",
             "quorate-monitor",
+            "quorate-schema-compile",
             "quorate-server",
             "quorate-sql",
         ],

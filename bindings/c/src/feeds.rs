@@ -1,5 +1,7 @@
 //! Change feeds. A feed lends its records through a connection of its own, which has no seat.
 
+#![allow(clippy::mem_forget, reason = "`self_cell` disarms a guard of its own this way")]
+
 use std::ffi::{c_char, c_int};
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
