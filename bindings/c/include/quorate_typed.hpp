@@ -26,8 +26,9 @@ template <class Class> struct Handle {
 
     explicit operator bool() const noexcept { return raw.id || raw.creation; }
     bool operator==(const Handle &other) const noexcept {
+        // The handles of a feed have no scope, while those of a worker's transactions have one.
         return raw.id == other.raw.id && raw.creation == other.raw.creation &&
-               raw.scope == other.raw.scope;
+               (raw.scope == other.raw.scope || !raw.scope || !other.raw.scope);
     }
     bool operator!=(const Handle &other) const noexcept { return !(*this == other); }
 

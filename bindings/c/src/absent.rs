@@ -45,7 +45,7 @@ pub(crate) mod session {
             lacks("sql")
         }
 
-        pub(crate) fn run(&mut self, _: &str, _: &[CValue], _: &Out<SqlResult>) -> Answer {
+        pub(crate) fn run(&mut self, _: Answer<(&str, &[CValue])>, _: &Out<SqlResult>) -> Answer {
             lacks("sql")
         }
 

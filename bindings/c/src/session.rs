@@ -43,10 +43,12 @@ impl Session {
         unsafe { self.inner.as_mut() }
     }
 
-    pub(crate) fn run(&mut self, text: &str, values: &[CValue], out: &Out<SqlResult>) -> Answer {
+    /// Bad input too ends the old rows, and tells whether a transaction is open.
+    pub(crate) fn run(&mut self, input: Answer<(&str, &[CValue])>, out: &Out<SqlResult>) -> Answer {
         // The arguments may point into the old row.
         let _old = std::mem::take(&mut self.row);
-        let ran = values.iter().map(parameter).collect::<Answer<Vec<_>>>().and_then(|values| {
+        let ran = input.and_then(|(text, values)| {
+            let values = values.iter().map(parameter).collect::<Answer<Vec<_>>>()?;
             roomy(|| Ok(self.idle().query(text, &values).map(|rows| self.rows = Some(rows))))
         });
         let rows = self.rows.as_ref().filter(|_| ran.is_ok());

@@ -65,9 +65,8 @@ pub unsafe extern "C" fn quorate_sql_run(
     border(|| unsafe {
         let result = Out::optional(result);
         result.set(SqlResult::default());
-        session(sql)?.with(|sql| {
-            sql.0.run(string(statement, "statement")?, array(values, count, "values")?, &result)
-        })
+        let (text, values) = (string(statement, "statement"), array(values, count, "values"));
+        session(sql)?.with(|sql| sql.0.run(text.and_then(|text| Ok((text, values?))), &result))
     })
 }
 

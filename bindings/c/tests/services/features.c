@@ -283,6 +283,10 @@ static void statements(void) {
     OK(quorate_sql_run(sql, "BEGIN", NULL, 0, NULL));
     EQUAL(quorate_sql_run(sql, text, row, 2, &result), QUORATE_CONSTRAINT);
     CHECK(result.in_transaction);
+    OK(quorate_sql_run(sql, "SELECT name FROM Item", NULL, 0, NULL));
+    EQUAL(quorate_sql_run(sql, "SELECT '\xe9'", NULL, 0, &result), QUORATE_BAD_VALUE);
+    CHECK(result.in_transaction);
+    MISUSE(quorate_sql_step(sql));
     OK(quorate_sql_run(sql, "SELECT name, number / 2.0 FROM Item", NULL, 0, &result));
     CHECK(result.columns == 2 && !strcmp(result.names[0], "name"));
     MISUSE(quorate_sql_column(sql, 0, &value));
