@@ -135,6 +135,46 @@ static void tickets(void) {
     OK(quorate_close(db));
 }
 
+static void close_under_way(void) {
+    for (int is_node = 0; is_node < 2; is_node++) {
+        quorate_options *options = is_node ? OPTIONS(NODE, "folder", "a") : OPTIONS("folder", "b");
+        quorate_ticket *all[200];
+        int committed = 0, doubtful = 0;
+        OK(quorate_open("test", SCHEMA, options, &db));
+        quorate_con *con = connected(db);
+        for (int at = 0; at < 200; at++) {
+            OK(quorate_begin(con, QUORATE_WRITE));
+            OK(insert(con, at, ""));
+            OK(quorate_commit_async(con, 0, 0, all + at));
+        }
+        OK(quorate_disconnect(con));
+        OK(quorate_close(db));
+        for (int at = 0; at < 200; at++) {
+            int result = quorate_ticket_wait(all[at], -1, NULL);
+            committed += result == QUORATE_OK;
+            doubtful += result == QUORATE_IN_DOUBT;
+            OK(quorate_ticket_free(all[at]));
+        }
+        int stored = count_of(db = opened(options));
+        CHECK(committed <= stored && stored <= committed + doubtful);
+        OK(quorate_close(db));
+    }
+}
+
+static void undone_insert(void) {
+    quorate_con *con = connected(db = opened(NULL));
+    quorate_record undone;
+    uint64_t savepoint;
+    OK(quorate_begin(con, QUORATE_WRITE));
+    OK(quorate_savepoint(con, &savepoint));
+    OK(quorate_insert(con, "Item", NULL, 0, &undone));
+    OK(quorate_rollback_to(con, savepoint));
+    OK(insert(con, 1, "later"));
+    EQUAL(quorate_delete(&undone), QUORATE_GONE);
+    OK(quorate_disconnect(con));
+    OK(quorate_close(db));
+}
+
 static void *write_many(void *unused) {
     for (int at = 0; at < 2000; at++) {
         OK(store(db, at, ""));
@@ -383,6 +423,8 @@ int main(int argc, char **argv) {
     CASE(opening);
     CASE(backups);
     CASE(tickets);
+    CASE(close_under_way);
+    CASE(undone_insert);
     CASE(descriptor);
     CASE(feeds);
     CASE(procedures);
