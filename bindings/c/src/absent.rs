@@ -22,8 +22,11 @@ pub(crate) mod coordination {
         lacks("coordination")
     }
 
-    pub(crate) fn serve_tree(_: &Database, is_wanted: bool) -> Answer<Option<Service>> {
-        if is_wanted { lacks("coordination") } else { Ok(None) }
+    /// Any node may become the leader, which does all writes of the tree.
+    pub(crate) fn serve_tree(database: &Database, is_wanted: bool) -> Answer<Option<Service>> {
+        let has = |class| database.dictionary().class_by_name(class).is_some();
+        let is_needed = database.cluster().is_some() && has("ZkNode") && has("ZkFamily");
+        if is_wanted || is_needed { lacks("coordination") } else { Ok(None) }
     }
 
     pub(crate) fn open_node(_: &Path, _: Option<Dictionary>, _: &Plan, _: &Gate) -> Answer<Db> {
