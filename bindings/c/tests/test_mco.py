@@ -38,7 +38,7 @@ def alone(tmp_path_factory):
 
 
 @pytest.mark.parametrize(
-    "name", "fields drafts cursors amounts turns events devices wrong_calls".split()
+    "name", "fields drafts cursors amounts turns events retry release devices wrong_calls".split()
 )
 def test_alone(alone, name, tmp_path):
     with tempfile.TemporaryDirectory() as short:  # for the path of a socket

@@ -283,8 +283,8 @@ unsafe extern "C" fn quorate_mco_cursor(
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_cursor_check(t: Trans, cursor: *mut Place) -> c_int {
-    // SAFETY: the rules.
     call(|| {
+        // SAFETY: the rules.
         t.with(|session, tx| unsafe { Place::given(cursor) }?.current(session, tx).map(|_| S_OK))
     })
 }

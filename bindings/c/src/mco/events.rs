@@ -6,6 +6,7 @@ use std::ptr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use quorate::schema::EventKind;
@@ -46,7 +47,8 @@ pub(super) struct Events {
 
 /// A connection misses neither a commit nor a release between two of its waits.
 pub(super) struct Waits {
-    feeds: HashMap<u32, Subscription>,
+    /// Once a release is noticed, with the number of commits to report before it.
+    feeds: HashMap<u32, (Subscription, Option<usize>)>,
     /// The releases that it knows of.
     releases: HashMap<u32, u64>,
 }
@@ -125,7 +127,14 @@ unsafe extern "C" fn quorate_mco_register(
         t.with(|session, tx| {
             session.writing(tx)?;
             let events = &session.instance.events;
-            events.handlers.lock().push(Handler { event, function, context, when });
+            let mut all = events.handlers.lock();
+            // A transaction that runs again after a conflict registers again.
+            if !all.iter().any(|it| {
+                (it.event, it.context, it.when) == (event, context, when)
+                    && ptr::fn_addr_eq(it.function, function)
+            }) {
+                all.push(Handler { event, function, context, when });
+            }
             events.have_handlers.store(true, Relaxed);
             Ok(S_OK)
         })
@@ -178,25 +187,39 @@ unsafe extern "C" fn quorate_mco_async_event_wait(db: *mut Session, event: u32) 
             session.expect_idle()?;
             Ok((session.waits.feeds.remove(&event), counts(&session.waits.releases)))
         })?;
-        let feed = feed.filter(|feed| !feed.is_ended());
-        let mut feed = feed.map_or_else(|| subscribe(&instance.database()?, event), Ok)?;
+        let (mut feed, mut owed) = match feed {
+            Some((feed, owed)) if owed.is_some() || !feed.is_ended() => (feed, owed),
+            _ => (subscribe(&instance.database()?, event)?, None),
+        };
+        let mut noticed = None;
+        let mut commits = 0;
         let (result, known) = loop {
             // Read first, so that a release does not overtake the commit before it.
             let releases = counts(&instance.events.releases.lock());
-            match feed.next_timeout(GLANCE) {
-                Some(Ok(change)) if !change.is_last() => {}
-                Some(Ok(_)) => break (S_OK, known),
+            if let Some(left) = owed {
+                owed = left.checked_sub(1);
+                break if left == 0 { (S_EVENT_RELEASED, releases) } else { (S_OK, known) };
+            }
+            // Commits may never pause, so a release waits only for those that are under way.
+            noticed = noticed.or_else(|| (releases != known).then(Instant::now));
+            match feed
+                .next_timeout(noticed.map_or(GLANCE, |at| GLANCE.saturating_sub(at.elapsed())))
+            {
+                Some(Ok(change)) => commits += usize::from(change.is_last()),
                 Some(Err(_)) => {
                     feed = subscribe(&instance.database()?, event)?;
-                    break (S_OK, known);
+                    commits += 1;
                 }
-                None if releases != known || feed.is_ended() => break (S_EVENT_RELEASED, releases),
+                None if noticed.is_some() || feed.is_ended() => owed = Some(commits),
                 None => {}
+            }
+            if commits > 0 && noticed.is_none() {
+                break (S_OK, known);
             }
         };
         db.with(|session| {
             session.waits.releases.extend(known);
-            session.waits.feeds.insert(event, feed);
+            session.waits.feeds.insert(event, (feed, owed));
             Ok(result)
         })
     })

@@ -148,12 +148,8 @@ impl<'c> Target<'c> {
     pub(super) unsafe fn new(handle: *const Obj, field: &'c FieldName, item: u32) -> Answer<Self> {
         if !field.is_member {
             // SAFETY: the rules.
-            return Ok(Target {
-                object: unsafe { given(handle, "handle") }?,
-                outer: &[],
-                field,
-                item,
-            });
+            let object = unsafe { given(handle, "handle") }?;
+            return Ok(Target { object, outer: &[], field, item });
         }
         // SAFETY: the rules.
         let StructHandle { object, depth, steps } = unsafe { given(handle.cast(), "handle") }?;

@@ -266,6 +266,37 @@ static void events(void) {
     OK(mco_async_event_release_all(db) || pthread_join(thread, NULL));
 }
 
+static MCO_RET count_call(mco_trans_h own, Item *item, MCO_EVENT_TYPE type, void *calls) {
+    (void)own, (void)item, (void)type;
+    ++*(uint4 *)calls;
+    return MCO_S_OK;
+}
+
+static void retry(void) {
+    WRITE();
+    OK(mco_register_added_handler(t, count_call, &number) || mco_trans_rollback(t));
+    WRITE();
+    OK(mco_register_added_handler(t, count_call, &number));
+    add(1);
+    EQUAL(number, 1);
+}
+
+static void release(void) {
+    mco_db_h other;
+    OK(mco_db_connect("shop", &other) || mco_async_event_release_all(db));
+    EQUAL(mco_async_event_wait(other, MCO_EVENT_added), MCO_S_EVENT_RELEASED);
+    for (uint4 id = 0; id < 4; id++) {
+        WRITE();
+        add(id);
+        COMMIT();
+        if (id == 0) {
+            OK(mco_async_event_release_all(db));
+        }
+        EQUAL(mco_async_event_wait(other, MCO_EVENT_added), id == 1 ? MCO_S_EVENT_RELEASED : 0);
+    }
+    OK(mco_db_disconnect(other));
+}
+
 static void devices(void) {
     mco_device_t memory = {.type = MCO_MEMORY_CONV, .size = 1000};
     mco_db_params_t params = {.cipher_key = "key"};
@@ -377,7 +408,7 @@ int main(int argc, char **argv) {
     OK(open_shop(strcmp(argv[1], "turns") ? MCO_MEMORY_CONV : MCO_MEMORY_NAMED, NULL));
     // clang-format off
     TEST(fields) TEST(drafts) TEST(cursors) TEST(amounts) TEST(events) TEST(devices)
-    TEST(wrong_calls) TEST(bytes) turns(argv[0]);
+    TEST(wrong_calls) TEST(bytes) TEST(retry) TEST(release) turns(argv[0]);
     // clang-format on
     close_shop();
     return mco_runtime_stop();
