@@ -69,8 +69,9 @@ fn only_a_program_with_the_secret_is_node_or_operator() {
     let opened = open(ours.clone()).map(|_| ()).unwrap_err();
     let is_told = matches!(opened, OpenError::Rejected { reason: RejectReason::NoSecret, .. });
     assert!(is_told && started.elapsed() < Duration::from_secs(15), "{opened}");
-    let status = cluster.db(0).cluster_status().unwrap();
-    assert_eq!(status.members[2].refusal, Some(RejectReason::NoSecret));
+    // It has given up at the first refusal, from whichever node.
+    let noted = |node| cluster.db(node).cluster_status().unwrap().members[2].refusal;
+    eventually("a node shows why", || [0, 1].map(noted).contains(&Some(RejectReason::NoSecret)));
     let log = Log::default();
     let mistaken = ours.with_secret(NEW).with_connect(1_000, 50);
     let opened = log.of(|| open(mistaken)).map(|_| ()).unwrap_err().to_string();
