@@ -55,6 +55,7 @@ const LEAN_BUILDS: &[(&str, &str)] = &[
     ("CARGO_INCREMENTAL", "0"),
     ("CARGO_PROFILE_DEV_DEBUG", "0"),
     ("CARGO_PROFILE_TEST_DEBUG", "0"),
+    ("MALLOC_CONF", "thp:always,metadata_thp:always"), // huge pages for rustc
 ];
 
 const USUAL: Part = Part {
@@ -76,32 +77,6 @@ const PARTS: &[Part] = &[
         is_check: true,
         install: tools::components,
         commands: &[&["fmt", "--all", "--check"]],
-        ..USUAL
-    },
-    Part {
-        name: "clippy",
-        what: "lints, warnings denied",
-        budget_minutes: 3,
-        is_check: true,
-        install: tools::components,
-        commands: &[&[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--locked",
-            "--keep-going",
-            "--",
-            "--deny",
-            "warnings",
-        ]],
-        ..USUAL
-    },
-    Part {
-        name: "doc",
-        what: "rustdoc and the manual's site, warnings denied",
-        budget_minutes: 2,
-        system: &[tools::PYTHON_VENV],
-        commands: &[&["xtask", "site"]],
         ..USUAL
     },
     Part {
@@ -186,6 +161,35 @@ const PARTS: &[Part] = &[
         commands: &[&["xtask", "sim", "--planted"]],
         ..USUAL
     },
+    // These two lock `target/debug`, so they come when the other parts hardly need it any more.
+    Part {
+        name: "clippy",
+        what: "lints, warnings denied",
+        budget_minutes: 3,
+        is_check: true,
+        only_computes: true,
+        install: tools::components,
+        commands: &[&[
+            "clippy",
+            "--workspace",
+            "--all-targets",
+            "--locked",
+            "--keep-going",
+            "--",
+            "--deny",
+            "warnings",
+        ]],
+        ..USUAL
+    },
+    Part {
+        name: "doc",
+        what: "rustdoc and the manual's site, warnings denied",
+        budget_minutes: 2,
+        only_computes: true,
+        system: &[tools::PYTHON_VENV],
+        commands: &[&["xtask", "site"]],
+        ..USUAL
+    },
     Part {
         name: "faults",
         what: "real processes under real faults, and nodes that lie, which must be found",
@@ -200,7 +204,7 @@ const PARTS: &[Part] = &[
     Part {
         name: "mpi",
         what: "three processes under mpirun, each a node",
-        budget_minutes: 1,
+        budget_minutes: 2,
         install: tools::components,
         system: &[tools::OPENMPI],
         commands: &[&["xtask", "mpi"]],
@@ -431,10 +435,13 @@ fn run_commands(
     let limit = Duration::from_secs(60 * (wait_minutes + part.budget_minutes * KILL_FACTOR));
     let mut result = Ok(());
     for arguments in part.commands {
-        let mut command = match &log {
-            Some(log) => process::idle_cargo(arguments, log).map_err(unwritten)?,
-            None => process::cargo(arguments),
+        let mut command = match arguments {
+            ["xtask", rest @ ..] => process::xtask(rest),
+            _ => process::cargo(arguments),
         };
+        if let Some(log) = &log {
+            command = process::in_idle_time(&command, log).map_err(unwritten)?;
+        }
         command.env(skipped::VARIABLE, &skipped.path).envs(variables.iter().copied());
         result = result.and(process::run_within(&mut command, limit));
     }

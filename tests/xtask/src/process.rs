@@ -17,15 +17,33 @@ pub(crate) fn cargo(args: &[&str]) -> Command {
     command
 }
 
-/// As [`cargo`], with its output in `log`. It gets a processor only while nothing else wants it.
-pub(crate) fn idle_cargo(args: &[&str], log: &File) -> std::io::Result<Command> {
+/// `cargo xtask ARGS` without cargo, which would wait for any other build.
+pub(crate) fn xtask(args: &[&str]) -> Command {
+    let started_as = std::env::args_os().next().unwrap_or_default();
+    let mut command = Command::new(std::env::current_dir().unwrap_or_default().join(started_as));
+    command.args(args).current_dir(root());
+    command
+}
+
+/// The same with its output in `log`. It gets a processor only while nothing else wants it.
+pub(crate) fn in_idle_time(plain: &Command, log: &File) -> std::io::Result<Command> {
     let mut command = Command::new("chrt");
-    command.args(["--idle", "0"]).arg(cargo(&[]).get_program()).args(args).current_dir(root());
-    forget_xtask(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?));
+    command
+        .args(["--idle", "0"])
+        .arg(plain.get_program())
+        .args(plain.get_args())
+        .current_dir(root());
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log.try_clone()?);
+    for (name, value) in plain.get_envs() {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
     Ok(command)
 }
 
-/// Whether [`idle_cargo`] works on this machine.
+/// Whether [`in_idle_time`] works on this machine.
 pub(crate) fn has_idle_priority() -> bool {
     succeeds(Command::new("chrt").args(["--idle", "0", "true"]))
 }

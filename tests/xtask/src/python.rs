@@ -27,6 +27,10 @@ const NEAR_THE_INTERPRETER: &[&str] = &[
     "tests/test_workers.py",
 ];
 
+/// Optimising the bindings for another Python would take longer than those tests.
+const UNOPTIMISED_BINDINGS: &[&str] =
+    &["--config=profile.release.package.quorate-python.opt-level=0"];
+
 /// The programs of `benches/` that `bench NAME` runs.
 const OWN_BENCHES: [&str; 3] = ["objects", "recipes", "sql"];
 
@@ -121,7 +125,8 @@ fn newest(oldest: &Environment, files: &[&str]) -> Result<(), String> {
         if tools.has_lock {
             tools.run("python", &["-c", COPY_METADATA, &oldest.folder.to_string_lossy()])?;
         } else {
-            tools.run("maturin", &develop("release"))?;
+            let sooner = if files.is_empty() { &[] } else { UNOPTIMISED_BINDINGS };
+            tools.run("maturin", &[&develop("release"), sooner].concat())?;
         }
         tools.run("pytest", &[&["--quiet"], files].concat())?;
     }
