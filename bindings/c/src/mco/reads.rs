@@ -160,15 +160,19 @@ impl<'c> Target<'c> {
     pub(super) fn path(&self, tx: Tx) -> Answer<Path> {
         let (schema, mut fields) = (tx.dictionary(), &self.object.class(tx).fields[..]);
         let (mut outer, mut steps) = (&Type::Blob, SmallVec::new());
+        let mut has_layout = self.object.has_layout != 0;
         for step in self.outer {
             outer = match outer {
-                Type::Vector(item) | Type::Array(item, _) => item,
+                Type::Vector(item) | Type::Array(item, _) => {
+                    has_layout = false; // the digest leaves out the members of items
+                    item
+                }
                 _ => &fields[*step as usize].ty,
             };
             fields = members(schema, outer);
             steps.push(*step);
         }
-        let at = self.field.among(fields, self.object.has_layout != 0)?;
+        let at = self.field.among(fields, has_layout)?;
         steps.push(at as u32);
         let mut path = Path { steps, ty: &fields[at].ty, name: &fields[at].name, schema };
         if self.item != WHOLE {
