@@ -91,7 +91,7 @@ pub(super) fn number(
         (Type::Date, b'u') => Value::Date(bits as i32),
         (Type::Time, b'u') => Value::Time(bits),
         (Type::DateTime, b'u') => Value::DateTime(bits as i64),
-        (Type::Enum(id), b'i') => match schema.enums()[id.0 as usize].member(bits as i32) {
+        (Type::Enum(id), b'i' | b'u') => match schema.enums()[id.0 as usize].member(bits as i32) {
             Some(_) => Value::Enum(bits as i32),
             None => {
                 return Err(Failure::value(format_args!("`{name}` has no member {}", bits as i32)));

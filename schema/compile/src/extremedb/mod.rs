@@ -103,7 +103,12 @@ impl Writer<'_> {
             Type::Time => ('u', "mco_time".into()),
             Type::DateTime => ('u', "mco_datetime".into()),
             Type::Autoid => ('u', "autoid_t".into()),
-            Type::Enum(id) => ('i', self.declared.enumeration(*id)?.name.clone()),
+            Type::Enum(id) => {
+                // With -fshort-enums the highest bit is a sign only if a member needs one.
+                let one = self.declared.enumeration(*id)?;
+                let is_signed = one.members.iter().any(|(_, number)| *number < 0);
+                (if is_signed { 'i' } else { 'u' }, one.name.clone())
+            }
             Type::Struct(id) => ('{', self.declared.structure(*id)?.name.clone()),
             Type::Char(_) => ('c', "uint2".into()),
             Type::String => ('s', "uint2".into()),
