@@ -370,6 +370,7 @@ MCO_RET quorate_mco_read(const void *, const quorate_mco_field *, uint4 item, ui
 MCO_RET quorate_mco_write(void *, const quorate_mco_field *, uint4 item, const void *, uint4 size,
                           mco_bool appends);
 MCO_RET quorate_mco_size(const void *, const quorate_mco_field *, uint4 item, void *, uint1 width);
+MCO_RET quorate_mco_oid_text(const char *, uint4 size);
 MCO_RET quorate_mco_alloc(void *, const quorate_mco_field *, uint4 count);
 MCO_RET quorate_mco_has(const void *, const quorate_mco_field *, uint1 *);
 MCO_RET quorate_mco_mark(void *, const quorate_mco_field *, uint4 item, mco_bool is_there);

@@ -3,7 +3,7 @@
 use std::ffi::c_int;
 
 use quorate::Value;
-use quorate::schema::{EventKind, FieldId};
+use quorate::schema::{EventKind, FieldId, Type};
 
 use super::catalog::{ClassName, FieldName};
 use super::codes::{S_OK, call};
@@ -178,6 +178,16 @@ unsafe extern "C" fn quorate_mco_write(
             }
             Ok(())
         })
+    })
+}
+
+/// Checks a `char<n>` of an oid.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn quorate_mco_oid_text(from: *const u8, size: u32) -> c_int {
+    call(|| {
+        // SAFETY: the rules.
+        let bytes = unsafe { array(from, size as usize, "oid") }?;
+        text(&Type::Char(size), b'c', bytes, "oid").map(|_| S_OK)
     })
 }
 

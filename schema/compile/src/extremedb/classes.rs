@@ -58,7 +58,8 @@ impl<'d> Writer<'d> {
              if (!rc && (rc = {name}_oid_put(o, v)) != 0) quorate_mco_delete(o, MCO_NO);\n{end}"
         );
         self.define(format!("{name}_new"), &parameters, &lines);
-        let key = oid.fields.iter().map(|it| match it.ty {
+        let parts = class.index("by_oid").into_iter().flat_map(|index| &index.parts);
+        let key = parts.map(|part| &oid.fields[part.path[1].0 as usize]).map(|it| match it.ty {
             Type::Char(size) => format!("v->{}, {size}, ", it.name),
             _ => format!("v->{}, ", it.name),
         });
@@ -88,11 +89,14 @@ impl<'d> Writer<'d> {
 
     /// The struct of `declare oid`, if the class has one and a plain struct of C can hold it.
     fn oid_of(&self, class: &ClassDef) -> Option<&'d StructDef> {
-        let Type::Struct(id) = class.field("oid")?.1.ty else { return None };
+        let (position, field) = class.field("oid")?;
+        let Type::Struct(id) = field.ty else { return None };
         let (oid, index) = (self.declared.structure(id)?, class.index("by_oid")?);
         let is_plain = |ty| matches!(self.form(ty), Some(('u' | 'i' | 'f' | 'c', _)));
-        (oid.fields.len() == index.parts.len() && oid.fields.iter().all(|it| is_plain(&it.ty)))
-            .then_some(oid)
+        (oid.fields.len() == index.parts.len()
+            && index.parts.iter().all(|part| part.path[0] == position)
+            && oid.fields.iter().all(|it| is_plain(&it.ty)))
+        .then_some(oid)
     }
 
     pub(super) fn oid(&self) -> Option<&'d StructDef> {
@@ -120,7 +124,14 @@ impl<'d> Writer<'d> {
             [("get", "read", "", "&"), ("put", "write", "const ", "")]
         {
             let mut lines = format!("{ty} h;\n");
-            put!(lines, "MCO_RET rc = v ? {stem}_{way}_handle(o, &h) : quorate_mco_null(\"oid\");");
+            put!(lines, "MCO_RET rc = v ? MCO_S_OK : quorate_mco_null(\"oid\");");
+            // Text is checked first, so that a refused oid changes no member.
+            for field in &self.stored.structs()[oid.id.0 as usize].fields {
+                if let ("put", Type::Char(size)) = (verb, &field.ty) {
+                    put!(lines, "if (!rc) rc = quorate_mco_oid_text(v->{}, {size});", field.name);
+                }
+            }
+            put!(lines, "if (!rc) rc = {stem}_{way}_handle(o, &h);");
             for field in &oid.fields {
                 let value = match field.ty {
                     Type::Char(size) => format!("v->{}, {size}", field.name),
