@@ -12,6 +12,9 @@ use crate::places::Place;
 use crate::{CompileError, File, literals};
 pub(crate) use dialect::translated;
 
+/// Those of the generated functions, beside `k0`, `n0` and so on for keys. They would hide a type.
+const VARIABLES: [&str; 11] = ["at", "c", "h", "k", "n", "o", "op", "other", "rc", "t", "v"];
+
 struct Writer<'d> {
     /// Gives the forms in C.
     declared: &'d Dictionary,
@@ -58,6 +61,18 @@ impl Writer<'_> {
         self.names.global(name, self.place)
     }
 
+    fn type_name(&mut self, name: &str) -> String {
+        let is_key = name
+            .strip_prefix(['k', 'n'])
+            .is_some_and(|at| at.parse::<u8>().is_ok_and(|at| at < 16));
+        if is_key || VARIABLES.contains(&name) {
+            let why = "has the name of a variable in generated code; rename it, and keep existing \
+                       data with `was`";
+            self.names.refuse(Place::Type(name), why);
+        }
+        self.names.global(name.to_owned(), Place::Type(name))
+    }
+
     fn types(&mut self) {
         for one in self.declared.enums() {
             let members = one.members.iter().map(|(member, number)| {
@@ -65,14 +80,14 @@ impl Writer<'_> {
                 format!("{member} = {number}")
             });
             let members = members.collect::<Vec<_>>().join(", ");
-            let name = self.names.global(one.name.clone(), Place::Type(&one.name));
+            let name = self.type_name(&one.name);
             put!(self.header, "typedef enum {name} {{ {members} }} {name};");
         }
         let structs = self.declared.structs().iter().map(|one| (&one.name, "struct"));
         for (name, kind) in
             structs.chain(self.declared.live_classes().map(|one| (&one.name, "object")))
         {
-            self.names.global(name.clone(), Place::Type(name));
+            self.type_name(name);
             put!(self.header, "typedef struct {name}_ {{ quorate_mco_{kind} inside; }} {name};");
         }
         self.oid_type();
