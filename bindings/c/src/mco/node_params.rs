@@ -84,7 +84,11 @@ impl NodeParams {
             Ok(ClusterNodeParams::new(text_in(&raw const (*node).addr, "addr")?)
                 .with_qrank((*node).qrank))
         };
-        let nodes = (0..self.n_nodes).map(node).collect::<Answer<_>>()?;
+        let mut nodes = (0..self.n_nodes).map(node).collect::<Answer<Vec<_>>>()?;
+        // For the vendor a callback replaces the ranks, so programs with one need not give any.
+        if self.check_quorum_func.is_some() && nodes.iter().all(|node| node.qrank == 0) {
+            nodes.iter_mut().for_each(|node| node.qrank = 1);
+        }
         let mut params = ClusterParams::new(self.node_id.into(), nodes);
         self.set_numbers(&mut params);
         if let Some(check) = self.check_quorum_func {
