@@ -4,7 +4,7 @@ use std::ffi::c_int;
 
 use quorate::{Access, CommitError, Isolation, Outcome};
 
-use super::codes::{E_CONFLICT, E_TRANSACT, E_UPGRADE_FAILED, S_OK, call, refused};
+use super::codes::{E_CONFLICT, E_IN_DOUBT, E_TRANSACT, E_UPGRADE_FAILED, S_OK, call, refused};
 use super::sessions::{Session, Trans};
 use crate::connection::Tx;
 use crate::objects::object;
@@ -16,6 +16,11 @@ const READ_WRITE: c_int = 2;
 const EXCLUSIVE: c_int = 3;
 pub(super) const REPEATABLE_READ: c_int = 2;
 const SERIALIZABLE: c_int = 4;
+
+/// The library's own text advises a call that `mco.h` lacks.
+const DOUBT: &str = "may have committed or commit yet, as the disk or the other nodes did not \
+                     answer in time; once commits succeed again, read its data to see whether it \
+                     must run again";
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn quorate_mco_trans_start_ex(
@@ -89,13 +94,18 @@ impl Session {
             Ok(committed) if has_seen_new => self.committed = Some(committed),
             Ok(_) => {}
             // A program repeats a conflict, so only a certain failure may look like one.
-            Err(doubt @ CommitError::InDoubt(id)) => {
+            Err(CommitError::InDoubt(id)) => {
                 match self.instance.database().map(|database| database.outcome(id)) {
                     Ok(Ok(Outcome::Committed(_))) => {}
                     Ok(Ok(Outcome::NotCommitted)) => {
                         return Err(refused(E_CONFLICT, "the commit was lost, so run it again"));
                     }
-                    _ => return Err(doubt.into()),
+                    _ => {
+                        return Err(Failure::new(
+                            E_IN_DOUBT,
+                            format_args!("transaction {id} {DOUBT}"),
+                        ));
+                    }
                 }
             }
             Err(error) => return Err(error.into()),
