@@ -100,6 +100,13 @@ impl Instance {
         Ok(S_OK)
     }
 
+    /// The next connection then looks for the owner anew.
+    fn detach_if_unused(&self) {
+        if self.database().is_ok_and(|database| database.is_attached()) {
+            let _ = self.close(); // refused while there are connections
+        }
+    }
+
     /// Gives up the name.
     pub(super) fn leave(&self) {
         ALL.lock().retain(|other| !std::ptr::eq(&**other, self));
@@ -123,8 +130,9 @@ unsafe extern "C" fn quorate_mco_db_connect(name: *const c_char, db: *mut *mut S
             let mut sessions = instance.sessions.lock();
             // Another thread may have closed it meanwhile.
             if Instance::named(name).is_some_and(|now| Arc::ptr_eq(&now, &instance)) {
-                db.set(Session::create(&instance)?);
-                *sessions += 1;
+                let session = Session::create(&instance).inspect(|_| *sessions += 1);
+                drop(sessions);
+                db.set(session.inspect_err(|_| instance.detach_if_unused())?);
                 return Ok(S_OK);
             }
         }
@@ -139,9 +147,7 @@ unsafe extern "C" fn quorate_mco_db_disconnect(db: *mut Session) -> c_int {
         db.with(|session| session.expect_no_handler().map(|()| session.discard()))?;
         db.close()?;
         *instance.sessions.lock() -= 1;
-        if instance.database().is_ok_and(|database| database.is_attached()) {
-            let _ = instance.close(); // only the last connection succeeds
-        }
+        instance.detach_if_unused();
         Ok(S_OK)
     })
 }
