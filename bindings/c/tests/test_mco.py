@@ -51,15 +51,51 @@ def test_any_bytes_and_cpp(tmp_path):
     run("g++", "-fsyntax-only", *WARNINGS, *headers, "-xc++", tmp_path / "shop.c")
 
 
-def test_an_older_program_finds_moved_fields(tmp_path):
-    newer = tmp_path / "plant.mco"
-    newer.write_text((SAMPLES / "plant.mco").read_text().replace("uint4 id;", "int1 x; uint8 id;"))
-    generate(tmp_path, newer, "extremedb")
-    opening = (tmp_path / "plant.c").read_text().partition("static const quorate_mco_class")[0]
-    generate(tmp_path, SAMPLES / "plant.mco", "extremedb")
-    source = tmp_path / "plant.c"
-    _, *functions = source.read_text().partition("static const quorate_mco_class")
+def older_source(folder, schema, old, new):
+    """The functions of `schema`, for a database that has `new` in place of `old`."""
+    newer, source = folder / schema.name, folder / f"{schema.stem}.c"
+    newer.write_text(schema.read_text().replace(old, new))
+    generate(folder, newer, "extremedb")
+    opening = source.read_text().partition("static const quorate_mco_")[0]
+    generate(folder, schema, "extremedb")
+    _, *functions = source.read_text().partition("static const quorate_mco_")
     source.write_text(opening + "".join(functions))
+    return source
+
+
+@pytest.fixture(scope="module")
+def odd(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("odd")
+    source = older_source(folder, HERE / "mco/odd.mco", "int4 x;", "int4 z = 7; int4 x;")
+    return build(folder, HERE / "mco/odd.c", source, "-fshort-enums", package="quorate-mco")
+
+
+@pytest.mark.parametrize("name", "moved_member short_enum oid_order refused_oid".split())
+def test_an_odd_schema(odd, name):
+    run(odd, name)
+
+
+def header(folder, declarations):
+    (folder / "d.mco").write_text(f"declare database d;\n{declarations}")
+    generate(folder, folder / "d.mco", "extremedb")
+    return (folder / "d.h").read_text()
+
+
+def test_several_fields_in_one_statement(tmp_path):
+    schema = "enum E { p, q } class A { %s tree<a, b> i; };"
+    short = "E a = q, b;\n#define N 2\nnullable char<4> c[N], /* , */ d = ',', e;"
+    text = "nullable char<4>"
+    long = f"E a = q; E b; {text} c[2]; {text} d = ','; {text} e;"
+    assert header(tmp_path, schema % short) == header(tmp_path, schema % long)
+
+
+def test_a_type_cannot_have_the_name_of_a_parameter(tmp_path):
+    with pytest.raises(AssertionError, match="2:7: error: `t` has the name of a variable"):
+        header(tmp_path, "class t { int4 a; };")
+
+
+def test_an_older_program_finds_moved_fields(tmp_path):
+    source = older_source(tmp_path, SAMPLES / "plant.mco", "uint4 id;", "int1 x; uint8 id;")
     older = build(tmp_path, SAMPLES / "alone.c", source, package="quorate-mco")
     assert run(older) == "boiler\npump\nvalve\n"
 
@@ -77,3 +113,8 @@ def test_the_sample_of_a_cluster(tmp_path):
 def test_a_node_returns_and_another_is_killed(tmp_path):
     ends = [(node.returncode, node.stderr) for node in three(program(tmp_path, SHOP, "nodes.c"))]
     assert ends == [(-signal.SIGKILL, ""), (0, ""), (0, "")]
+
+
+def test_a_commit_in_doubt_among_nodes_without_ranks(tmp_path):
+    pair = program(tmp_path, SHOP, "pair.c")
+    run(pair, free_address(), free_address(), QUORATE_OPTIONS="commit_limit_ms=500")
